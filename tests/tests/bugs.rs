@@ -117,9 +117,14 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
     }
 }
 
-/// Bugs that `World::joiner_loses_its_disk` finds.
-const FOUND_WITH_JOINERS: &[(&str, &str)] =
-    &[("empty-joiner-counts", "i11_primary_integrity"), ("new-list-truncated", "i12_durability")];
+type Schedule = fn(u64) -> World;
+
+/// Bugs that lose a write while members join, with the schedule that finds each.
+const FOUND_WITH_JOINERS: &[(&str, Schedule, &str)] = &[
+    ("empty-joiner-counts", World::joiner_loses_its_disk, "i11_primary_integrity"),
+    ("new-list-truncated", World::joiner_loses_its_disk, "i12_durability"),
+    ("new-list-unstored", World::write_follows_a_reconfig, "i12_durability"),
+];
 
 /// Seeds within which each must be found.
 const SEEDS_MAX: u64 = 10_000;
@@ -167,10 +172,9 @@ fn a_move_to_a_standalone_server_is_found() {
 
 #[test]
 fn a_write_that_only_the_new_list_has_is_found() {
-    for (name, invariant) in FOUND_WITH_JOINERS {
+    for (name, schedule, invariant) in FOUND_WITH_JOINERS {
         switch(named(name));
-        let run =
-            |seed| std::panic::catch_unwind(|| drop(World::joiner_loses_its_disk(seed))).err();
+        let run = |seed| std::panic::catch_unwind(|| drop(schedule(seed))).err();
         let text = (1..=30).find_map(run).expect("a loss").downcast::<String>().expect("a message");
         assert!(text.starts_with(invariant), "{name}: {text}");
     }
@@ -204,7 +208,7 @@ fn every_switch_is_in_the_table() {
         .filter(|name| FOUND.iter().all(|(found, ..)| found != name))
         .filter(|name| FOUND_BY_SCRIPT.iter().all(|(found, ..)| found != name))
         .filter(|name| named(name) != Some(Bug::SyncOfAnother))
-        .filter(|name| FOUND_WITH_JOINERS.iter().all(|(found, _)| found != name))
+        .filter(|name| FOUND_WITH_JOINERS.iter().all(|(found, ..)| found != name))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
     assert!(FOUND.len() >= 25);

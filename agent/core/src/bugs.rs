@@ -79,6 +79,7 @@ pub enum Bug {
     StandaloneUnmarked,
     EmptyJoinerCounts,
     NewListTruncated,
+    NewListUnstored,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
 }
@@ -169,6 +170,7 @@ pub const ALL: &[(Bug, &str, &str)] = &[
         "a late write of an earlier connection confirms a sync",
     ),
     (Bug::StandaloneUnmarked, "standalone-unmarked", "a hold outlasts a standalone period"),
+    (Bug::NewListUnstored, "new-list-unstored", "a list commits before its voters have stored it"),
     (Bug::EmptyJoinerCounts, "empty-joiner-counts", "an empty disk counts in a proposed list"),
     (Bug::NewListTruncated, "new-list-truncated", "txns of a newer list are taken as uncommitted"),
 ];

@@ -1,36 +1,71 @@
-//! A seeded schedule: new members commit a write while old ones do not know yet that the list has changed.
+//! Seeded schedules: three servers become five, and some do not hear that the new list is in force.
 
 use super::disk::Loss;
 use super::{Plan, World, line};
 
+/// The servers that join.
+const NEW: [usize; 2] = [3, 4];
+
 impl World {
-    /// Three servers become five, and the two old followers miss the commit of that. The leader and the new
-    /// members commit a write and crash; one of the new ones loses its disk. They return at random times.
+    /// The leader and the new members commit a write and crash, and one of the new ones loses its disk. They
+    /// return at random times.
     ///
     /// # Panics
     /// When the write is lost, or an invariant does not hold.
     pub fn joiner_loses_its_disk(seed: u64) -> World {
-        let plan = Plan { spares: 2, reconfigs: true, wipes: true, ..Plan::quiet(3, 0) };
-        let mut world = World::scripted_from(plan, seed);
-        let (leader, old, new) = (world.leader(), world.followers(), [3, 4]);
-        world.attach(0, leader);
-        world.pass(1_500);
-        let before = world.logged(leader);
-        new.into_iter().for_each(|server| world.stall_disk(server, 400));
-        world.reconfigure(0, &new.map(|server| line(server, false)), "");
-        assert!(world.pass_until(400, |world| old.iter().all(|it| world.logged(*it) > before)));
-        old.iter().for_each(|server| world.deafen(leader, *server));
+        let (mut world, leader) = World::old_followers_miss_a_commit(seed);
         assert!(world.answered(0));
         world.fill(0, "kept", 1);
-        [leader, new[0], new[1]].into_iter().for_each(|server| world.stop(server, Loss::Power));
-        world.empty_disk(new[0], &world.monitor.newest_members().clone());
+        [leader, NEW[0], NEW[1]].into_iter().for_each(|server| world.stop(server, Loss::Power));
+        world.empty_disk(NEW[0], &world.monitor.newest_members().clone());
         world.mend();
-        for (server, ms) in [(new[0], 1_000), (new[1], 15_000), (leader, 15_000)] {
+        for (server, ms) in [(NEW[0], 1_000), (NEW[1], 15_000), (leader, 15_000)] {
             world.start_within(server, ms);
         }
         world.pass(15_000);
         world.all_serve();
         assert!((0..5).all(|server| world.has(server, "/kept0")), "seed {seed}: the write is lost");
         world
+    }
+
+    /// A write follows the reconfig at once. Each new member stops hearing the leader at a random time, before
+    /// or after the commit of the reconfig. Then the leader crashes.
+    ///
+    /// # Panics
+    /// When the write was served and is lost, or an invariant does not hold.
+    pub fn write_follows_a_reconfig(seed: u64) -> World {
+        let (mut world, leader) = World::old_followers_miss_a_commit(seed);
+        world.create(0, "/kept", 0);
+        for server in NEW {
+            let ms = world.rng.below(400);
+            world.pass(ms as i64);
+            world.deafen(leader, server);
+        }
+        world.pass(400);
+        let was_served = world.has(leader, "/kept");
+        world.stop(leader, Loss::Power);
+        world.mend();
+        world.start_within(leader, 15_000);
+        world.pass(15_000);
+        world.all_serve();
+        let is_kept = (0..5).all(|server| world.has(server, "/kept"));
+        assert!(is_kept || !was_served, "seed {seed}: the write is lost");
+        world
+    }
+
+    /// The old followers have the reconfig, will acknowledge it within 200 ms, and hear nothing more of the
+    /// leader. Returns that leader too.
+    fn old_followers_miss_a_commit(seed: u64) -> (World, usize) {
+        let plan = Plan { spares: 2, reconfigs: true, wipes: true, ..Plan::quiet(3, 0) };
+        let mut world = World::scripted_from(plan, seed);
+        let (leader, old) = (world.leader(), world.followers());
+        world.attach(0, leader);
+        world.pass(1_500);
+        let before = world.logged(leader);
+        old.iter().for_each(|server| world.stall_disk(*server, 200));
+        world.reconfigure(0, &NEW.map(|server| line(server, false)), "");
+        assert!(world.pass_until(200, |world| old.iter().all(|it| world.logged(*it) > before)));
+        old.iter().for_each(|server| world.deafen(leader, *server));
+        (world, leader)
     }
 }

@@ -218,3 +218,11 @@ fn a_write_outlives_the_disk_of_a_new_member() {
         World::joiner_loses_its_disk(seed).conclude();
     }
 }
+
+/// Goal: a write that only the new members have is not served until they know that they vote.
+#[test]
+fn a_write_after_a_reconfig_outlives_the_leader() {
+    for seed in 1..=30 {
+        World::write_follows_a_reconfig(seed).conclude();
+    }
+}

@@ -207,11 +207,20 @@ impl Pipeline {
     /// Logs that a client has returned to its session, if this server is a leader that does so.
     pub fn log_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
         if sequencer.logs_resumes() && !bugs::on(Bug::ResumeUnlogged) {
-            let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
-            let write = Write::new(Request::new(None, header, cx.now), session);
-            let made = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
-            made.expect("a resume always becomes a txn");
+            self.make_resume(cx, sequencer, session);
         }
+    }
+
+    /// Logs a txn that changes nothing on any kind of server: the resume of a session that does not exist.
+    pub fn log_no_op(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
+        self.make_resume(cx, sequencer, 0);
+    }
+
+    fn make_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
+        let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
+        let write = Write::new(Request::new(None, header, cx.now), session);
+        let made = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
+        made.expect("a resume always becomes a txn");
     }
 
     /// The error for a write of a session that has ended, or has moved to another server. `learner`

@@ -72,7 +72,8 @@ impl Leader {
     /// How far to commit next. The old configuration commits the txns before a reconfig, both together
     /// commit the reconfig by itself, and the new one commits the txns after it.
     fn committable(&self, known: &Known, durable: Zxid, committed: Zxid) -> Option<Zxid> {
-        let by = |electorate| self.on_quorum(&electorate, durable).filter(|zxid| *zxid > committed);
+        let is_due = |zxid: &Zxid| *zxid > committed && *zxid >= self.barrier;
+        let by = |electorate| self.on_quorum(&electorate, durable).filter(is_due);
         match known.proposed.as_ref().map(|next| next.version) {
             None => by(known.electorate()),
             Some(at) if committed.0 + 1 < at => {

@@ -103,6 +103,7 @@ impl Leader {
             round: 0,
             syncs: VecDeque::new(),
             has_new_acks: false,
+            barrier: Zxid::ZERO,
             unreadable: Zxid::NONE,
             rollover: None,
             empty: BTreeSet::new(),

@@ -71,6 +71,8 @@ pub struct Leader {
     syncs: VecDeque<requests::Sync>,
     /// Acknowledgements have arrived since the last commit. False between steps.
     has_new_acks: bool,
+    /// Nothing more is committed until a quorum has this txn: see [`Leader::propose_barrier`].
+    barrier: Zxid,
     /// The log on disk could not be read after this txn.
     unreadable: Zxid,
     /// The change to the next epoch, while it runs. Only in `Serving`.

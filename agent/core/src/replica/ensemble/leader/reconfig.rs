@@ -6,8 +6,9 @@ use zk_wire::ensemble::{Ensemble, Rules};
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
-use super::Leader;
 use super::follower::Follower;
+use super::{Leader, Leading};
+use crate::bugs::{self, Bug};
 use crate::config::Config;
 use crate::members::{Known, Members, Sid};
 use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
@@ -61,12 +62,25 @@ impl Leader {
                 follower.on_roles_changed(&next, !host.cx.config.reconfig_enabled);
             }
         }
+        let needs_barrier = host.pipeline.logged().0 > next.version
+            && !next.same_quorums(&host.peers.known().committed);
         host.activate(next, Some(leader));
         if leader == self.me {
+            if needs_barrier && !bugs::on(Bug::NewListUnstored) {
+                self.propose_barrier(host);
+            }
             return Ok(());
         }
         host.peers.voting.designated = Some(leader);
         leave_routinely("the configuration has another leader")
+    }
+
+    /// Txns were proposed between a reconfig and its commit. New voters may have them without knowing that they
+    /// vote, and would then let the old ones elect a leader that lacks them. So these txns are committed only with
+    /// a later one, which each server logs after it has stored the list.
+    fn propose_barrier(&mut self, host: &mut Host) {
+        host.pipeline.log_no_op(&mut host.cx, &mut Leading { leader: self, peers: host.peers });
+        self.barrier = host.pipeline.logged();
     }
 
     /// The voter of `next` that has most txns on disk, and at least the reconfig.
