@@ -2,7 +2,7 @@
 //! cover them message by message.
 
 use zk_tests::sim::disk::Loss;
-use zk_tests::sim::{World, line};
+use zk_tests::sim::{Plan, World, line};
 
 /// Three voters, and `spares` servers that no configuration names yet.
 fn three(spares: usize) -> World {
@@ -225,4 +225,12 @@ fn a_write_after_a_reconfig_outlives_the_leader() {
     for seed in 1..=30 {
         World::write_follows_a_reconfig(seed).conclude();
     }
+}
+
+/// Goal: the first leader proposes the list of the files, to give it a version. That waits for no absent voter.
+#[test]
+fn a_new_ensemble_begins_with_a_bare_majority() {
+    let mut world = World::new(Plan { reconfigs: true, ..Plan::quiet(3, 0) }, 1);
+    world.stop(2, Loss::Process);
+    assert!(world.pass_until(3_000, |world| world.serves(0) && world.serves(1)));
 }

@@ -57,7 +57,8 @@ impl Quorums {
     /// The voters of a proposed list that must still promise, because they are a quorum of it with servers
     /// that may have lost a disk. Those do not know that list, so they cannot wait for its voters themselves.
     fn awaited(&self, known: &Known) -> Vec<Sid> {
-        let Some(list) = known.electorate().proposed else { return Vec::new() };
+        let changed = known.proposed.as_ref().filter(|list| !list.same_quorums(&known.committed));
+        let Some(list) = changed else { return Vec::new() };
         let missing: BTreeSet<Sid> =
             list.voters().filter(|sid| !self.promised.contains(sid)).collect();
         let may_have_more = list.is_quorum(&(&missing | &self.without_epoch));
