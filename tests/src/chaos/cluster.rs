@@ -21,6 +21,8 @@ pub struct Cluster {
     pub net: Net,
     nodes: Vec<Node>,
     witness: Witness,
+    /// The last txn that was read from the log of each running server.
+    seen: Vec<i64>,
     next_look: Instant,
     binary: PathBuf,
 }
@@ -37,7 +39,7 @@ impl Cluster {
         let net = Net::new(count, seed);
         let nodes = (1..=count).map(|number| Node::new(home, number, count, duration)).collect();
         let (witness, next_look) = (Witness::default(), Instant::now());
-        let mut cluster = Cluster { net, nodes, witness, next_look, binary };
+        let mut cluster = Cluster { net, nodes, witness, seen: vec![0; count], next_look, binary };
         cluster.numbers().for_each(|number| cluster.revive(number));
         cluster
     }
@@ -74,7 +76,9 @@ impl Cluster {
     }
 
     fn keep_of_running(&mut self, number: usize) {
-        if let Some(left) = Left::of_running(&self.nodes[number - 1].data_dir()) {
+        let seen = &mut self.seen[number - 1];
+        if let Some(left) = Left::of_running(&self.nodes[number - 1].data_dir(), *seen) {
+            *seen = left.last();
             self.witness.take(&left);
         }
     }

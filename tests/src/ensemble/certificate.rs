@@ -9,7 +9,7 @@ use zk_agent::disk::DiskError;
 use zk_agent::disk::apache::log::{LogReader, Next};
 use zk_agent::disk::apache::names::ApacheFiles;
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
-use zk_agent::disk::log::scan::{Part, SegmentFile, scan_log};
+use zk_agent::disk::log::scan::{Part, SegmentFile, first_zxid, scan_log};
 use zk_agent::disk::source::MappedFile;
 use zk_core::txn::{Body, Txn, TxnHeader};
 use zk_wire::{Code, Op, Reader};
@@ -41,18 +41,21 @@ impl Left {
             read_apache(path, &mut log);
         }
         let ours = data_dir.join("zk-agent");
-        read_ours(&ours, &mut log).expect("our log is whole");
+        read_ours(&ours, 0, &mut log).expect("our log is whole");
         Left { base: base(&ours, &log), log, apache: !files.logs.is_empty() }
     }
 
     /// Reads the log of a server of ours that may run, and may do with it whatever it does. `None`
-    /// when that cannot be read now.
-    pub fn of_running(data_dir: &Path) -> Option<Left> {
+    /// when that cannot be read now. If the log still has the txn `seen`, those before it are left out.
+    pub fn of_running(data_dir: &Path, seen: i64) -> Option<Left> {
         let ours = data_dir.join("zk-agent");
         let before = list_segments(&ours).ok()?;
         let mut log = Log::new();
-        read_ours(&ours, &mut log).ok()?;
-        let base = base(&ours, &log);
+        read_ours(&ours, seen, &mut log).ok()?;
+        if seen > 0 && !log.contains_key(&seen) {
+            return Left::of_running(data_dir, 0);
+        }
+        let base = if seen > 0 { None } else { base(&ours, &log) };
         // Files of an earlier history of the directory must not be mixed with this one.
         let same = list_segments(&ours).ok()? == before && !ours.join("rewrite").exists();
         same.then_some(Left { base, log, apache: false })
@@ -131,8 +134,8 @@ fn read_apache(path: &Path, log: &mut Log) {
     }
 }
 
-/// Reads as far as the log is whole.
-fn read_ours(dir: &Path, log: &mut Log) -> Result<(), DiskError> {
+/// Reads from the txn `first` on, as far as the log is whole.
+fn read_ours(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError> {
     if !dir.is_dir() {
         return Ok(());
     }
@@ -142,8 +145,12 @@ fn read_ours(dir: &Path, log: &mut Log) -> Result<(), DiskError> {
         opened.push(segment);
     }
     let parts: Vec<Part<'_>> = opened.iter().map(SegmentFile::part).collect();
-    let outcome = scan_log(&parts, None, &mut |_, _, zxid, txn| {
-        log.insert(zxid.0, txn.to_vec());
+    let firsts = parts.iter().map(first_zxid).collect::<Result<Vec<_>, _>>()?;
+    let skipped = firsts.iter().rposition(|it| it.is_some_and(|zxid| zxid.0 <= first)).unwrap_or(0);
+    let outcome = scan_log(&parts[skipped..], None, &mut |_, _, zxid, txn| {
+        if zxid.0 >= first {
+            log.insert(zxid.0, txn.to_vec());
+        }
         Ok(())
     });
     outcome.map(|_| ())
