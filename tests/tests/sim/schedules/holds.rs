@@ -1,5 +1,6 @@
 //! Clients that are held through an election or a restart. Invariants 26 and 37 to 40 check what they get.
 
+use zk_core::LocalSessions;
 use zk_tests::history::Request;
 use zk_tests::sim::World;
 use zk_tests::sim::disk::Loss;
@@ -189,4 +190,22 @@ fn k10_no_hold_outlasts_a_standalone_period() {
         assert!(!world.has(0, "/lost") && !world.has(1, "/lost"), "{writes}, {effects}");
         assert_eq!(world.has(1, "/new0"), writes > 0, "{effects}");
     }
+}
+
+/// Goal: a connection is not held if its client has moved while its local session was being upgraded.
+#[test]
+fn k11_a_client_moves_during_the_upgrade_of_its_session() {
+    let mut world = World::scripted_with(|plan| plan.local_sessions = LocalSessions::Upgraded);
+    let (leader, followers) = (world.leader(), world.followers());
+    world.attach(0, followers[0]);
+    world.stall_disk(followers[0], 500);
+    world.create(0, "/ephemeral", 1);
+    world.pass(200);
+    world.abandon(0);
+    world.attach(0, followers[1]);
+    world.pass(1_000);
+    world.stop(leader, Loss::Process);
+    world.pass(1_000);
+    assert_eq!(count(&world, "connection released"), 1, "only the new one");
+    world.conclude();
 }

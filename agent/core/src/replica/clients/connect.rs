@@ -118,7 +118,7 @@ impl Clients {
             return self.reject(cx, id, Cause::Unavailable, reason);
         }
         let found = pipeline.sessions().find(session);
-        let owner = found.and_then(|found| found.owner).or_else(|| self.locals.owner(session));
+        let owner = found.and_then(|found| found.owner).or_else(|| self.local_owner(session));
         if let Some(owner) = owner.filter(|owner| *owner != id) {
             self.close(cx, owner);
         }
@@ -173,12 +173,23 @@ impl Clients {
     /// On a learner: a session's client has connected to another server. As with Apache's servers, its
     /// connection here may read on. It gets no reply to a write, for the txn may be that of the other one.
     pub fn on_session_moved(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
+        if let Some(id) = self.local_owner(session) {
+            // The session was upgraded, and this server has not applied that yet.
+            self.close(cx, id);
+        }
         let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) else { return };
         match self.conns[id].phase {
             _ if self.is_held(id) => self.close_one_held(cx, id, "its client has moved"),
             Phase::Opening | Phase::Listing => self.close(cx, id),
             _ => self.conns[id].has_moved = true,
         }
+    }
+
+    /// The connection of a session that is local or being upgraded. An upgrade outlives its connection, whose id
+    /// another client may have by now.
+    fn local_owner(&self, session: i64) -> Option<ConnId> {
+        let has_session = |id: &ConnId| self.conns.get(*id).is_some_and(|it| it.session == session);
+        self.locals.owner(session).filter(has_session)
     }
 
     /// The txn of a resume was applied. A held connection has applied its own before its handshake was
