@@ -239,11 +239,13 @@ fn install(dir: &mut DataDir, rewrite: Rewrite, zxid: Zxid) -> Result<LogPositio
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, Instant};
+
     use super::*;
     use crate::disk::log::scan::scan_log;
     use crate::disk::log::writer::IDLE;
     use crate::disk::snapshots::snapshot::SnapshotFile;
-    use crate::disk::testing::{Collect, Log, assert_txns, recover_all};
+    use crate::disk::testing::{Collect, Log, PATIENCE, assert_txns, recover_all};
 
     fn names(dir: &DataDir) -> Vec<i64> {
         list_snapshots(dir.data()).unwrap().into_iter().map(|(zxid, _)| zxid.0).collect()
@@ -466,7 +468,15 @@ mod tests {
         for step in 0..4 {
             let test = tempfile::tempdir().unwrap();
             let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
-            Log::start(recovery).write(1..=20, 100);
+            let mut log = Log::start(recovery);
+            log.write(1..=20, 100);
+            // A thread prepares the next segment, unless the log stops first.
+            let begun = Instant::now();
+            while list_segments(dir.logs()).unwrap().len() < 2 {
+                assert!(begun.elapsed() < PATIENCE, "no next segment");
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            drop(log);
             let (zxid, name) = (Zxid(20), dated(DAMAGED_PREFIX, 0));
             fs::write(snapshot_path(dir.data(), zxid), "damaged").unwrap();
             change(&list_segments(dir.logs()).unwrap()[0].1, 4400, &[0xff; 3]);
