@@ -9,7 +9,7 @@ use zk_wire::{StatPersisted, Zxid};
 use super::recovery::recover::{Recovery, recover};
 use super::replay::{Batch, Replay};
 use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
-pub use crate::testing::PATIENCE;
+use crate::testing::PATIENCE;
 
 /// Wakes nothing.
 pub fn no_wake() -> crate::worker::Wake {

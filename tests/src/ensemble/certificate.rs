@@ -9,7 +9,7 @@ use zk_agent::disk::DiskError;
 use zk_agent::disk::apache::log::{LogReader, Next};
 use zk_agent::disk::apache::names::ApacheFiles;
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
-use zk_agent::disk::log::scan::{Part, SegmentFile, first_zxid, scan_log};
+use zk_agent::disk::log::scan::{Part, SegmentFile, first_zxid, part_above, scan_log};
 use zk_agent::disk::source::MappedFile;
 use zk_core::txn::{Body, Txn, TxnHeader};
 use zk_wire::{Code, Op, Reader};
@@ -146,7 +146,7 @@ fn read_ours(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError> {
     }
     let parts: Vec<Part<'_>> = opened.iter().map(SegmentFile::part).collect();
     let firsts = parts.iter().map(first_zxid).collect::<Result<Vec<_>, _>>()?;
-    let skipped = firsts.iter().rposition(|it| it.is_some_and(|zxid| zxid.0 <= first)).unwrap_or(0);
+    let skipped = part_above(&firsts, zk_wire::Zxid(first.saturating_sub(1)));
     let outcome = scan_log(&parts[skipped..], None, &mut |_, _, zxid, txn| {
         if zxid.0 >= first {
             log.insert(zxid.0, txn.to_vec());

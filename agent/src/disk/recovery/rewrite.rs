@@ -245,7 +245,8 @@ mod tests {
     use crate::disk::log::scan::scan_log;
     use crate::disk::log::writer::IDLE;
     use crate::disk::snapshots::snapshot::SnapshotFile;
-    use crate::disk::testing::{Collect, Log, PATIENCE, assert_txns, recover_all};
+    use crate::disk::testing::{Collect, Log, assert_txns, recover_all};
+    use crate::testing::PATIENCE;
 
     fn names(dir: &DataDir) -> Vec<i64> {
         list_snapshots(dir.data()).unwrap().into_iter().map(|(zxid, _)| zxid.0).collect()
