@@ -52,7 +52,9 @@ class Run:
         with self.lock:
             self.clients.append(client)
         try:
-            client.start(timeout=SETTLE_S)
+            # start() also reports a time-out if a fault ends the first connection before this thread wakes.
+            if not client.start_async().wait(SETTLE_S):
+                raise client.handler.timeout_exception(f"no session in {SETTLE_S} s")
         except BaseException:
             client.stop()
             raise
