@@ -274,7 +274,7 @@ impl World {
         // One at a time, and only while all others have everything: a majority's loss is final.
         let whole = (0..self.servers.len()).all(|other| other == server || self.is_healthy(other));
         let voters = self.monitor.newest_members().voters().count();
-        if !self.plan.wipes || !whole || voters < 3 {
+        if !self.plan.wipes || !whole || voters < 3 || self.monitor.may_vote_alone(server) {
             return;
         }
         self.counts.count(Fault::Wipe.name());

@@ -161,3 +161,9 @@ fn who_has_nothing_to_do_sleeps() {
     // Some pings a second, there and back, for three learners; ticks.
     assert!(steps < 10 * 120, "{steps} steps in ten seconds of idleness");
 }
+
+/// The list shrinks to one voter, whose disk must not be wiped: that would be the loss of a quorum.
+#[test]
+fn the_only_voter_of_a_proposed_list_keeps_its_disk() {
+    assert_eq!(trial::run(4_100_242_977, false).result.err().map(|failure| failure.text), None);
+}

@@ -274,6 +274,11 @@ impl Monitor {
         &self.configs[&self.in_force]
     }
 
+    /// Whether a server is the only voter of a list that is proposed or in force.
+    pub fn may_vote_alone(&self, server: usize) -> bool {
+        self.configs.range(self.in_force..).any(|(_, list)| list.voters().eq([server as i64 + 1]))
+    }
+
     /// A replica was stepped. True when something is served that was not served before.
     pub fn on_step(&mut self, server: usize, replica: &Replica, serving: bool) -> Held<bool> {
         if self.is_off {
