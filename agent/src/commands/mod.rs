@@ -3,6 +3,7 @@
 //! Commands use the server's modules; the server uses no command.
 
 pub mod tools;
+mod committed;
 pub mod backup;
 pub mod recover;
 pub mod offline;

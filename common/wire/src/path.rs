@@ -102,6 +102,11 @@ fn last_slash(path: &str) -> Option<usize> {
     path.bytes().rposition(|byte| byte == b'/')
 }
 
+/// Whether `inner` is `outer`, or a path below it.
+pub fn is_inside(outer: &str, inner: &str) -> bool {
+    outer == "/" || inner.strip_prefix(outer).is_some_and(|it| it.is_empty() || it.starts_with('/'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -19,6 +19,25 @@ pub fn without_errno(message: &str) -> Cow<'_, str> {
     Cow::Owned(plain)
 }
 
+/// A server's text for a terminal: control characters, and those that reverse the direction of
+/// text, are written as in JSON (`\u001b`).
+pub fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            true => shown.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => shown.push(c),
+        }
+    }
+    shown
+}
+
+/// Like [`printable`], but keeps tabs and the ends of lines.
+pub fn harmless(text: &str) -> String {
+    let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    text.replace("\r\n", "\n").split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,14 +3,7 @@
 //! A bare number has the unit of its option. The functions are value parsers for clap, which puts
 //! the option and the value before their errors.
 
-/// The units, in milliseconds.
-const UNITS: [(&[&str], f64); 5] = [
-    (&["ms"], 1.0),
-    (&["s", "sec"], 1000.0),
-    (&["m", "min"], 60_000.0),
-    (&["h"], 3_600_000.0),
-    (&["d"], 86_400_000.0),
-];
+use zk_wire::duration::with_units;
 
 /// Longest duration, in milliseconds. Up to here a float holds every whole number.
 const MS_MAX: f64 = 9e15;
@@ -46,20 +39,6 @@ fn parse(text: &str, bare_ms: f64, bare_unit: &str) -> Result<f64, String> {
             Err(format!("give a duration such as 500ms, 5s, 2m or 1h, or a number of {bare_unit}"))
         }
     }
-}
-
-/// The sum of parts like `1h` and `30m`, in milliseconds.
-fn with_units(mut text: &str) -> Option<f64> {
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut sum = None;
-    while !text.is_empty() {
-        let (number, rest) = text.split_at(text.find(|c| !is_number(c))?);
-        let (unit, rest) = rest.split_at(rest.find(is_number).unwrap_or(rest.len()));
-        let (_, ms) = UNITS.iter().find(|(names, _)| names.contains(&unit.trim()))?;
-        *sum.get_or_insert(0.0) += number.parse::<f64>().ok()? * ms;
-        text = rest;
-    }
-    sum
 }
 
 #[cfg(test)]

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use zk_wire::Code;
+use zk_wire::path::is_inside;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::output::progress::Progress;
 use crate::session::conn::Conn;
 use crate::session::context::{Context, join};
 use crate::tree::copy::{
-    Copy, Kind, close_other, differences, is_inside, other, print_counts, side, survey, transfer,
+    Copy, Kind, close_other, differences, other, print_counts, side, survey, transfer,
 };
 use crate::tree::subtree::{at, relative};
 use crate::tree::walk;

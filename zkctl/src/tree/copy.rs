@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use zk_wire::path::is_inside;
 use zkclient::calls::Mode;
 
 use crate::base::failure::{Failure, Result};
@@ -96,10 +97,6 @@ pub fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, 
         ctx.go_on()
     })?;
     Ok((counters, ephemeral))
-}
-
-pub fn is_inside(outer: &str, inner: &str) -> bool {
-    outer == "/" || inner == outer || inner.starts_with(&format!("{outer}/"))
 }
 
 /// Copies the subtree.
