@@ -60,6 +60,8 @@ pub struct Config {
     pub several_addresses: bool,
     /// Whether txns carry a digest of the tree (`digest.enabled`).
     pub digest_enabled: bool,
+    /// Whether txns name their author: a history is kept (`agent.historyHours`).
+    pub logs_authors: bool,
     /// Whether closeSession txns list the ephemerals (`closeSessionTxn.enabled`).
     pub close_session_paths: bool,
     /// A session with more ephemerals ends in several txns (`agent.ephemeralsPerTxnMax`); 1 at least.
@@ -154,6 +156,7 @@ impl Default for Config {
             standalone_enabled: true,
             several_addresses: false,
             digest_enabled: true,
+            logs_authors: true,
             close_session_paths: true,
             ephemerals_per_txn_max: 10_000,
             listed_at_once_max: 50_000,

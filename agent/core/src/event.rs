@@ -87,9 +87,11 @@ pub enum Event<'a> {
         bytes_max: u64,
     },
     /// The settings were read again.
-    HoldLimit {
+    SettingsRead {
         /// The new `Config::hold_ms`.
-        ms: i64,
+        hold_ms: i64,
+        /// The new `Config::logs_authors`.
+        logs_authors: bool,
     },
     /// The last process has handed over these connections. It is the first event, or does not come.
     Adopted {

@@ -7,6 +7,7 @@
 //! header: clientId i64, cxid i32, zxid i64, time i64, type i32     32 bytes
 //! body:   by type, see `Body`
 //! digest: version i32 (2), treeDigest i64                          12 bytes, may be missing
+//! author: "zkby", length u16, UTF-8                                ours, only after a digest
 //! ```
 
 use std::borrow::Cow;
@@ -21,6 +22,9 @@ pub const RESUME_XID: i32 = -1000;
 
 /// Version of the digest that we write and compare.
 pub const DIGEST_VERSION: i32 = 2;
+
+/// What the author of a txn begins with.
+pub const AUTHOR_MARK: [u8; 4] = *b"zkby";
 
 /// The header of a txn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,12 +133,20 @@ pub struct Txn<'a> {
     pub body: Body<'a>,
     /// The digest of the tree after it, if the writer gave one of a version that we know.
     pub digest: Option<u64>,
+    /// The bytes after the digest.
+    rest: &'a [u8],
 }
 
 impl<'a> Txn<'a> {
     /// Whether it records that a client has returned to its session. It changes nothing.
     pub fn is_resume(&self) -> bool {
         self.header.cxid == RESUME_XID && matches!(self.body, Body::Error(Code::SESSION_MOVED))
+    }
+
+    /// The names and the address of the client that asked for it, if the leader has added them.
+    pub fn author(&self) -> Option<&'a str> {
+        let (length, text) = self.rest.strip_prefix(&AUTHOR_MARK)?.split_first_chunk()?;
+        str::from_utf8(text.get(..u16::from_be_bytes(*length).into())?).ok()
     }
 
     /// Reads a txn. Other bytes than a digest after the body are ignored, as by Apache's server.
@@ -146,7 +158,7 @@ impl<'a> Txn<'a> {
         if reader.rest().len() >= 12 && reader.int("TxnDigest.version")? == DIGEST_VERSION {
             digest = Some(reader.long("TxnDigest.treeDigest")? as u64);
         }
-        Ok(Txn { header, body, digest })
+        Ok(Txn { header, body, digest, rest: reader.rest() })
     }
 }
 

@@ -96,7 +96,8 @@ impl Server {
             self.step(Event::FileRead { members: &ensemble.members });
             self.on_list_read();
         }
-        self.step(Event::HoldLimit { ms: new.core.hold_ms });
+        let (hold_ms, logs_authors) = (new.core.hold_ms, new.core.logs_authors);
+        self.step(Event::SettingsRead { hold_ms, logs_authors });
         self.memory.tree_percent = new.tree_memory_percent;
         self.operators.reload(&new, &mut changes);
         self.clients.reload(&new, &mut changes);

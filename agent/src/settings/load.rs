@@ -299,6 +299,7 @@ fn core(
         // Any other value leaves it on, as in Apache's server.
         leader_serves: values.text("leaderServes") != Some("no"),
         repair: values.flag("agent.repair"),
+        logs_authors: values.int("agent.historyHours")? > 0,
         hold_ms: values.int("agent.holdMs")?,
         create2_in_multi: values.flag("agent.create2InMulti"),
         reconfig_enabled: values.flag("reconfigEnabled"),

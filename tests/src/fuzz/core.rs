@@ -10,6 +10,7 @@ use crate::drive::{Driver, Stimulus, chaos, load};
 /// A txn decodes or does not, and a loader that is given it takes or refuses it.
 pub fn txn(bytes: &[u8]) {
     let Ok(txn) = Txn::decode(bytes) else { return };
+    assert!(txn.author().is_none_or(|author| author.len() < bytes.len()));
     let mut loader = Loader::new(&Config::default());
     let _ = loader.txn(txn.header.zxid, bytes);
     loader.finish();

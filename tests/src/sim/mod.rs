@@ -203,6 +203,7 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         session_tag: (server + 1) as u8,
         seed: seed ^ server as u64,
         hold_ms: if plan.never_hold.contains(&server) { 0 } else { plan.hold_ms },
+        logs_authors: plan.logs_authors,
         tick_ms: 1000,
         session_timeout_min_ms: 2_000,
         session_timeout_max_ms: SESSION_MS_MAX,

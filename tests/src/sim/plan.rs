@@ -270,6 +270,8 @@ pub struct Plan {
     pub story: Story,
     /// `agent.holdMs`.
     pub hold_ms: i64,
+    /// Txns name their author. Their length changes a run, so the seeds of fixed tests have none.
+    pub logs_authors: bool,
     /// Servers for which that is 0. As leaders they log no resumes, like those of other versions.
     pub never_hold: Vec<usize>,
 }
@@ -285,10 +287,11 @@ const KINDS_WITHOUT_HOLDS: usize = 37;
 impl Plan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> Plan {
-        match Rng::new(seed ^ 0x4e1d).one_in(8) {
+        let plan = match Rng::new(seed ^ 0x4e1d).one_in(8) {
             true => Plan::held_clients(seed),
             false => Plan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed),
-        }
+        };
+        Plan { logs_authors: seed % 5 == 3, ..plan }
     }
 
     /// In every third run with changing lists, the operator also edits files while an order is pending.
@@ -422,6 +425,7 @@ impl Plan {
             certified: certified && !reconfigs,
             story: Story::None,
             hold_ms: 0,
+            logs_authors: false,
             never_hold: Vec::new(),
         }
     }
@@ -474,6 +478,7 @@ impl Plan {
             certified: false,
             story: Story::None,
             hold_ms: 3_000,
+            logs_authors: false,
             never_hold: Vec::new(),
         }
     }

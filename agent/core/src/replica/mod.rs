@@ -87,7 +87,9 @@ impl Replica {
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
-            Event::HoldLimit { ms } => config.hold_ms = ms,
+            Event::SettingsRead { hold_ms, logs_authors } => {
+                (config.hold_ms, config.logs_authors) = (hold_ms, logs_authors);
+            }
             Event::Adopted { head, conns } => self.on_adopted(now, (head, conns), effects),
             Event::HandingOver if ensemble.is_none() => {
                 let contact = Contact { epoch: 0, confirmed_ms: now.mono_ms };

@@ -1,6 +1,7 @@
 //! A txn in words and as JSON.
 
 use zk_core::txn::{Body, CreateTxn, Txn};
+use zk_wire::wording::printable;
 use zk_wire::{Acl, Op, Zxid};
 
 use super::json::{Json, quoted};
@@ -40,6 +41,9 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     if let Some(digest) = txn.digest {
         line.push_str(&format!(" digest={digest:#x}"));
     }
+    if let Some(author) = txn.author() {
+        line.push_str(&format!(" by={}", printable(&quoted(author))));
+    }
     line
 }
 
@@ -59,6 +63,9 @@ pub fn json_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
             put_fields(&mut json, &txn.body, data);
             if let Some(digest) = txn.digest {
                 json.text("digest", &format!("{digest:#x}"));
+            }
+            if let Some(author) = txn.author() {
+                json.text("by", author);
             }
         }
     }

@@ -25,6 +25,9 @@ pub const DATA: &[Key] = &[
     text("autopurge.purgeInterval").derived("on").does(
         "0 or less keeps everything; otherwise old files are deleted after each snapshot, \
          regardless of the interval (Apache's default is 0, which fills disks)"),
+    int("agent.historyHours", 0..=87_600).default("24").usual().reloads().ours().does(
+        "hours for which the log is kept as [history](HISTORY.md), deleted data included; with 0, \
+         only what a recovery needs is kept, and txns do not name their author"),
     switch("digest.enabled").default("true").usual().does(
         "txns and snapshots carry a digest of the tree"),
     switch("closeSessionTxn.enabled").default("true").does(

@@ -4,6 +4,7 @@
 //! pipeline knows nothing of connections or peers.
 
 mod sequencer;
+mod authors;
 mod write;
 mod ending;
 mod apply;
@@ -62,6 +63,7 @@ pub struct Pipeline {
     comparison: Comparison,
     /// Older txns have the digests of earlier leaders, and are not part of a comparison.
     compare_from: Zxid,
+    authors: authors::Authors,
     ending: ending::Ending,
     snapshots: snapshots::Snapshots,
     reaper: reaper::Reaper,
@@ -103,6 +105,7 @@ impl Pipeline {
             next_size_warning_ms: i64::MIN,
             comparison: Comparison::default(),
             compare_from: Zxid::ZERO,
+            authors: authors::Authors::default(),
             ending: ending::Ending::default(),
             snapshots: snapshots::Snapshots::new(config, replayed),
             reaper: reaper::Reaper::default(),

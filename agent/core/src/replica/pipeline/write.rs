@@ -259,12 +259,11 @@ impl Pipeline {
         let (next_epoch, apache) = (sequencer.next_epoch(), sequencer.has_apache_member());
         let zxid = self.next_zxid(sequencer.duty(), next_epoch);
         let (out, time_ms) = (&mut cx.effects.bytes, cx.now.wall_ms);
-        let start = out.len();
+        let (start, bytes_max) = (out.len(), txn_bytes_max(cx.config, apache));
         let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
         header.encode(out);
         // Each pending txn counts as if it added all its bytes. A create makes two changes.
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
-        let bytes_max = txn_bytes_max(cx.config, apache);
         let mut preparer = Preparer {
             end_max: start + bytes_max,
             is_too_large: false,
@@ -301,6 +300,7 @@ impl Pipeline {
                 self.outstanding.set_digest(digest);
                 if wanted && cx.config.digest_enabled {
                     encode_digest(out, digest);
+                    self.authors.encode(cx.config, ids, apache, out);
                 }
             }
         }

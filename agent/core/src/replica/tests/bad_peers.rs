@@ -259,7 +259,8 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
         let digest_bytes = 12;
         txn[..txn.len() - digest_bytes].ends_with(&WAS_CREATE2)
     };
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    // Without its author a txn ends with the digest.
+    let mut bed = Testbed::with(&[1, 2, 3], |config| config.logs_authors = false);
     assert!(is_hidden(&mut bed, "/a"));
     let (peer, mut info, mut bytes) = (PeerId(PeerId::ACCEPTED + 1_000), Vec::new(), Vec::new());
     info.put_long(4);

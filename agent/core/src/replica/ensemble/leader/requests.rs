@@ -71,6 +71,7 @@ impl Leader {
         let owner = self.owner(peer);
         let up = &mut Leading { leader: self, peers };
         if op == Op::CREATE_SESSION {
+            let write = Write::new(write.request, session);
             pipeline.create_session(cx, up, write, body.int("createSession.timeout")?);
             return Ok(());
         }

@@ -1,0 +1,131 @@
+//! Adds its author to a txn: the client's names, joined by commas, then a space and its address.
+//!
+//! Every txn of a client has them, so any part of the log can be read alone. They hold no hash and no
+//! password.
+
+use std::collections::BTreeMap;
+
+use zk_wire::Id;
+
+use crate::config::Config;
+use crate::hash::hash;
+use crate::txn::AUTHOR_MARK;
+
+/// Longer names and addresses are cut. With the space they make 250 bytes.
+const NAMES_BYTES_MAX: usize = 200;
+const ADDRESS_BYTES_MAX: usize = 49;
+/// Digest identities that are remembered; then all are forgotten.
+const KNOWN_MAX: usize = 16_384;
+/// Stands for a digest identity without a user's name.
+const NAMELESS: &str = "(digest)";
+
+#[derive(Debug, Default)]
+pub(super) struct Authors {
+    /// By the hash of a digest identity: the length of its user's name, or 0 if that must not be shown.
+    known: BTreeMap<u64, usize>,
+}
+
+impl Authors {
+    /// Appends the author to a txn that ends with its digest, unless a member may be Apache's: that one may
+    /// drop these bytes, and the logs would differ.
+    #[inline]
+    pub fn encode(&mut self, config: &Config, ids: &[Id], apache: bool, out: &mut Vec<u8>) {
+        if !config.logs_authors || apache || ids.is_empty() {
+            return;
+        }
+        let [z, k, b, y] = AUTHOR_MARK;
+        out.extend_from_slice(&[z, k, b, y, 0, 0]);
+        let start = out.len();
+        match ids {
+            [only] if only.scheme() == "ip" => put_cut(out, only.id(), ADDRESS_BYTES_MAX),
+            _ => self.put_all(config, ids, out),
+        }
+        out[start - 1] = u8::try_from(out.len() - start).expect("the texts were cut");
+    }
+
+    #[inline(never)]
+    fn put_all(&mut self, config: &Config, ids: &[Id], out: &mut Vec<u8>) {
+        let (start, mut address, mut is_super) = (out.len(), None, false);
+        for id in ids {
+            // With less, a comma and a character may not fit.
+            let has_room = out.len() - start + 5 <= NAMES_BYTES_MAX;
+            let name = match id.scheme() {
+                "x509" | "sasl" if has_room => id.id(),
+                "digest" if has_room => self.user(config, id.id()),
+                scheme => {
+                    address = address.or((scheme == "ip").then(|| id.id()));
+                    is_super |= scheme == "super";
+                    continue;
+                }
+            };
+            out.extend((out.len() > start).then_some(b','));
+            put_cut(out, name, start + NAMES_BYTES_MAX - out.len());
+        }
+        if is_super && out.len() == start {
+            out.extend_from_slice(b"super");
+        }
+        if let Some(address) = address {
+            out.extend((out.len() > start).then_some(b' '));
+            put_cut(out, address, ADDRESS_BYTES_MAX);
+        }
+    }
+
+    /// The user of `user:hash`. After a login without a colon, that part is the whole secret.
+    fn user<'i>(&mut self, config: &Config, id: &'i str) -> &'i str {
+        if self.known.len() == KNOWN_MAX {
+            self.known.clear();
+        }
+        let length = self.known.entry(hash(config.seed, id.as_bytes())).or_insert_with(|| {
+            let (user, hash) = id.split_once(':').unwrap_or_default();
+            let of_user = config.password_digest.map(|digest| digest(user.as_bytes()));
+            // Another length means that the client's server has another algorithm.
+            of_user.filter(|it| it.len() == hash.len() && it != hash).map_or(0, |_| user.len())
+        });
+        id.get(..*length).filter(|user| !user.is_empty()).unwrap_or(NAMELESS)
+    }
+}
+
+#[inline]
+fn put_cut(out: &mut Vec<u8>, text: &str, bytes_max: usize) {
+    let mut end = text.len().min(bytes_max);
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    out.extend_from_slice(&text.as_bytes()[..end]);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn author(ids: &[(&str, &str)]) -> String {
+        let digest = |login: &[u8]| format!("hash{}", login.len());
+        let config = Config { password_digest: Some(digest), ..Config::default() };
+        let ids = Vec::from_iter(ids.iter().map(|(scheme, id)| Id::new(scheme, id)));
+        let mut out = Vec::new();
+        Authors::default().encode(&config, &ids, false, &mut out);
+        assert_eq!(out[..6], [b'z', b'k', b'b', b'y', 0, (out.len() - 6) as u8]);
+        String::from_utf8(out.split_off(6)).unwrap()
+    }
+
+    #[test]
+    fn names_come_before_the_address_and_hold_no_secret() {
+        let ip = ("ip", "10.0.0.7");
+        assert_eq!(author(&[ip]), "10.0.0.7");
+        assert_eq!(author(&[ip, ("digest", "ann:hash9"), ("sasl", "bob")]), "ann,bob 10.0.0.7");
+        assert_eq!(author(&[("super", ""), ("x509", "CN=a"), ip]), "CN=a 10.0.0.7");
+        assert_eq!(author(&[("super", ""), ("other", "token")]), "super");
+        for id in ["secret:hash6", ":hash7", "secret:longer6", "secret"] {
+            assert_eq!(author(&[ip, ("digest", id)]), "(digest) 10.0.0.7");
+        }
+    }
+
+    #[test]
+    fn long_names_are_cut_between_characters_and_the_address_stays() {
+        for length in 0..210 {
+            let (first, wide) = ("a".repeat(length), "密".repeat(100));
+            let found = author(&[("sasl", &first), ("sasl", &wide), ("sasl", "c"), ("ip", "::1")]);
+            assert!(found.ends_with(" ::1") && (200..=204).contains(&found.len()), "{found}");
+        }
+    }
+}
