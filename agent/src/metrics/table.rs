@@ -189,6 +189,7 @@ metrics! {
             "Free space on the filesystem of dataDir and of dataLogDir.";
         zk_agent_disk_size_bytes: Gauge(dir) "The size of those filesystems.";
         zk_agent_last_snapshot_timestamp_seconds: Gauge() "When the newest snapshot was written.";
+        zk_agent_history_seconds: Gauge() "How far back the history of this server reaches.";
         zk_agent_snapshot_failures_total: Counter() "Snapshots that could not be written.";
         zk_agent_repairs_total: Counter()
             "Times that this server has replaced damaged files or a wrong tree.";

@@ -139,6 +139,7 @@ impl Server {
         self.poll(events)?;
         self.take_disk_reports();
         self.take_reloaded();
+        self.disk.purge_if_due(self.now.mono_ms);
         self.serve_peers();
         if self.may_serve() {
             self.clients.table.take_reports();

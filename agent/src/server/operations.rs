@@ -98,6 +98,7 @@ impl Server {
         }
         let (hold_ms, logs_authors) = (new.core.hold_ms, new.core.logs_authors);
         self.step(Event::SettingsRead { hold_ms, logs_authors });
+        self.disk.limit_history(new.disk.history);
         self.memory.tree_percent = new.tree_memory_percent;
         self.operators.reload(&new, &mut changes);
         self.clients.reload(&new, &mut changes);

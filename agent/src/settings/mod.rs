@@ -168,8 +168,18 @@ pub struct DiskSettings {
     pub sync_warning_ms: i64,
     /// Snapshots to keep; `None` for all.
     pub snapshots_kept: Option<u32>,
+    pub history: HistoryLimits,
     /// Whether missing directories are created.
     pub create_directories: bool,
+}
+
+/// What is kept beyond the needs of a recovery. With 0 in either field, nothing is.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HistoryLimits {
+    /// How far back the history is to reach.
+    pub age_ms: i64,
+    /// The size of its files.
+    pub bytes_max: u64,
 }
 
 /// The token bucket in front of handshakes (Apache's "BlueThrottle").

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Once;
 
@@ -194,6 +195,11 @@ pub fn space(path: &Path) -> io::Result<(u64, u64)> {
     let found = nix::sys::statvfs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
     Ok((bytes(found.blocks_available()), bytes(found.blocks())))
+}
+
+/// When a file was last written, in ms since 1970.
+pub fn modified_ms(file: &std::fs::Metadata) -> i64 {
+    file.mtime().saturating_mul(1000).saturating_add(file.mtime_nsec() / 1_000_000)
 }
 
 /// The sum of the sizes of a directory's files; 0 if it is unreadable.

@@ -49,7 +49,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     // Several snapshots fall into a run of a minute; a large tree keeps the default.
     let snapshots = format!("snapCount={}", (options.znodes / 5).clamp(2000, 100_000));
     let members = vec![(Kind::Ours, "participant"); options.servers];
-    let mut ensemble = Ensemble::start(&members, &[&snapshots]);
+    // The default history would still grow at the end of a short run.
+    let mut ensemble = Ensemble::start(&members, &[&snapshots, "agent.historyMaxMb=64"]);
     ensemble.wait_until("all servers serve", |all| {
         (0..options.servers).all(|at| all.mode(at).is_some())
     });

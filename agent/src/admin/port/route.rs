@@ -16,6 +16,7 @@ use crate::metrics::exposition::Exposition;
 use crate::metrics::table::Metric;
 use crate::metrics::{apache, own};
 use crate::service::logging;
+use crate::sys::clock;
 
 /// What a request or a connection books on the pace: 250 of them pass in a second.
 pub const COST: Duration = Duration::from_millis(4);
@@ -201,6 +202,10 @@ fn metrics(shared: &Shared, request: &Request) -> Outcome {
     drop(window);
     own::write(&mut out, &metrics);
     own::write_disk(&mut out, &shared.data_dir, &shared.log_dir, snapshot.map(|(_, at_s, _)| at_s));
+    if let Some(at_ms) = shared.queries.ask(|view| view.disk.snapshots.history_begins_ms())? {
+        let reach_s = clock::now().wall_ms.saturating_sub(at_ms).max(0) / 1000;
+        out.begin(Metric::zk_agent_history_seconds).sample(&[], reach_s as f64);
+    }
     own::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
         .secured

@@ -16,7 +16,7 @@ use zk_wire::Zxid;
 
 use super::log_file::{BLOCK_BYTES, LogFile, is_refusal};
 use super::scan::{SegmentFile, part_above};
-use super::segment::{HEADER_BYTES, Header, RECORDS_START, SegmentInfo};
+use super::segment::{HEADER_BYTES, Header, RECORDS_START, SEGMENT_BYTES_MAX, SegmentInfo};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::sys::file::{allocate, is_full, random_u64, sync_dir, write_in_place};
 use crate::worker::{Task, Wake, Worker};
@@ -27,7 +27,7 @@ pub const RETRY: Duration = Duration::from_secs(1);
 const ZEROS_BYTES: usize = 1 << 20;
 /// Pause after each `ZEROS_BYTES`, so that the log's syncs are not delayed.
 const PAUSE: Duration = Duration::from_millis(3);
-/// Used-up segments that are kept for the next ones.
+/// Used-up segments that are kept for the next ones, beside [`Release::spare_bytes`].
 const SPARES_MAX: usize = 2;
 
 /// A segment without records, durable under its final name.
@@ -38,6 +38,17 @@ pub struct EmptySegment {
     /// Open for the log.
     pub file: LogFile,
     pub header: Header,
+}
+
+/// What may go after a purge of snapshots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Release {
+    /// The segments that hold no txn above this one.
+    pub through: Zxid,
+    /// Files remain that only the history needs. While they do, the disk does not count as full.
+    pub has_history: bool,
+    /// Room for more spares than usual.
+    pub spare_bytes: u64,
 }
 
 /// A directory of segments, with the options that all of them share.
@@ -190,6 +201,7 @@ pub struct SegmentAllocator {
 #[derive(Default)]
 struct Flags {
     full: AtomicBool,
+    wants_room: AtomicBool,
     hurry: AtomicBool,
 }
 
@@ -199,7 +211,7 @@ enum Order {
     /// The log continues in this segment.
     Used(SegmentInfo),
     First(Zxid),
-    Release(Zxid),
+    Release(Release),
     Close,
 }
 
@@ -221,6 +233,7 @@ impl SegmentAllocator {
             spares,
             flags: flags.clone(),
             retry: None,
+            has_history: false,
             closing: false,
         };
         Ok(SegmentAllocator { worker: Worker::start("zk-log-next", task, wake)?, flags })
@@ -229,6 +242,12 @@ impl SegmentAllocator {
     /// Whether the last attempt to make the next segment failed.
     pub fn is_full(&self) -> bool {
         self.flags.full.load(Ordering::Acquire)
+    }
+
+    /// Whether the history must make room for the next segment. It is true once for each attempt.
+    pub fn take_need_for_room(&self) -> bool {
+        let flag = &self.flags.wants_room;
+        flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
     }
 
     /// Requests the next segment; once before each [`SegmentAllocator::take`].
@@ -264,9 +283,9 @@ impl SegmentAllocator {
         self.worker.order(Order::First(zxid));
     }
 
-    /// Recycles or removes all segments that hold no txn above `zxid`.
-    pub fn release(&self, zxid: Zxid) {
-        self.worker.order(Order::Release(zxid));
+    /// Recycles or removes old segments.
+    pub fn release(&self, release: Release) {
+        self.worker.order(Order::Release(release));
     }
 
     /// From now on [`SegmentAllocator::take`] does not wait for free space.
@@ -284,6 +303,7 @@ struct Allocation {
     flags: Arc<Flags>,
     /// When to try again to make a segment, with its serial number and size.
     retry: Option<(Instant, u64, u64)>,
+    has_history: bool,
     closing: bool,
 }
 
@@ -297,10 +317,10 @@ impl Task for Allocation {
             Order::Make(serial, size) => return self.attempt(serial, size),
             Order::Used(segment) => self.segments.push(segment),
             Order::First(zxid) => _ = self.segments.last_mut()?.first.get_or_insert(zxid),
-            Order::Release(zxid) => {
-                let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
-                let gone = self.segments.drain(..part_above(&firsts, zxid)).collect();
-                self.spares.extend(clear(&self.site, gone, self.spares.len()));
+            Order::Release(release) => {
+                self.release(release);
+                // A segment that waits for room may have it now.
+                return self.on_deadline();
             }
             Order::Close => {
                 self.closing = true;
@@ -321,11 +341,23 @@ impl Task for Allocation {
 }
 
 impl Allocation {
+    fn release(&mut self, release: Release) {
+        self.has_history = release.has_history;
+        let spares_max = SPARES_MAX + (release.spare_bytes / SEGMENT_BYTES_MAX) as usize;
+        let excess = self.spares.len().saturating_sub(spares_max);
+        self.spares.drain(..excess).for_each(|spare| remove_spare(&spare));
+        let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
+        let gone = self.segments.drain(..part_above(&firsts, release.through)).collect();
+        self.spares.extend(clear(&self.site, gone, spares_max - self.spares.len()));
+    }
+
     fn attempt(&mut self, serial: u64, size: u64) -> Option<Option<EmptySegment>> {
         let made = self.make_or_recycle(serial, size);
-        match (&made, self.flags.full.swap(made.is_err(), Ordering::AcqRel)) {
+        let wants_room = self.has_history && made.as_ref().is_err_and(is_full);
+        self.flags.wants_room.store(wants_room, Ordering::Relaxed);
+        match (&made, self.flags.full.swap(made.is_err() && !wants_room, Ordering::AcqRel)) {
             (Ok(_), true) => log::info!("disk: there is room for the next log segment again"),
-            (Err(error), false) => {
+            (Err(error), false) if !wants_room => {
                 log::error!("disk: no room for the next log segment error=\"{error}\"");
             }
             _ => {}
@@ -343,8 +375,8 @@ impl Allocation {
         }
         self.spares.retain(|spare| {
             let large = fs::metadata(spare).is_ok_and(|meta| meta.len() >= size);
-            if !large && let Err(error) = fs::remove_file(spare) {
-                log::warn!("disk: cannot remove {} error=\"{error}\"", spare.display());
+            if !large {
+                remove_spare(spare);
             }
             large
         });
@@ -365,10 +397,16 @@ impl Allocation {
     }
 }
 
-/// Keeps the newest few as spares and removes the others. The oldest goes first, durably, so that
+fn remove_spare(spare: &Path) {
+    if let Err(error) = fs::remove_file(spare) {
+        log::warn!("disk: cannot remove {} error=\"{error}\"", spare.display());
+    }
+}
+
+/// Keeps the newest `spares` as such, and removes the others. The oldest goes first, durably, so that
 /// the serial numbers never have a hole. After a failure the rest stays until a later start.
 fn clear(site: &SegmentDir, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
-    let removed = gone.len().saturating_sub(SPARES_MAX.saturating_sub(spares));
+    let removed = gone.len().saturating_sub(spares);
     let mut kept = Vec::new();
     for (index, segment) in gone.iter().enumerate() {
         let result = if index < removed {
@@ -408,12 +446,12 @@ mod tests {
         let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
         allocator.note_first(Zxid(9));
-        allocator.release(Zxid(7));
+        allocator.release(Release { through: Zxid(7), ..Release::default() });
         allocator.request(3, 1 << 19);
         let third = allocator.take(3, 1 << 19).unwrap();
         assert_ne!(third.header.size, 1 << 20, "segment 1 holds txn 8 and must stay");
         allocator.note_first(Zxid(10));
-        allocator.release(Zxid(9));
+        allocator.release(Release { through: Zxid(9), ..Release::default() });
         // The thread handles the release first, so it recycles one of the two released segments.
         allocator.request(4, 1 << 19);
         let fourth = allocator.take(4, 1 << 19).unwrap();

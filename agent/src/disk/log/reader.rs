@@ -236,6 +236,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
+    use crate::disk::log::allocator::Release;
     use crate::disk::testing::{Log, no_wake, recover_all, txn};
     use crate::testing::PATIENCE;
     use crate::worker::Worker;
@@ -327,7 +328,7 @@ mod tests {
         log.write(1..=6000, TXN_BYTES);
         let reading = Reading::start(&test);
         assert_eq!(zxids(&reading.ask(1, 6000).unwrap())[0], 2);
-        log.writer.purge(Zxid(5500));
+        log.writer.purge(Release { through: Zxid(5500), ..Release::default() });
         let dir = test.path().join("zk-agent");
         let deadline = std::time::Instant::now() + PATIENCE;
         while list_segments(&dir).unwrap()[0].0 == 1 {

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
-use super::allocator::{EmptySegment, RETRY, SegmentAllocator, SegmentDir};
+use super::allocator::{EmptySegment, RETRY, Release, SegmentAllocator, SegmentDir};
 use super::busy::Busy;
 use super::log_file::LogFile;
 use super::record::{self, Kind};
@@ -265,9 +265,14 @@ impl LogWriter {
         }
     }
 
-    /// Recycles or removes the segments that hold nothing above `zxid`, in the background.
-    pub fn purge(&self, zxid: Zxid) {
-        self.allocator.release(zxid);
+    /// Recycles or removes old segments, in the background.
+    pub fn purge(&self, release: Release) {
+        self.allocator.release(release);
+    }
+
+    /// Whether the history must make room for the next segment.
+    pub fn take_need_for_room(&self) -> bool {
+        self.allocator.take_need_for_room()
     }
 
     /// Bytes of the newest segment without records.

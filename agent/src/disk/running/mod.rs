@@ -31,7 +31,8 @@ use super::recovery::rewrite::{Rewrite, replace_and_set_aside, replace_history};
 use super::running::epoch_writer::EpochWriter;
 use super::running::provenance_writer::ProvenanceWriter;
 use super::running::snapshotter::{SnapshotEnd, SnapshotOptions, SnapshotWriter};
-use crate::settings::Settings;
+use super::snapshots::purge::Retention;
+use crate::settings::{HistoryLimits, Settings};
 use crate::sys::file::dir_bytes;
 use crate::worker::{Pool, Wake, Worker};
 
@@ -141,10 +142,11 @@ impl Disk {
         config: Config,
         wake: &Wake,
     ) -> Result<Disk, DiskError> {
+        let kept = settings.disk.snapshots_kept.map_or(usize::MAX, |count| count as usize);
         let options = SnapshotOptions {
             dir: dir.data().to_owned(),
             cluster: dir.identity().cluster,
-            keep: settings.disk.snapshots_kept.map_or(usize::MAX, |count| count as usize),
+            retention: Retention::new(&dir, kept, settings.disk.history),
         };
         let snapshots = SnapshotWriter::start(options.clone(), wake);
         let mut disk = Disk {
@@ -251,6 +253,20 @@ impl Disk {
                 reason.take().map(|error| DiskReport::Log(Report::Failed { error }))
             }
             _ => report,
+        }
+    }
+
+    /// Changes the limits of the history.
+    pub fn limit_history(&mut self, limits: HistoryLimits) {
+        self.options.retention.history = limits;
+        self.snapshots.want_purge(limits);
+    }
+
+    /// Lets the history shrink, when its limits or the room on the disk call for that.
+    #[inline]
+    pub fn purge_if_due(&mut self, now_ms: i64) {
+        if let Log::Open(log) = &self.log {
+            self.snapshots.purge_if_due(log, now_ms);
         }
     }
 
@@ -390,11 +406,10 @@ impl Disk {
         let failure = match (!self.reports.is_empty()).then(|| self.reports.remove(0)) {
             Some(Report::Failed { error }) => error,
             Some(report) => return Some(DiskReport::Log(report)),
-            None => match self.snapshots.next_end()? {
+            None => match self.snapshots.next_end(self.log.writer())? {
                 SnapshotEnd::Failed(error) => return Some(DiskReport::SnapshotFailed(error)),
-                SnapshotEnd::Taken(zxid, oldest_kept) => {
-                    // The log stays in its segment: a new one would leave this one half empty.
-                    self.log.writer()?.purge(oldest_kept);
+                SnapshotEnd::Taken(zxid) => {
+                    self.log.writer()?;
                     return Some(DiskReport::SnapshotTaken(zxid));
                 }
                 SnapshotEnd::Received(zxid) => match self.close_log() {
@@ -488,6 +503,7 @@ impl Disk {
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
         self.seen = log.stats();
         self.log = Log::Open(log);
+        self.snapshots.want_purge(self.options.retention.history);
         Ok(())
     }
 

@@ -2,4 +2,5 @@
 
 pub mod snapshot;
 pub mod ahead;
+mod bases;
 pub mod purge;

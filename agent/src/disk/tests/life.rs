@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares};
+use crate::disk::snapshots::purge::{Retention, Room};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{Log, assert_txns, recover_all, txn};
 use crate::disk::{DiskError, Report};
@@ -71,8 +72,8 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     for round in 0..8i64 {
         log.write(round * 100 + 1..=round * 100 + 100, 8000);
         take_snapshot(test.path(), round * 100 + 100, cluster);
-        let oldest = crate::disk::snapshots::purge::purge_snapshots(dir.data(), 3).unwrap();
-        log.writer.purge(oldest);
+        let kept = Retention::new(&dir, 3, Default::default()).purge(Room::Enough, 0).unwrap();
+        log.writer.purge(kept.log);
     }
     log.write(801..=801, 8000);
     let deadline = Instant::now() + PATIENCE;

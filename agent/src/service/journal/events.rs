@@ -16,6 +16,7 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0x9b0e7c8d_8dd8594c_882a80ee_f7b47ec6, "server: snapshot_failed"),
     (0x41e75321_15c45567_9caaf7f3_b7ba1e7d, "snapshot: taken"),
     (0xa98a1611_75295444_a61413c9_07199775, "disk: slow_sync"),
+    (0xeb6843be_a29940b4_872378de_c8b428e9, "disk: history_shortened"),
     (0x7590d178_3a3458a0_99b28073_5097c79c, "disk: no room"),
     (0x1df95996_9d2f53c9_89e87d0e_635624b1, "disk: there is room"),
     (0xdea397f5_eb685837_a0493ce7_02be0052, "the log has no room"),

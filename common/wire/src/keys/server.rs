@@ -28,6 +28,8 @@ pub const DATA: &[Key] = &[
     int("agent.historyHours", 0..=87_600).default("24").usual().reloads().ours().does(
         "hours for which the log is kept as [history](HISTORY.md), deleted data included; with 0, \
          only what a recovery needs is kept, and txns do not name their author"),
+    int("agent.historyMaxMb", 0..=i32::MAX as i64).default("1024").usual().reloads().ours().does(
+        "MiB of log and snapshots that are kept for the history, beyond what a recovery needs"),
     switch("digest.enabled").default("true").usual().does(
         "txns and snapshots carry a digest of the tree"),
     switch("closeSessionTxn.enabled").default("true").does(

@@ -1,0 +1,95 @@
+//! Chooses the old snapshots that are kept for the history. No file is touched here.
+//!
+//! A *base* is a state from which the log can be replayed. The history begins at the oldest one, and is
+//! given up base by base. They are a quarter of either limit apart.
+
+use zk_wire::Zxid;
+
+use crate::settings::HistoryLimits;
+
+/// The parts into which bases divide the limits.
+pub const PARTS: u32 = 4;
+
+/// A snapshot, or the empty tree before the first txn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Base {
+    pub zxid: Zxid,
+    pub time_ms: i64,
+    pub file_bytes: u64,
+    /// The segments that it needs, and that a recovery does not need.
+    pub log_bytes: u64,
+}
+
+/// The bases to keep of `older`, oldest first. `needed_ms` is the time of the oldest snapshot that is
+/// kept for recovery.
+pub fn choose(older: &[Base], needed_ms: i64, limits: HistoryLimits, now_ms: i64) -> Vec<Base> {
+    if limits.age_ms == 0 || limits.bytes_max == 0 {
+        return Vec::new();
+    }
+    let rests = (0..older.len()).map(|first| &older[first..]);
+    let fresh = rests.filter(|rest| now_ms < expiry_ms(rest, needed_ms, limits));
+    let mut spread = fresh.map(|rest| spread(rest, limits));
+    spread.find(|bases| bytes(bases) <= limits.bytes_max).unwrap_or_default()
+}
+
+/// The most of these bases that take less room. Giving up the empty tree alone may free nothing.
+pub fn shortened(bases: &[Base]) -> &[Base] {
+    let mut rests = (1..bases.len()).map(|first| &bases[first..]);
+    rests.find(|rest| bytes(rest) < bytes(bases)).unwrap_or_default()
+}
+
+/// When the first base may go, because the next state is old enough.
+pub fn expiry_ms(bases: &[Base], needed_ms: i64, limits: HistoryLimits) -> i64 {
+    bases.get(1).map_or(needed_ms, |next| next.time_ms).saturating_add(limits.age_ms)
+}
+
+/// The room that these bases take with their log.
+pub fn bytes(bases: &[Base]) -> u64 {
+    bases.iter().map(|base| base.file_bytes).chain(bases.first().map(|it| it.log_bytes)).sum()
+}
+
+fn spread(all: &[Base], limits: HistoryLimits) -> Vec<Base> {
+    let mut kept = all.to_vec();
+    kept.dedup_by(|next, last| {
+        next.time_ms.abs_diff(last.time_ms) < limits.age_ms as u64 / u64::from(PARTS)
+            && last.log_bytes.abs_diff(next.log_bytes) < limits.bytes_max / u64::from(PARTS)
+    });
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_core::hash::Rng;
+
+    use super::*;
+
+    #[test]
+    fn a_shortened_history_takes_less_room() {
+        let base =
+            |(file_bytes, log_bytes)| Base { zxid: Zxid::ZERO, time_ms: 0, file_bytes, log_bytes };
+        let bases = [(0, 90), (5, 90), (5, 40)].map(base);
+        assert_eq!((shortened(&bases), shortened(&bases[2..])), (&bases[2..], &[][..]));
+    }
+
+    /// Goal: at any pace of writes the size is never exceeded, and one of the limits is used up.
+    #[test]
+    fn the_history_stays_within_its_limits_and_reaches_one_of_them() {
+        let limits = HistoryLimits { age_ms: 1000, bytes_max: 1000 };
+        for seed in 0..200 {
+            let (mut rng, mut bases, mut now_ms) = (Rng::new(seed), Vec::new(), 0);
+            let (step_ms, step_bytes) = (10 + rng.below(40), rng.below(50));
+            for zxid in 0..500 {
+                bases.push(Base { zxid: Zxid(zxid), time_ms: now_ms, file_bytes: 5, log_bytes: 0 });
+                now_ms += rng.below(step_ms) as i64;
+                let written = rng.below(step_bytes);
+                bases.iter_mut().for_each(|base| base.log_bytes += written);
+                bases = choose(&bases, now_ms, limits, now_ms);
+                let (reach_ms, bytes) = (now_ms - bases[0].time_ms, bytes(&bases));
+                assert!(bytes <= 1000 && reach_ms <= 1300 && bases.len() <= 10, "seed {seed}");
+                assert!(reach_ms >= now_ms.min(1000) || bytes >= 690, "seed {seed}: {bases:?}");
+            }
+            assert_eq!(choose(&bases, now_ms, limits, now_ms + 1000), []);
+            assert_eq!(choose(&bases, now_ms, HistoryLimits { age_ms: 0, ..limits }, 0), []);
+        }
+    }
+}
