@@ -15,6 +15,7 @@ pub mod net;
 pub mod service;
 pub mod handover;
 pub mod disk;
+pub mod history;
 pub mod dynamic;
 pub mod metrics;
 pub mod admin;

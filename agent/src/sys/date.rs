@@ -72,6 +72,40 @@ impl Date {
     }
 }
 
+/// Parses a time of RFC 3339, such as `2026-07-06T12:00:00.5+02:00`, into ms since 1970.
+pub fn parse_rfc3339(text: &str) -> Option<i64> {
+    let text = text.to_ascii_uppercase().replace(' ', "T");
+    let number = |text: &str, at: usize, length: usize| -> Option<i64> {
+        text.get(at..at + length).filter(|it| it.bytes().all(|b| b.is_ascii_digit()))?.parse().ok()
+    };
+    let (local, rest) = text.split_at_checked(19)?;
+    let [month, day, hour, minute, second] = [5, 8, 11, 14, 17].map(|at| number(local, at, 2));
+    // Years begin in March, as in `Date::from_ms`.
+    let year = number(local, 0, 4)? - i64::from(month? < 3);
+    let day_of_year = (153 * ((month? + 9) % 12) + 2) / 5 + day? - 1;
+    let days = year * 365 + year / 4 - year / 100 + year / 400 + day_of_year - 719_468;
+    let local_ms = (((days * 24 + hour?) * 60 + minute?) * 60 + second?) * 1000;
+    // This checks the separators, and that the day and the time exist.
+    Date::from_ms(local_ms).seconds().starts_with(local).then_some(())?;
+    let (fraction, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
+    let ms = match fraction.as_bytes() {
+        [] => 0,
+        [b'.', digits @ ..] if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) => {
+            number(&format!("{fraction}00"), 1, 3)?
+        }
+        _ => return None,
+    };
+    let east_minutes = match zone.as_bytes() {
+        b"Z" => 0,
+        [sign @ (b'+' | b'-'), _, _, b':', b'0'..=b'5', _] => {
+            let minutes = number(zone, 1, 2).filter(|it| *it < 24)? * 60 + number(zone, 4, 2)?;
+            if *sign == b'+' { minutes } else { -minutes }
+        }
+        _ => return None,
+    };
+    Some(local_ms + ms - east_minutes * 60_000)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

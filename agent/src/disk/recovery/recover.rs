@@ -273,7 +273,8 @@ fn load_newest(
     Ok(None)
 }
 
-fn load_one(
+/// Loads a snapshot, which must have this zxid and belong to this directory.
+pub(crate) fn load_one(
     path: &Path,
     zxid: Zxid,
     cluster: u128,

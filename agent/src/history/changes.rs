@@ -1,0 +1,82 @@
+//! What a txn has done to znodes.
+
+use zk_core::txn::{Body, Txn};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Create {
+        is_ephemeral: bool,
+    },
+    Set,
+    Acl,
+    Delete,
+    /// An ephemeral went with a session that its client has closed.
+    Closed,
+    /// An ephemeral went with a session that the servers have ended.
+    Expired,
+}
+
+impl Kind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Create { .. } => "create",
+            Kind::Set => "set",
+            Kind::Acl => "acl",
+            Kind::Delete => "delete",
+            Kind::Closed => "closed",
+            Kind::Expired => "expired",
+        }
+    }
+}
+
+/// The change of one znode.
+#[derive(Clone, Copy, Debug)]
+pub struct Change {
+    pub kind: Kind,
+    /// The version and the length of new data.
+    pub data: Option<(i32, usize)>,
+}
+
+/// Visits the changes of a txn with their paths, in order. A failed txn has none.
+pub fn each<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, Change)) {
+    // The servers' own txns have the xid 0. A few clients begin with it too.
+    let by_server = || txn.header.cxid == 0 && txn.author().is_none();
+    match &txn.body {
+        Body::Multi(list) if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {}
+        Body::Multi(list) => {
+            // So a session with many ephemerals ends.
+            let ends = by_server() && list.iter().all(|(_, it)| matches!(it, Body::Delete(_)));
+            for (path, change) in list.iter().filter_map(|(_, body)| of_body(body)) {
+                visit(path, if ends { Change { kind: Kind::Expired, ..change } } else { change });
+            }
+        }
+        Body::CloseSession(paths) => {
+            let kind = if by_server() { Kind::Expired } else { Kind::Closed };
+            paths.iter().flatten().for_each(|path| visit(path, Change { kind, data: None }));
+        }
+        body => of_body(body).into_iter().for_each(|(path, change)| visit(path, change)),
+    }
+}
+
+fn of_body<'t>(body: &'t Body<'_>) -> Option<(&'t str, Change)> {
+    let length = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len);
+    let (path, kind, data) = match body {
+        Body::Create(it) => {
+            (&it.path, Kind::Create { is_ephemeral: it.ephemeral }, Some((0, length(it.data))))
+        }
+        Body::SetData(path, data, version) => (path, Kind::Set, Some((*version, length(*data)))),
+        Body::SetAcl(path, ..) => (path, Kind::Acl, None),
+        Body::Delete(path) => (path, Kind::Delete, None),
+        _ => return None,
+    };
+    Some((path, Change { kind, data }))
+}
+
+/// The author of a txn for people: its names and address, or else its session.
+pub fn author(txn: &Txn<'_>) -> String {
+    match (txn.author().filter(|author| !author.is_empty()), txn.header.session) {
+        (Some(author), _) => author.to_owned(),
+        (None, 0) => "the server".to_owned(),
+        (None, session) => format!("session {session:#x}"),
+    }
+}

@@ -1,0 +1,140 @@
+//! Finds the newest run of deletions in a subtree: those of one session, without a long pause.
+//!
+//! Deletions that are a matter of routine do not count, so that they hide no accident: those of
+//! ephemerals, those by the servers, and that of a child which a txn creates only to raise a counter.
+
+use std::collections::{HashMap, HashSet};
+
+use zk_core::txn::{Body, Txn, TxnHeader};
+use zk_wire::path::is_inside;
+
+use super::changes::{self, Kind};
+use super::error::Result;
+use super::reader::History;
+
+/// A longer pause ends a run.
+const PAUSE_MS_MAX: u64 = 10_000;
+
+#[derive(Clone, Debug)]
+pub struct Run {
+    pub first: TxnHeader,
+    pub last_ms: i64,
+    pub author: String,
+    /// Writes in the subtree between its deletions. The state before the run lacks them.
+    pub writes_between: u64,
+    writes_before: u64,
+}
+
+#[derive(Default)]
+struct Finder {
+    /// The time of the first txn that was read.
+    first_ms: Option<i64>,
+    /// The last run of each session that is open, and of the session `newest`.
+    runs: HashMap<i64, Run>,
+    newest: i64,
+    is_newest_closed: bool,
+    /// The ephemerals of the subtree that were created within the history, and still exist.
+    ephemerals: HashSet<String>,
+    /// Writes to its other znodes so far.
+    writes: u64,
+}
+
+/// `None` if the history has no deletion at or below `root`.
+pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
+    let (mut finder, mut damage) = (Finder::default(), history.check_beginning().err());
+    for part in history.parts() {
+        match history.each(part, |txn| finder.on_txn(root, txn)) {
+            Err(error) if error.is_damage() => (finder, damage) = (Finder::default(), Some(error)),
+            read => read?,
+        }
+    }
+    let run = finder.runs.remove(&finder.newest);
+    // Damage matters unless the whole run is after it.
+    let is_whole = run.iter().zip(finder.first_ms).any(|(run, ms)| !run.may_precede(ms));
+    damage.filter(|_| !is_whole).map_or(Ok(run), Err)
+}
+
+impl Run {
+    /// Whether it may have begun before the history.
+    pub fn may_be_older(&self, history: &History<'_>) -> bool {
+        !history.is_from_first_txn() && self.may_precede(history.begins_ms)
+    }
+
+    fn may_precede(&self, time_ms: i64) -> bool {
+        self.first.time_ms.abs_diff(time_ms) <= PAUSE_MS_MAX
+    }
+}
+
+impl Finder {
+    fn on_txn(&mut self, root: &str, txn: &Txn<'_>) {
+        self.first_ms.get_or_insert(txn.header.time_ms);
+        let (session, writes_before, mut created) = (txn.header.session, self.writes, None);
+        changes::each(txn, |path, change| match change.kind {
+            _ if !is_inside(root, path) => {}
+            Kind::Create { is_ephemeral: true } => drop(self.ephemerals.insert(path.to_owned())),
+            Kind::Create { .. } => {
+                self.ephemerals.remove(path);
+                (self.writes, created) = (self.writes + 1, Some(path));
+            }
+            Kind::Set | Kind::Acl => self.writes += u64::from(!self.ephemerals.contains(path)),
+            Kind::Closed | Kind::Expired => drop(self.ephemerals.remove(path)),
+            Kind::Delete => {
+                if !self.ephemerals.remove(path) && session != 0 && created != Some(path) {
+                    self.on_deletion(txn, writes_before);
+                }
+            }
+        });
+        match txn.body {
+            Body::CloseSession(_) if session == self.newest => self.is_newest_closed = true,
+            Body::CloseSession(_) => drop(self.runs.remove(&session)),
+            _ => {}
+        }
+    }
+
+    fn on_deletion(&mut self, txn: &Txn<'_>, writes_before: u64) {
+        let TxnHeader { session, time_ms, .. } = txn.header;
+        if std::mem::take(&mut self.is_newest_closed) {
+            self.runs.remove(&self.newest);
+        }
+        let begin = || Run {
+            first: txn.header,
+            last_ms: time_ms,
+            author: changes::author(txn),
+            writes_between: 0,
+            writes_before,
+        };
+        let run = self.runs.entry(session).or_insert_with(begin);
+        if time_ms.abs_diff(run.last_ms) > PAUSE_MS_MAX {
+            *run = begin();
+        }
+        (run.last_ms, run.writes_between) = (time_ms, self.writes - run.writes_before);
+        self.newest = session;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::{Op, Writer, Zxid};
+
+    use super::*;
+
+    #[test]
+    fn a_run_is_of_one_session_and_ends_at_a_pause() {
+        let mut finder = Finder::default();
+        for (session, time_ms, path, first_ms) in [
+            (1, 0, "/app/a", 0),
+            (2, 5000, "/app/b", 5000),
+            (1, 10_000, "/app/c", 0),
+            (1, 15_000, "/apple", 0),
+            (0, 16_000, "/app/container", 0),
+            (1, 20_001, "/app", 20_001),
+        ] {
+            let mut bytes = Vec::new();
+            TxnHeader { session, cxid: 1, zxid: Zxid(1), time_ms, op: Op::DELETE }
+                .encode(&mut bytes);
+            bytes.put_string(path);
+            finder.on_txn("/app", &Txn::decode(&bytes).unwrap());
+            assert_eq!(finder.runs[&finder.newest].first.time_ms, first_ms, "{path}");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Why a search of the history has no answer.
+
+use std::io::ErrorKind;
+
+use zk_wire::Zxid;
+
+use super::moment::Moment;
+use crate::disk::DiskError;
+
+#[derive(Debug)]
+pub enum HistoryError {
+    /// The moment is older than the history, which begins after this zxid, at this time in ms.
+    TooEarly(Moment, Zxid, i64),
+    /// The first zxid is beyond the second, which is the newest.
+    TooLate(Zxid, Zxid),
+    /// The files do not give the exact tree before this zxid.
+    Inexact(Zxid),
+    /// The caller has ended the search.
+    Stopped,
+    Disk(DiskError),
+}
+
+pub type Result<T> = std::result::Result<T, HistoryError>;
+
+impl HistoryError {
+    /// Whether a segment lacks txns.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, HistoryError::Disk(error) if error.is_damage())
+    }
+
+    /// Whether this user may not read the files.
+    pub fn is_denied(&self) -> bool {
+        matches!(self, HistoryError::Disk(DiskError::Io { error, .. })
+            if error.kind() == ErrorKind::PermissionDenied)
+    }
+}
+
+impl From<DiskError> for HistoryError {
+    fn from(error: DiskError) -> HistoryError {
+        HistoryError::Disk(error)
+    }
+}
+
+impl std::fmt::Display for HistoryError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            HistoryError::TooEarly(moment, base, begins_ms) => write!(
+                f,
+                "{moment} is before the history, which begins {}, after zxid {base}; \
+                 agent.historyHours and agent.historyMaxMb decide how much is kept",
+                Moment::Time(*begins_ms)
+            ),
+            HistoryError::TooLate(zxid, last) => {
+                write!(f, "{zxid} is after this server's newest zxid, {last}; give an earlier one")
+            }
+            HistoryError::Inexact(zxid) => write!(
+                f,
+                "this server's files do not give the exact tree before {zxid}; ask another member"
+            ),
+            HistoryError::Stopped => {
+                f.write_str("the search takes too long; give a zxid, not a time")
+            }
+            HistoryError::Disk(error) if self.is_denied() => write!(f, "{error}; run it with sudo"),
+            // The usual remedy, a cut of the log, would give up all newer txns.
+            HistoryError::Disk(error) if error.is_damage() => {
+                write!(f, "{}; ask another member, or for another range of zxids", error.cause())
+            }
+            HistoryError::Disk(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for HistoryError {}

@@ -1,0 +1,179 @@
+//! Lists the newest changes of a znode or a subtree. It needs no tree.
+//!
+//! Segments are read from the newest to the oldest, until the list is full. A list has whole txns and
+//! no gap, so the next one can go on before it.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use zk_core::txn::{Body, Txn, TxnHeader};
+use zk_wire::Zxid;
+use zk_wire::path::is_inside;
+
+use super::changes::{self, Change};
+use super::error::{HistoryError, Result};
+use super::moment::Moment;
+use super::reader::{History, Search};
+use crate::json::{Json, object};
+
+/// A list ends with the txn that takes its paths and names above this size.
+const TEXT_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Query {
+    pub path: String,
+    /// Also the znodes below the path.
+    pub is_recursive: bool,
+    pub since: Option<Moment>,
+    pub before: Option<Moment>,
+    pub session: Option<i64>,
+    /// A list ends with the txn that brings it to this many changes; 1 at least.
+    pub limit: usize,
+}
+
+/// A txn with its changes that match.
+#[derive(Debug)]
+pub struct Entry {
+    pub header: TxnHeader,
+    pub author: String,
+    pub changes: Vec<(String, Change)>,
+}
+
+#[derive(Debug, Default)]
+pub struct List {
+    /// Oldest first.
+    pub entries: VecDeque<Entry>,
+    /// Where the search has stopped, if there may be older changes.
+    pub more_before: Option<Zxid>,
+    /// When the history begins, in ms since 1970.
+    pub begins_ms: i64,
+    /// Sessions whose end does not name their ephemerals, which are therefore missing here.
+    pub unlisted_sessions: u64,
+    /// What has ended the list early.
+    pub error: Option<HistoryError>,
+    /// The changes in `entries`, and the bytes of their texts.
+    pub size: (usize, usize),
+}
+
+impl Query {
+    fn range(&self, history: &History<'_>) -> Result<Range<Zxid>> {
+        let start = match self.since.map(|since| history.find(since)) {
+            Some(Err(HistoryError::TooEarly(..))) if history.is_from_first_txn() => Zxid(1),
+            found => found.unwrap_or(Ok(Zxid::ZERO))?,
+        };
+        Ok(start..self.before.map_or(Ok(history.txns.end), |before| history.find(before))?)
+    }
+
+    fn entry(&self, txn: &Txn<'_>) -> Option<Entry> {
+        let mut changes = Vec::new();
+        changes::each(txn, |path, change| {
+            if path == self.path || self.is_recursive && is_inside(&self.path, path) {
+                changes.push((path.to_owned(), change));
+            }
+        });
+        let header = txn.header;
+        (!changes.is_empty()).then(|| Entry { header, author: changes::author(txn), changes })
+    }
+}
+
+impl Entry {
+    fn text_bytes(&self) -> usize {
+        self.changes.iter().map(|(path, _)| path.len() + self.author.len()).sum()
+    }
+}
+
+impl List {
+    /// Searches. Once the moments are found, an error only ends the list.
+    pub fn of(search: Search<'_>, query: &Query) -> Result<List> {
+        let (mut list, mut unread) = (List::default(), None);
+        let searched = search.run(|history| {
+            list.begins_ms = history.begins_ms;
+            let range = unread.take().map_or_else(|| query.range(history), Ok)?;
+            list.extend(history, query, unread.insert(range))
+        });
+        match (searched, unread) {
+            (Ok(()), _) => {}
+            (Err(error), None) => return Err(error),
+            (Err(HistoryError::Stopped), Some(unread)) => list.more_before = Some(unread.end),
+            (Err(error), Some(_)) => list.error = Some(error),
+        }
+        Ok(list)
+    }
+
+    fn extend(
+        &mut self,
+        history: &History<'_>,
+        query: &Query,
+        unread: &mut Range<Zxid>,
+    ) -> Result<()> {
+        for start in history.parts().into_iter().rev().map(|part| part.start.max(unread.start)) {
+            if start < unread.end && self.more_before.is_none() {
+                self.prepend(history, query, start..unread.end)?;
+                unread.end = start;
+            }
+        }
+        match query.since {
+            _ if self.more_before.is_some() || unread.is_empty() => Ok(()),
+            // It was purged during the search.
+            Some(since) => Err(history.too_early(since)),
+            None => history.check_beginning(),
+        }
+    }
+
+    /// Adds the newest txns of a range, as far as they fit. After an error the list is unchanged.
+    fn prepend(&mut self, history: &History<'_>, query: &Query, range: Range<Zxid>) -> Result<()> {
+        let (mut found, (mut count, mut bytes)) = (VecDeque::new(), self.size);
+        let (mut is_full, mut unlisted) = (false, 0);
+        history.each(range, |txn| {
+            if query.session.is_some_and(|session| session != txn.header.session) {
+                return;
+            }
+            unlisted += u64::from(matches!(txn.body, Body::CloseSession(None)));
+            let Some(entry) = query.entry(txn) else { return };
+            (count, bytes) = (count + entry.changes.len(), bytes + entry.text_bytes());
+            found.push_back((entry.text_bytes(), entry));
+            while let Some((text_bytes, oldest)) = found.front()
+                && (count - oldest.changes.len() >= query.limit
+                    || bytes - text_bytes > TEXT_BYTES_MAX)
+            {
+                (count, bytes, is_full) = (count - oldest.changes.len(), bytes - text_bytes, true);
+                found.pop_front();
+            }
+        })?;
+        found.into_iter().rev().for_each(|(_, entry)| self.entries.push_front(entry));
+        self.more_before = self.entries.front().filter(|_| is_full).map(|it| it.header.zxid);
+        self.unlisted_sessions += unlisted;
+        self.size = (count, bytes);
+        Ok(())
+    }
+
+    /// Each change with its txn and its path, oldest first.
+    pub fn changes(&self) -> impl Iterator<Item = (&Entry, &str, Change)> {
+        let entries = self.entries.iter();
+        entries.flat_map(|it| it.changes.iter().map(move |(path, change)| (it, &**path, *change)))
+    }
+
+    pub fn json(&self) -> Json {
+        let changes = self.changes().map(|(Entry { header, author, .. }, path, change)| {
+            object! {
+                "time": Moment::Time(header.time_ms).to_string(),
+                "time_ms": header.time_ms,
+                "zxid": Json::hex(header.zxid.0),
+                "change": change.kind.name(),
+                "path": path,
+                "version": change.data.map(|(version, _)| version),
+                "bytes": change.data.map(|(_, bytes)| bytes),
+                "session": Json::hex(header.session),
+                "by": author.as_str(),
+            }
+        });
+        object! {
+            "changes": Json::list(changes),
+            "more_before": self.more_before.map(|zxid| Json::hex(zxid.0)),
+            "begins": Moment::Time(self.begins_ms).to_string(),
+            "begins_ms": self.begins_ms,
+            "unlisted_sessions": self.unlisted_sessions,
+            "error": self.error.as_ref().map(ToString::to_string),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Builds the whole state as it was before a txn. That takes the memory of one tree.
+
+use std::ops::ControlFlow;
+
+use zk_core::tree::DataTree;
+use zk_core::txn::Txn;
+use zk_core::{Config, Recovered};
+use zk_wire::Zxid;
+
+use super::error::{HistoryError, Result};
+use super::moment::Moment;
+use super::reader::History;
+use crate::disk::directory::identity::load_epochs;
+use crate::disk::recovery::loading::Loading;
+use crate::disk::recovery::recover::load_one;
+use crate::disk::{DiskError, Replay};
+
+/// Returns the state with today's epochs, and its newest txn if that was read.
+pub fn before(
+    history: &History<'_>,
+    zxid: Zxid,
+    config: &Config,
+) -> Result<(Recovered, Option<Vec<u8>>)> {
+    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+    let base = load_base(history, zxid, &mut load)?;
+    let mut replay = |zxid, bytes: &[u8]| load.txn(zxid, bytes).map(ControlFlow::Continue);
+    history.read(Zxid(base.0 + 1)..zxid, &mut replay)?;
+    let txn = load.newest_txn.filter(|txn| !txn.is_empty());
+    let epochs = load_epochs(&history.search.folders.data.join("epochs"))?.unwrap_or_default();
+    let state = Recovered { epochs, ..load.loader.finish() };
+    // A database from an Apache leader may hold effects of the txns that follow it.
+    let is_exact = match txn.as_deref().and_then(|txn| Txn::decode(txn).ok()?.digest) {
+        Some(digest) if config.digest_enabled => digest == state.tree.digest(),
+        _ => is_older(&state.tree, zxid),
+    };
+    if is_exact { Ok((state, txn)) } else { Err(HistoryError::Inexact(zxid)) }
+}
+
+/// Loads the newest base before `zxid` that can be read.
+fn load_base(history: &History<'_>, zxid: Zxid, load: &mut Loading<'_>) -> Result<Zxid> {
+    let mut failure = history.too_early(Moment::Zxid(zxid));
+    for (base, path) in history.bases.iter().rev().filter(|(base, _)| *base < zxid) {
+        let Some(path) = path else { return Ok(*base) };
+        let Err(error) = load_one(path, *base, history.cluster, load) else { return Ok(*base) };
+        failure = DiskError::Replay { path: path.clone(), detail: error.to_string() }.into();
+        load.reset();
+    }
+    Err(failure)
+}
+
+/// Whether no znode of a client shows a change by this txn or a later one.
+fn is_older(tree: &DataTree, zxid: Zxid) -> bool {
+    let mut is_older = true;
+    tree.walk(|path, number| {
+        let stat = tree.node(number).persisted();
+        is_older &= stat.mzxid.max(stat.pzxid) < zxid.0 || path == "/zookeeper/config";
+    });
+    is_older
+}
