@@ -1,16 +1,18 @@
 //! The daemon's entry: reads the command line and gives the exit code.
 
 use std::ffi::OsString;
-use std::io::Write;
+use std::fs::File;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use zk_agent::commands::line::{self, Command};
 use zk_agent::commands::offline::{self, Job};
 use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
-use zk_agent::commands::{check, container};
+use zk_agent::commands::{check, container, history};
 use zk_agent::disk::directory::folders::is_same;
 use zk_agent::service::logging;
+use zk_agent::settings::offline::Offline;
 use zk_agent::{settings, start};
 
 // The simulator's planted bugs must never be compiled into a server.
@@ -44,6 +46,8 @@ fn main() -> ExitCode {
         Command::Run { config, overrides } => run(config, overrides),
         Command::Tool(tool, arguments) => run_tool(tool, arguments),
         Command::Offline(config, job) => run_job(config, &job),
+        Command::History(Ok(options)) => run_history(&options),
+        Command::History(Err(mistake)) => end(2, &mistake),
     }
 }
 
@@ -94,14 +98,40 @@ fn run_contained() -> ExitCode {
     }
 }
 
+/// The package's settings, unless this user has run a server without any.
+fn packaged() -> Option<PathBuf> {
+    let own = line::source(None, Vec::new()).state_dir;
+    let has_own = own.is_some_and(|dir| dir.join("zk-agent").is_dir());
+    (!has_own && Path::new(PACKAGED).is_file()).then(|| PACKAGED.into())
+}
+
+fn run_history(options: &history::Options) -> ExitCode {
+    let source = line::source(options.config.clone().or_else(packaged), Vec::new());
+    let settings = match options.data_dir.clone() {
+        Some(dir) => Ok(Offline {
+            data_dir: dir.clone(),
+            log_dir: dir,
+            core: Default::default(),
+            port: None,
+        }),
+        // The port is not needed. Finding it fails above all for a user who cannot read `myid`.
+        None => settings::offline::load(&source, true)
+            .or_else(|_| settings::offline::load(&source, false)),
+    };
+    let is_denied =
+        |file| File::open(file).is_err_and(|it| it.kind() == ErrorKind::PermissionDenied);
+    match settings.map(|settings| history::run(options, &settings)) {
+        Ok(done) => done.map_or_else(|failure| fail(&failure), |()| ExitCode::SUCCESS),
+        Err(why) if source.file.is_some_and(is_denied) => end(6, &format!("{why}, or use sudo")),
+        Err(why) => end(1, &why.to_string()),
+    }
+}
+
 /// Without a path, a tool uses the directories of the settings.
 fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
-    let mut source = line::source(arguments.config.take(), Vec::new());
-    let has_own = source.state_dir.as_ref().is_some_and(|dir| dir.join("zk-agent").is_dir());
-    let is_open = source.file.is_none() && arguments.path.is_none() && !arguments.help;
-    if is_open && !has_own && Path::new(PACKAGED).is_file() {
-        source.file = Some(PACKAGED.into());
-    }
+    let is_open = arguments.path.is_none() && !arguments.help;
+    let config = arguments.config.take().or_else(|| packaged().filter(|_| is_open));
+    let source = line::source(config, Vec::new());
     let named = source.file.is_some();
     let place = match settings::offline::load(&source, false) {
         Ok(settings) => {
@@ -121,8 +151,7 @@ fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
 }
 
 fn fail(failure: &Failure) -> ExitCode {
-    logging::say(&failure.to_string());
-    ExitCode::from(failure.exit_code() as u8)
+    end(failure.exit_code() as u8, &failure.to_string())
 }
 
 /// A closed stdout is not an error.
@@ -132,6 +161,10 @@ fn print(text: &str) -> ExitCode {
 }
 
 fn refuse(why: &str) -> ExitCode {
+    end(78, why)
+}
+
+fn end(code: u8, why: &str) -> ExitCode {
     logging::say(why);
-    ExitCode::from(78)
+    ExitCode::from(code)
 }

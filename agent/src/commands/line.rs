@@ -6,14 +6,17 @@ use std::path::PathBuf;
 use lexopt::{Arg, Error, Parser, ValueExt};
 use zk_wire::Zxid;
 
+use super::history::{self, Output};
 use super::offline::Job;
 use super::recover;
 use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
+use crate::history::Moment;
 use crate::service::reload_result;
 use crate::settings::keys::{self, distance};
 use crate::settings::values::Scope;
 use crate::settings::{self, Source, own_id};
+use crate::sys::clock;
 
 /// What `--help` prints.
 pub const HELP: &str = "\
@@ -23,7 +26,9 @@ usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
        zk-agent check-config [--here | --elsewhere] FILE [-Dname=value ...]
        zk-agent container [await-list [LEAVING-HOST]]
        zk-agent reload --config FILE PID
-       zk-agent backup --config FILE --to DIR|- [--keep N]
+       zk-agent backup --config FILE --to DIR|- [--keep N | --before MOMENT]
+       zk-agent history [--config FILE | --data-dir DIR] PATH [-R] [--since MOMENT] [--before MOMENT]
+                        [--session ID] [-n COUNT] [--json | --data | --export]
        zk-agent recover --config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run] [--json]
        zk-agent set-aside --config FILE
        zk-agent move-data --config FILE [--from OLD_DATADIR] [--from-log OLD_DATALOGDIR]
@@ -48,6 +53,8 @@ commands:
   reload           check FILE, and have the server PID read it again; with the
                    server's $RUNTIME_DIRECTORY it waits for the result
   backup           write and check a copy of the data of a running or stopped server
+  history          list the changes of a znode, or print it as it was --before a zxid, an age
+                   or a time; the options and exit codes are those of zkctl history
   recover          begin a new history from a backup, or from a stopped server's own data
   set-aside        move all data of a stopped server into a folder, so that it starts empty
   move-data        move a stopped server's files to the dataDir and dataLogDir of FILE
@@ -82,6 +89,8 @@ pub enum Command {
     Tool(Tool, Arguments),
     /// A command on the directories of these settings.
     Offline(Option<PathBuf>, Job),
+    /// `history`, or the mistake in its arguments, which has an exit code of its own.
+    History(Result<history::Options, String>),
     Help,
     Version,
 }
@@ -116,8 +125,16 @@ const TOOLS: [(&str, Tool); 4] = [
 
 /// The names that are suggested for a misspelt option or command, beside those of the tools.
 const OPTIONS: [&str; 4] = ["--config", "--port", "--version", "--help"];
-const COMMANDS: [&str; 7] =
-    ["check-config", "container", "reload", "backup", "recover", "set-aside", "move-data"];
+const COMMANDS: [&str; 8] = [
+    "check-config",
+    "container",
+    "reload",
+    "backup",
+    "history",
+    "recover",
+    "set-aside",
+    "move-data",
+];
 
 /// A name of three letters may differ by one edit, a longer one by two.
 fn nearest(word: &str, known: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
@@ -137,6 +154,11 @@ fn server(parser: &mut Parser) -> Result<Command, Error> {
             Arg::Long("port") => overrides.push(("clientPort".into(), parser.value()?.string()?)),
             Arg::Long("version") | Arg::Short('V') => return Ok(Command::Version),
             Arg::Value(name) if config.is_none() && overrides.is_empty() => {
+                if name == "history" {
+                    return Ok(Command::History(
+                        history_options(parser).map_err(|it| it.to_string()),
+                    ));
+                }
                 let command = command(&name.to_string_lossy(), parser)?;
                 return parser.next()?.map_or(Ok(command), |extra| Err(extra.unexpected()));
             }
@@ -212,18 +234,70 @@ fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
 }
 
 fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
-    let (mut config, mut to, mut keep) = (None, None, None);
+    let (mut config, mut to, mut keep, mut before) = (None, None, None, None);
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") => config = Some(parser.value()?.into()),
             Arg::Long("to") => to = Some(parser.value()?.into()),
+            Arg::Long("before") => before = Some(moment("--before", parser)?),
             Arg::Long("keep") => keep = Some(parser.value()?.parse()?),
             other => return Err(other.unexpected()),
         }
     }
     let to = to.filter(|_| keep != Some(0));
     let to = to.ok_or("backup needs --config FILE --to DIR [--keep N], with N at least 1")?;
-    Ok(Command::Offline(config, Job::Backup(to, keep)))
+    if keep.is_some() && before.is_some() {
+        return Err("--keep does not count backups with --before; leave it out".into());
+    }
+    Ok(Command::Offline(config, Job::Backup(to, keep, before)))
+}
+
+fn history_options(parser: &mut Parser) -> Result<history::Options, Error> {
+    let mut options = history::Options::default();
+    let history::Options { config, data_dir, query, output } = &mut options;
+    query.limit = 50;
+    while let Some(argument) = parser.next()? {
+        match argument {
+            Arg::Long("config") if data_dir.is_none() => *config = Some(parser.value()?.into()),
+            Arg::Long("data-dir") if config.is_none() => *data_dir = Some(parser.value()?.into()),
+            Arg::Long("recursive") | Arg::Short('R' | 'r') => query.is_recursive = true,
+            Arg::Long("since") => query.since = Some(moment("--since", parser)?),
+            Arg::Long("before") => query.before = Some(moment("--before", parser)?),
+            Arg::Long("session") => query.session = Some(parser.value()?.parse_with(session)?),
+            Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
+            Arg::Long("json") if *output == Output::Table => *output = Output::Json,
+            Arg::Long("data") if *output == Output::Table => *output = Output::Data,
+            Arg::Long("export") if *output == Output::Table => *output = Output::Export,
+            Arg::Long("for-undelete") => *output = Output::Undelete,
+            Arg::Value(path) if query.path.is_empty() => query.path = path.parse_with(znode)?,
+            other => return Err(other.unexpected()),
+        }
+    }
+    match output {
+        _ if query.path.is_empty() => Err("history needs the path of a znode".into()),
+        _ if query.limit == 0 => Err("-n 0: give 1 or more".into()),
+        Output::Data | Output::Export if query.before.is_none() => {
+            Err("--data and --export need --before MOMENT".into())
+        }
+        _ => Ok(options),
+    }
+}
+
+fn moment(option: &str, parser: &mut Parser) -> Result<Moment, Error> {
+    let text = parser.value()?.string()?;
+    let moment = Moment::parse(&text, clock::now().wall_ms);
+    moment.map_err(|remedy| format!("{option} {text:?}: {remedy}").into())
+}
+
+fn znode(text: &str) -> Result<String, String> {
+    let path = text.strip_suffix('/').filter(|path| path.len() > 1).unwrap_or(text);
+    zk_wire::path::check(path).map_err(|error| format!("{error}; a path looks like /a/b"))?;
+    Ok(path.to_owned())
+}
+
+fn session(text: &str) -> Result<i64, &'static str> {
+    let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
+    id.map(|id| id as i64).map_err(|_| "a session id looks like 0x100000000000001")
 }
 
 /// The commands that change a directory. It must be named.
@@ -254,6 +328,14 @@ fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
             Arg::Long("config") => given.config = Some(parser.value()?.into()),
             Arg::Long("json") => given.json = true,
             Arg::Long("tree") => given.tree = true,
+            Arg::Long("export") if tool == Tool::Snapshot => given.export = true,
+            Arg::Long("path") => given.filter.path = Some(parser.value()?.parse_with(znode)?),
+            Arg::Long("since") if tool == Tool::Log => {
+                given.filter.since = Some(moment("--since", parser)?)
+            }
+            Arg::Long("before") if tool == Tool::Log => {
+                given.filter.before = Some(moment("--before", parser)?)
+            }
             Arg::Long("data") => given.data = true,
             Arg::Long("extended-types") => given.extended_types = true,
             Arg::Long("help") | Arg::Short('h') => given.help = true,
@@ -265,6 +347,9 @@ fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
             Arg::Value(path) if given.path.is_none() => given.path = Some(path.into()),
             other => return Err(other.unexpected()),
         }
+    }
+    if given.filter.path.is_some() && tool != Tool::Log && !given.export {
+        return Err("--path is for log, and for snapshot --export".into());
     }
     Ok(Command::Tool(tool, given))
 }
@@ -336,7 +421,7 @@ mod tests {
         assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into(), None, vec![])));
         let with = Command::CheckConfig("a".into(), None, vec![("b".into(), "c".into())]);
         assert_eq!(parsed("check-config a -Db=c"), Ok(with));
-        let backup = Command::Offline(None, Job::Backup("/b".into(), Some(3)));
+        let backup = Command::Offline(None, Job::Backup("/b".into(), Some(3), None));
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
         assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));

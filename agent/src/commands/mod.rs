@@ -4,6 +4,7 @@
 
 pub mod tools;
 mod committed;
+pub mod history;
 pub mod backup;
 pub mod recover;
 pub mod offline;

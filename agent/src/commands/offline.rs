@@ -7,14 +7,15 @@ use super::{backup, recover};
 use crate::disk::directory::aside::set_aside;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::moving::move_data;
+use crate::history::Moment;
 use crate::settings::offline::Offline;
 use crate::sys::clock;
 
 /// A command with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
-    /// `backup`: the target, and how many backups to keep.
-    Backup(PathBuf, Option<usize>),
+    /// `backup`: the target, how many backups to keep, and `--before`.
+    Backup(PathBuf, Option<usize>, Option<Moment>),
     SetAside,
     Recover(recover::Options),
     /// `move-data`: the old `dataDir` and `dataLogDir`.
@@ -30,7 +31,7 @@ pub fn run(job: &Job, settings: &Offline, say: &mut dyn FnMut(&str)) -> Result<S
     let folders = Folders::new(data_dir, Some(log_dir));
     let (data, log) = (data_dir.display(), log_dir.display());
     Ok(match job {
-        Job::Backup(to, keep) => backup::run(settings, to, *keep, say)?,
+        Job::Backup(to, keep, before) => backup::run(settings, to, *keep, *before, say)?,
         Job::Recover(options) => recover::run(&folders, core, options, say)?,
         Job::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
             Some(aside) => format!("aside={}\n", aside.display()),

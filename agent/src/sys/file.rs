@@ -29,6 +29,12 @@ pub fn try_lock(path: &Path) -> io::Result<Option<FileLock>> {
     }
 }
 
+/// Whether a process holds the lock on a file. False if the file cannot be read.
+pub fn is_locked(path: &Path) -> bool {
+    let taken = File::open(path).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock));
+    matches!(taken, Ok(Err((_, Errno::EWOULDBLOCK))))
+}
+
 /// Allocates the blocks of the first `bytes` bytes and sets the length. On a filesystem that
 /// cannot allocate ahead it does nothing: the caller writes zeros over all of it anyway.
 ///

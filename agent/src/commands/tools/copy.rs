@@ -23,6 +23,9 @@ use crate::sys::file::sync_dir;
 /// The prefix of a directory that is incomplete, or about to be removed.
 const UNFINISHED: &str = ".unfinished-";
 
+/// A backup of a past state has another prefix, so that it is never taken for the newest one.
+const PAST_PREFIX: &str = "past-";
+
 /// What to copy, and where to.
 #[derive(Clone, Debug)]
 pub struct Wanted<'a> {
@@ -54,17 +57,18 @@ pub struct Backup {
     pub member: Option<i64>,
 }
 
-/// Makes a backup, and removes the oldest ones beyond `keep`.
+/// Makes a backup of the newest state or of a `past` one, and removes the oldest ones beyond `keep`.
 ///
 /// # Errors
 /// When the files cannot be read or contradict themselves, or the copy cannot be written or read back;
 /// older backups stay then.
-pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
-    let (Stored { recovered, txn, .. }, member) = read(wanted, config)?;
+pub fn backup(wanted: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Result<Backup> {
+    let prefix = if past.is_some() { PAST_PREFIX } else { PREFIX };
+    let (Stored { recovered, txn, .. }, member) = read(wanted, past, config)?;
     let zxid = recovered.tree.last_zxid();
     fs::create_dir_all(wanted.to).context("make", wanted.to)?;
     clear_unfinished(wanted.to);
-    let name = format!("{}-{:x}", dated(PREFIX, wanted.now_ms), zxid.0);
+    let name = format!("{}-{:x}", dated(prefix, wanted.now_ms), zxid.0);
     let path = wanted.to.join(&name);
     let znodes = recovered.tree.len();
     if path.is_dir() {
@@ -89,8 +93,13 @@ pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
 ///
 /// # Errors
 /// As [`backup`].
-pub fn stream(wanted: &Wanted<'_>, config: &Config, out: &mut dyn Write) -> Result<Backup> {
-    let (Stored { recovered, .. }, member) = read(wanted, config)?;
+pub fn stream(
+    wanted: &Wanted<'_>,
+    past: Option<Stored>,
+    config: &Config,
+    out: &mut dyn Write,
+) -> Result<Backup> {
+    let (Stored { recovered, .. }, member) = read(wanted, past, config)?;
     let (zxid, znodes, path) = (recovered.tree.last_zxid(), recovered.tree.len(), wanted.to);
     let mut bytes = Vec::new();
     write_state(&recovered, config.digest_enabled, &mut bytes).context("write", path)?;
@@ -123,7 +132,11 @@ fn refusal(detail: String, remedy: &str) -> DiskError {
 }
 
 /// Returns the state, and the server's id if it is a member.
-fn read(wanted: &Wanted<'_>, config: &Config) -> Result<(Stored, Option<i64>)> {
+fn read(
+    wanted: &Wanted<'_>,
+    past: Option<Stored>,
+    config: &Config,
+) -> Result<(Stored, Option<i64>)> {
     let folders = Folders::new(wanted.data_dir, Some(wanted.log_dir));
     let Some(identity) = Identity::load(&folders.data.join("identity"))? else {
         return Err(refusal(
@@ -131,7 +144,10 @@ fn read(wanted: &Wanted<'_>, config: &Config) -> Result<(Stored, Option<i64>)> {
             "name the settings of a server that has run",
         ));
     };
-    let stored = stored::of_folders(&folders, wanted.through, config)?.whole()?;
+    let stored = match past {
+        Some(past) => past,
+        None => stored::of_folders(&folders, wanted.through, config)?.whole()?,
+    };
     Ok((stored, (identity.server_id > 0).then_some(identity.server_id)))
 }
 

@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use zk_core::txn::Txn;
 use zk_wire::Zxid;
+use zk_wire::path::is_inside;
 
 use super::describe::{Data, json_line, text_line};
 use crate::disk::apache::log::{LogReader, Next};
@@ -13,9 +15,10 @@ use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::log::scan::{Part, SegmentFile, scan_log};
 use crate::disk::source::MappedFile;
+use crate::history::{Moment, changes};
 
 /// What to show, and how.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct DumpOptions {
     /// One JSON object a line instead of words.
     pub json: bool,
@@ -25,11 +28,43 @@ pub struct DumpOptions {
     pub from: Zxid,
     /// The last zxid to show.
     pub to: Zxid,
+    pub filter: Filter,
+}
+
+/// Which txns to show.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// Those that change this znode or one below it.
+    pub path: Option<String>,
+    pub since: Option<Moment>,
+    pub before: Option<Moment>,
+}
+
+impl Filter {
+    /// Gets every txn in order. One that cannot be decoded passes, so that it is reported.
+    fn passes(&mut self, zxid: Zxid, bytes: &[u8]) -> bool {
+        if *self == Filter::default() {
+            return true;
+        }
+        let Ok(txn) = Txn::decode(bytes) else { return true };
+        let is_reached = |moment: Moment| moment.is_reached(zxid, txn.header.time_ms);
+        self.since.take_if(|since| is_reached(*since));
+        if self.before.is_some_and(is_reached) {
+            self.before = Some(Moment::Zxid(zxid));
+            return false;
+        }
+        let mut matches = self.path.is_none();
+        if let Some(root) = &self.path {
+            changes::each(&txn, |path, _| matches |= is_inside(root, path));
+        }
+        matches && self.since.is_none()
+    }
 }
 
 impl Default for DumpOptions {
     fn default() -> DumpOptions {
-        DumpOptions { json: false, data: Data::Length, from: Zxid(i64::MIN), to: Zxid(i64::MAX) }
+        let (from, to) = (Zxid(i64::MIN), Zxid(i64::MAX));
+        DumpOptions { json: false, data: Data::Length, from, to, filter: Filter::default() }
     }
 }
 
@@ -55,7 +90,8 @@ pub fn dump(
     for file in &files {
         total += std::fs::metadata(file).context("read", file)?.len();
     }
-    let mut dumper = Dumper { options, out, progress, total, before: 0, shown: 0 };
+    let filter = options.filter.clone();
+    let mut dumper = Dumper { options, filter, out, progress, total, before: 0, shown: 0 };
     if native {
         dumper.segments(&files)?;
     } else {
@@ -102,6 +138,7 @@ fn is_ours(path: &Path) -> io::Result<bool> {
 
 struct Dumper<'d> {
     options: &'d DumpOptions,
+    filter: Filter,
     out: &'d mut dyn Write,
     progress: &'d mut Progress<'d>,
     total: u64,
@@ -112,7 +149,7 @@ struct Dumper<'d> {
 impl Dumper<'_> {
     fn show(&mut self, offset: u64, zxid: Zxid, txn: &[u8]) -> io::Result<()> {
         (self.progress)(self.before + offset, self.total);
-        if zxid < self.options.from || zxid > self.options.to {
+        if !self.filter.passes(zxid, txn) || zxid < self.options.from || zxid > self.options.to {
             return Ok(());
         }
         let line = if self.options.json { json_line } else { text_line };

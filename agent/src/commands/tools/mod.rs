@@ -4,6 +4,7 @@
 
 pub mod json;
 pub mod describe;
+pub mod lines;
 pub mod dump;
 pub mod verify;
 pub mod cut;

@@ -9,23 +9,29 @@ use zk_wire::Zxid;
 
 use super::cut::cut;
 use super::describe::Data;
-use super::dump::{DumpOptions, dump};
+use super::dump::{DumpOptions, Filter, dump};
+use super::lines::write_subtree;
 use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
 use super::stored;
 use super::verify::{Verdict, verify};
 use crate::disk::error::DiskError;
+use crate::history::HistoryError;
 
 /// What `--help` of a tool prints.
 pub const HELP: &str = "\
-usage: zk-agent log [--json] [--data] [--from ZXID] [--to ZXID] [PATH]
+usage: zk-agent log [--json] [--data] [--from ZXID] [--to ZXID]
+                    [--path ZNODE] [--since MOMENT] [--before MOMENT] [PATH]
        zk-agent log --cut OFFSET FILE
        zk-agent snapshot [--tree | --json] [--data] [PATH]
+       zk-agent snapshot --export [--path ZNODE] [PATH]
        zk-agent verify [--log-dir DIR] [DATADIR | BACKUP | -]
        zk-agent export [--data-dir DIR] [--log-dir DIR] [--extended-types] DIR
 
 PATH is a file of zk-agent or of an Apache server, a dataDir, or a version-2 directory. Without one
 the directories of --config FILE are used, or those that a server without --config would use, or else
 those of /etc/zk-agent/zoo.cfg. Data is shown only with --data.
+--path: only that znode and those below it. --export: all data, as `zkctl import` reads it.
+MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
 --extended-types: the Apache server that gets the export runs with
 -Dzookeeper.extendedTypesEnabled=true. Without that it deletes znodes with a TTL when it starts, so
 export refuses them, or warns when --data-dir names the files.
@@ -43,6 +49,10 @@ pub enum Failure {
     Disk(DiskError),
     /// `verify` found damage and has printed it.
     Found,
+    /// A search of the history has no answer.
+    History(HistoryError),
+    /// The znode that was asked for does not exist, as this line explains.
+    NoZnode(String),
 }
 
 impl Failure {
@@ -54,7 +64,9 @@ impl Failure {
                 crate::disk::EXIT_REFUSED
             }
             Failure::Disk(error) => error.exit_code(),
-            Failure::Found => 1,
+            Failure::History(error) if error.is_denied() => 6,
+            Failure::Found | Failure::History(_) => 1,
+            Failure::NoZnode(_) => 3,
         }
     }
 }
@@ -65,6 +77,8 @@ impl std::fmt::Display for Failure {
             Failure::Usage(line) => write!(f, "{line}; see --help"),
             Failure::Disk(error) => write!(f, "{error}"),
             Failure::Found => write!(f, "damage was found"),
+            Failure::History(error) => write!(f, "{error}"),
+            Failure::NoZnode(line) => f.write_str(line),
         }
     }
 }
@@ -72,6 +86,12 @@ impl std::fmt::Display for Failure {
 impl From<DiskError> for Failure {
     fn from(error: DiskError) -> Failure {
         Failure::Disk(error)
+    }
+}
+
+impl From<HistoryError> for Failure {
+    fn from(error: HistoryError) -> Failure {
+        Failure::History(error)
     }
 }
 
@@ -95,6 +115,8 @@ pub struct Arguments {
     pub config: Option<PathBuf>,
     pub json: bool,
     pub tree: bool,
+    pub export: bool,
+    pub filter: Filter,
     pub data: bool,
     pub extended_types: bool,
     pub help: bool,
@@ -140,11 +162,19 @@ pub fn run(
             None => {
                 let (from, to) = (given.from.unwrap_or(Zxid(i64::MIN)), given.to);
                 let to = to.unwrap_or(Zxid(i64::MAX));
-                let options = DumpOptions { json: given.json, data, from, to };
+                let options =
+                    DumpOptions { json: given.json, data, from, to, filter: given.filter };
                 dump(&place?, &options, &mut BufWriter::new(out), &mut progress(say))?;
                 Ok(())
             }
         },
+        Tool::Snapshot if given.export => {
+            let tree = load_snapshot(&stored::newest_backup(&place?), &config)?.tree;
+            let path = given.filter.path.as_deref().unwrap_or("/");
+            let missing = || Failure::NoZnode(format!("{path} is not in this snapshot"));
+            let root = tree.find(path).ok_or_else(missing)?;
+            write_subtree(&tree, root, &mut BufWriter::new(out)).map_err(|e| cannot_write(&e))
+        }
         Tool::Snapshot => {
             let what = match (given.json, given.tree) {
                 (true, _) => Show::Json,

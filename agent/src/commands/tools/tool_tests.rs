@@ -374,7 +374,7 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let (dir, to) = (test.path(), &test.path().join("backups"));
     let make = |now_ms, keep| {
         let wanted = Wanted { data_dir: dir, log_dir: dir, through: None, to, keep, now_ms };
-        backup(&wanted, &zk_core::Config::default())
+        backup(&wanted, None, &zk_core::Config::default())
     };
     let [oldest, older, newest] = [1000, 2000, 3000].map(|ms| make(ms, None).unwrap().path);
     let again = make(3500, Some(2)).unwrap();

@@ -1,0 +1,206 @@
+//! `zk-agent history`: prints the changes of a znode, or its past state. zkctl runs it too, so it has
+//! zkctl's exit codes.
+
+use std::cell::Cell;
+use std::io::{self, BufWriter, IsTerminal, Write, stderr, stdout};
+use std::path::{Path, PathBuf};
+
+use zk_core::tree::DataTree;
+use zk_wire::wording::{harmless, printable};
+
+use super::committed::committed;
+use super::tools::lines::{write_subtree, write_znode};
+use super::tools::run::Failure;
+use super::tools::stored::Stored;
+use crate::disk::directory::folders::{Folders, LOCK};
+use crate::disk::directory::identity::Identity;
+use crate::disk::error::Context;
+use crate::history::deletions::{Run, newest_run};
+use crate::history::list::{List, Query};
+use crate::history::{History, HistoryError, Moment, Search, state};
+use crate::json::{Json, object};
+use crate::service::logging::say;
+use crate::settings::offline::Offline;
+use crate::sys::file::{is_locked, lower_thread_priority};
+
+/// Steps of `nice` below the server.
+const NICE: i32 = 10;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    pub config: Option<PathBuf>,
+    /// The directory to read, in place of those of any settings.
+    pub data_dir: Option<PathBuf>,
+    pub query: Query,
+    pub output: Output,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Output {
+    #[default]
+    Table,
+    Json,
+    Data,
+    Export,
+    /// For `zkctl undelete`: a line about the moment, the znodes above the path, and then the export.
+    Undelete,
+}
+
+/// Runs the command.
+pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
+    let (query, out) = (&options.query, &mut BufWriter::new(stdout().lock()));
+    if let Output::Table | Output::Json = options.output {
+        let list = search(settings, |search| List::of(search, query))?;
+        let written = match options.output {
+            Output::Json => writeln!(out, "{}", printable(&list.json().compact())),
+            _ => write_table(&list, out),
+        };
+        finish(written, out)?;
+        return list.error.map_or(Ok(()), |error| {
+            say("the list is not complete");
+            Err(error.into())
+        });
+    }
+    let path = &query.path;
+    let (head, tree) = search(settings, |it| it.run(|history| past(history, query, settings)))??;
+    let root = tree.find(path).ok_or_else(|| {
+        Failure::NoZnode(format!(
+            "{path} did not exist at that moment; its history shows when it did"
+        ))
+    })?;
+    let data = tree.data(root).unwrap_or_default();
+    let written = match options.output {
+        Output::Data if stdout().is_terminal() => {
+            writeln!(out, "{}", harmless(&String::from_utf8_lossy(data)))
+        }
+        Output::Data => out.write_all(data),
+        Output::Undelete => {
+            let mut above =
+                path.match_indices('/').skip(1).filter_map(|it| tree.find(&path[..it.0]));
+            writeln!(out, "{}", printable(&head.compact()))
+                .and_then(|()| above.try_for_each(|number| write_znode(&tree, number, out)))
+                .and_then(|()| write_subtree(&tree, root, out))
+        }
+        _ => write_subtree(&tree, root, out),
+    };
+    finish(written, out)
+}
+
+/// The whole state before a moment, for a backup.
+pub fn state_before(settings: &Offline, moment: Moment) -> Result<Stored, HistoryError> {
+    let read = |it: &History<'_>| state::before(it, it.find(moment)?, &settings.core);
+    let (recovered, txn) = search(settings, |search| search.run(read))?;
+    Ok(Stored { recovered, txn, lack: None })
+}
+
+fn folders(settings: &Offline) -> Folders {
+    Folders::named(&settings.data_dir, Some(&settings.log_dir))
+}
+
+fn server_runs(settings: &Offline) -> bool {
+    is_locked(&folders(settings).data.join(LOCK))
+}
+
+/// Searches up to the txn that the server has applied, and shows the progress on a terminal.
+fn search<T>(
+    settings: &Offline,
+    work: impl FnOnce(Search<'_>) -> Result<T, HistoryError>,
+) -> Result<T, HistoryError> {
+    lower_thread_priority(NICE);
+    let (folders, runs, dir) =
+        (&folders(settings), server_runs(settings), settings.data_dir.display());
+    let through = runs.then(|| committed(settings)).flatten();
+    match Identity::load(&folders.data.join("identity"))? {
+        Some(identity) if through.is_none() && identity.ensemble.is_some() => say(&format!(
+            "warning: the member of {dir} does not serve, or cannot be asked: it may lack txns, and its \
+             newest ones may not be committed"
+        )),
+        Some(_) if !runs => say(&format!("warning: no server runs on {dir}")),
+        _ => {}
+    }
+    let (read_bytes, shows) = (Cell::new(0), stderr().is_terminal());
+    // Progress that cannot be shown does no harm.
+    let show = |text: &str| drop(shows.then(|| write!(stderr(), "\r{text:40}\r")));
+    let go_on = |bytes: u64| {
+        show(&format!(
+            "reading the log: {} MiB",
+            read_bytes.replace(read_bytes.get() + bytes) >> 20
+        ));
+        true
+    };
+    let result = work(Search { folders, through, go_on: &go_on });
+    show("");
+    result
+}
+
+/// The tree before the moment of the query, or else before the newest deletions; and a description of that.
+fn past(
+    history: &History<'_>,
+    query: &Query,
+    settings: &Offline,
+) -> Result<Result<(Json, DataTree), Failure>, HistoryError> {
+    let (zxid, run) = match query.before {
+        Some(moment) => (history.find(moment)?, None),
+        None => match newest_run(history, &query.path)? {
+            Some(run) => (run.first.zxid, Some(run)),
+            None => {
+                let (path, begins) = (&query.path, Moment::Time(history.begins_ms));
+                return Ok(Err(Failure::NoZnode(format!(
+                    "no client has deleted a persistent znode at or below {path} since {begins}, when \
+                     the history begins; --before names any moment"
+                ))));
+            }
+        },
+    };
+    let describe = |run: Run| {
+        object! {
+            "first": Moment::Time(run.first.time_ms).to_string(),
+            "last": Moment::Time(run.last_ms).to_string(),
+            "may_be_older": run.may_be_older(history),
+            "writes_between": run.writes_between,
+            "by": run.author,
+        }
+    };
+    let head = object! {
+        "before": Json::hex(zxid.0),
+        "server_runs": server_runs(settings),
+        "deletions": run.map(describe),
+    };
+    Ok(Ok((head, state::before(history, zxid, &settings.core)?.0.tree)))
+}
+
+fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
+    let mut row = |[time, zxid, change, version, bytes, by, path]: [&str; 7]| {
+        let (by, path) = (printable(by), printable(path));
+        writeln!(out, "{time:20}  {zxid:12}  {change:7}  {version:7}  {bytes:7}  {by:24}  {path}")
+    };
+    row(["TIME", "ZXID", "CHANGE", "VERSION", "BYTES", "BY", "PATH"])?;
+    for (entry, path, change) in list.changes() {
+        let (time, zxid) =
+            (Moment::Time(entry.header.time_ms).to_string(), entry.header.zxid.to_string());
+        let data = change.data.map(|(version, bytes)| [version.to_string(), bytes.to_string()]);
+        let [version, bytes] = data.unwrap_or(["-".into(), "-".into()]);
+        row([&time, &zxid, change.kind.name(), &version, &bytes, &entry.author, path])?;
+    }
+    if let Some(zxid) = list.more_before {
+        writeln!(out, "--before {zxid} shows older changes")?;
+    }
+    if list.unlisted_sessions > 0 {
+        writeln!(
+            out,
+            "the log does not name the ephemerals of {} ended sessions",
+            list.unlisted_sessions
+        )?;
+    }
+    writeln!(out, "history begins {}", Moment::Time(list.begins_ms))
+}
+
+/// A reader that has left is no error.
+fn finish(written: io::Result<()>, out: &mut dyn Write) -> Result<(), Failure> {
+    match written.and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        other => Ok(other
+            .context("write to", Path::new("standard output"))
+            .map_err(HistoryError::Disk)?),
+    }
+}

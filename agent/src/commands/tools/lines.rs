@@ -1,0 +1,49 @@
+//! Znodes as the JSON lines of `zkctl export`, which `zkctl import` reads.
+
+use std::io::{self, Write};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use zk_core::tree::{DataTree, Kind};
+use zk_wire::wording::printable;
+use zk_wire::{Acl, perms};
+
+use crate::json::{Json, object};
+
+/// Writes a subtree, parents first and siblings by name, without ephemerals. The servers' own znodes are
+/// no part of `/`.
+pub fn write_subtree(tree: &DataTree, root: u32, out: &mut dyn Write) -> io::Result<()> {
+    let (mut stack, own) = (vec![root], tree.find("/zookeeper"));
+    while let Some(number) = stack.pop() {
+        write_znode(tree, number, out)?;
+        let start = stack.len();
+        stack.extend(tree.children(number).filter(|child| Some(*child) != own));
+        stack[start..].sort_by(|a, b| tree.name(*b).cmp(tree.name(*a)));
+    }
+    out.flush()
+}
+
+/// Writes one znode, unless it is an ephemeral.
+pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Result<()> {
+    let mode = match tree.kind(number) {
+        Kind::Ephemeral(_) => return Ok(()),
+        Kind::Persistent => object! {},
+        Kind::Container => object! { "mode": "container" },
+        Kind::Ttl(ms) => object! { "mode": "ttl", "ttl": ms },
+    };
+    let data = match tree.data(number).map(|bytes| str::from_utf8(bytes).or(Err(bytes))).transpose()
+    {
+        Ok(text) => object! { "data": text },
+        Err(bytes) => object! { "data64": STANDARD.encode(bytes) },
+    };
+    let entry =
+        |it: &Acl| format!("{}:{}:{}", it.id.scheme(), it.id.id(), perms::letters(it.perms));
+    let acl =
+        object! { "acl": Json::list(tree.acls.list(tree.node(number).acl).iter().map(entry)) };
+    // The stored cversion counts only creations. A number that has wrapped around cannot be restored.
+    let stat = tree.node(number).persisted();
+    let numbers = [("version", stat.version), ("counter", stat.cversion)];
+    let numbers = Json::map(numbers.into_iter().filter(|(_, number)| *number > 0));
+    let line = object! { "path": tree.path(number) }.and(data).and(mode).and(acl).and(numbers);
+    writeln!(out, "{}", printable(&line.compact()))
+}
