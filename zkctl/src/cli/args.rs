@@ -8,9 +8,9 @@ use crate::base::duration;
 use crate::base::failure::{EXIT_CODES, Failure, Result};
 use crate::commands::{
     acl, backup, bench, cluster, config, context, create, debug, demo, diff, digest, du, edit,
-    elect, ephemerals, export, find, get, health, import, lock, log_level, ls, migrate, multi,
-    quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, user,
-    wait, watch, word,
+    elect, ephemerals, export, find, get, health, history, import, lock, log_level, ls, migrate,
+    multi, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui,
+    undelete, user, wait, watch, word,
 };
 use crate::output::printer::Output;
 use crate::session::conn::{SERVERS, Target};
@@ -212,6 +212,10 @@ pub enum Command {
     Export(export::Export),
     /// Create the znodes of an export
     Import(import::Import),
+    /// List who changed a znode, or print it as it was
+    History(history::History),
+    /// Bring deleted znodes back
+    Undelete(undelete::Undelete),
     /// Copy a subtree, also to other servers
     Cp(copy::Copy),
     /// Move a subtree, also to other servers
@@ -331,8 +335,6 @@ pub enum Command {
     /// Run the commands of a file, up to the first one that fails (shell)
     #[command(alias = "run")]
     Source(Script),
-    /// Print the recent commands (shell)
-    History,
     /// Repeat a command from the history (shell)
     Redo(Redo),
     /// Turn the printing of watch events on or off (shell)

@@ -11,9 +11,9 @@ use crate::cli::manual;
 use crate::commands::health::{self, checks};
 use crate::commands::{
     acl, backup, bench, cluster, config, context, cp, create, debug, demo, diff, digest, du, edit,
-    elect, ephemerals, export, find, get, import, lock, log_level, ls, members, migrate, multi, mv,
-    quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, user,
-    wait, watch, word,
+    elect, ephemerals, export, find, get, history, import, lock, log_level, ls, members, migrate,
+    multi, mv, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui,
+    undelete, user, wait, watch, word,
 };
 use crate::session::context::Context;
 
@@ -38,6 +38,8 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Multi(args) => multi::multi(ctx, args),
         Command::Export(args) => export::export(ctx, args),
         Command::Import(args) => import::import(ctx, args),
+        Command::History(args) => history::history(ctx, args),
+        Command::Undelete(args) => undelete::undelete(ctx, args),
         Command::Cp(args) => cp::cp(ctx, args),
         Command::Mv(args) => mv::mv(ctx, args),
         Command::Diff(args) => diff::diff(ctx, args),
@@ -157,6 +159,7 @@ fn is_long(command: &Command) -> bool {
             | Command::Wait(_)
             | Command::Export(_)
             | Command::Import(_)
+            | Command::Undelete(_)
             | Command::Cp(_)
             | Command::Mv(_)
             | Command::Diff(_)

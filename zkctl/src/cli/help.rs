@@ -9,12 +9,12 @@ const COLUMNS: usize = 80;
 pub const GROUPS: [(&str, &str); 8] = [
     ("Znodes", "get set create edit rm stat acl quota multi"),
     ("Subtrees", "ls tree find du export import cp mv diff ephemerals"),
-    ("Changes and coordination", "watch wait lock elect"),
+    ("Changes and coordination", "history undelete watch wait lock elect"),
     ("Checking servers", "health top sessions members config srvr word sync safe-to-stop"),
     ("Finding causes", "log-level debug bench"),
     ("Setting up servers", "demo cluster reconfig tls user digest migrate backup restore"),
     ("zkctl", "shell ui context completions man version"),
-    ("In the shell", "cd pwd connect source history quit"),
+    ("In the shell", "cd pwd connect source quit"),
 ];
 
 /// Replaces the list of commands in a table's help. `usage` is the line after `Usage:`.

@@ -229,7 +229,7 @@ impl Shell {
                 let cwd = ctx.cwd.clone().unwrap_or_default();
                 ctx.printer.list(vec![serde_json::json!(cwd)])
             }
-            Command::History => {
+            Command::History(args) if args.path.is_none() => {
                 let from = self.history.len().saturating_sub(11);
                 let lines = self.history.iter().enumerate().skip(from);
                 lines

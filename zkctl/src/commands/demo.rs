@@ -144,6 +144,12 @@ impl DemoDir {
     }
 }
 
+/// The settings of the running servers of the demo in the usual directory.
+pub fn running_configs() -> Vec<PathBuf> {
+    let nodes = DemoDir { dir: None }.nodes().unwrap_or_default().into_iter();
+    nodes.filter(|node| node.process().is_some()).map(|node| node.folder.join("zoo.cfg")).collect()
+}
+
 impl Node {
     fn process(&self) -> Option<Process> {
         let text = std::fs::read_to_string(self.folder.join("pid")).ok()?;

@@ -39,6 +39,8 @@ pub mod debug;
 pub mod bench;
 pub mod tls;
 pub mod demo;
+pub mod history;
+pub mod undelete;
 pub mod cluster;
 pub mod reconfig;
 pub mod migrate;

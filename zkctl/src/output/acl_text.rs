@@ -40,6 +40,15 @@ pub fn has_hidden(list: &[Acl]) -> bool {
     list.iter().filter_map(digest).any(|(_, digest)| digest == HIDDEN)
 }
 
+/// Whether a server shows `stored` as `shown`, perhaps with hidden digests.
+pub fn is_shown_as(stored: &[Acl], shown: &[Acl]) -> bool {
+    let hidden = |entry: &Acl| match digest(entry) {
+        Some((user, _)) => Acl::new(entry.perms, "digest", &format!("{user}:{HIDDEN}")),
+        None => entry.clone(),
+    };
+    stored == shown || stored.iter().map(hidden).collect::<Vec<_>>() == shown
+}
+
 /// Reads a list that a person has typed. A password in the place of its digest is refused: the
 /// server would take it, and nobody would match it.
 pub fn parse(text: &str) -> Result<Vec<Acl>> {
@@ -91,7 +100,14 @@ pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
     let wrong = || Failure::usage(format!("acl {value}: not an array of scheme:id:perms"));
     let mut list = Vec::new();
     for item in value.as_array().ok_or_else(wrong)? {
-        list.extend(entries(item.as_str().ok_or_else(wrong)?)?);
+        let text = item.as_str().ok_or_else(wrong)?;
+        match (entries(text), split(text)) {
+            // An id may hold commas.
+            (Err(_), Some((scheme @ ("digest" | "sasl" | "x509"), id, perms))) => {
+                list.push(Acl::new(bits(perms)?, scheme, id))
+            }
+            (entries, _) => list.extend(entries?),
+        }
     }
     Ok(list)
 }

@@ -402,6 +402,22 @@ impl Conn {
         self.start("setAcl", path, calls::set_acl(checked(path)?, acl, -1))
     }
 
+    /// Sends a restoreZnode.
+    pub fn start_restore(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+        (version, counter): (i32, i32),
+    ) -> Result<Pending<()>> {
+        self.start(
+            "create",
+            path,
+            calls::restore(checked(path)?, data, acl, mode, version, counter),
+        )
+    }
+
     fn start<R: Send + 'static, E: Encode>(
         &self,
         verb: &'static str,

@@ -58,6 +58,13 @@ impl Counters {
         }
     }
 
+    /// Notes the counter of a znode that may exist already, in case that it gets children.
+    pub fn keep(&mut self, path: &str, counter: i32) {
+        if let Some(parent) = self.0.get_mut(path) {
+            parent.wanted = Some(counter);
+        }
+    }
+
     /// The counter that a znode must be created with, to have `counter` in the end.
     pub fn first(&mut self, path: &str, counter: i32) -> i32 {
         if counter == 0 && !self.0.contains_key(path) {

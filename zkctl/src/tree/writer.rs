@@ -1,7 +1,8 @@
-//! Writes a stream of znodes, parents first, in batches: the target of import, cp and mv.
+//! Writes a stream of znodes, parents first, in batches: the target of import, cp, mv and undelete.
 //!
 //! A batch is one multi. If that fails, or would be too large, its znodes are written one by one,
-//! which also finds the znode that an error is about. So is a znode that needs a counter or a version.
+//! which also finds the znode that an error is about. A multi cannot hold a counter or a version: such
+//! znodes get a request each, which are pipelined where existing znodes are no error.
 
 use zk_wire::{Acl, Code, perms};
 use zkclient::calls::Mode;
@@ -18,6 +19,9 @@ const BATCH: usize = 200;
 
 /// A batch ends at this many bytes: servers refuse requests of 1 MB.
 const BATCH_BYTES: usize = 200 << 10;
+
+/// What the writing session may do on a closed parent, until its children exist.
+const BUILDER_PERMS: i32 = perms::CREATE | perms::ADMIN;
 
 /// What happens to znodes that are there already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +55,11 @@ struct Entry {
 
 impl Entry {
     fn is_plain(&self) -> bool {
-        let Node { mode, version, counter, .. } = self.node;
-        (version, counter) == (0, 0) || mode == Mode::Ephemeral || mode.is_sequential()
+        (self.node.version, self.node.counter) == (0, 0) || !self.can_be_restored()
+    }
+
+    fn can_be_restored(&self) -> bool {
+        self.node.mode != Mode::Ephemeral && !self.node.mode.is_sequential()
     }
 }
 
@@ -63,8 +70,8 @@ pub struct Writer<'a> {
     with_acl: bool,
     with_versions: bool,
     counters: Counters,
-    /// False once a server has refused restoreZnode as unknown.
-    can_restore: bool,
+    /// Whether the server knows restoreZnode; `None` until that has been tried.
+    can_restore: Option<bool>,
     batch: Vec<Entry>,
     bytes: usize,
     /// The ACL entry that lets this session create children and then set the final ACL.
@@ -76,6 +83,12 @@ pub struct Writer<'a> {
 
 fn lets_all_create(acl: &[Acl]) -> bool {
     acl.iter().any(|entry| entry.id.scheme() == "world" && entry.perms & perms::CREATE != 0)
+}
+
+/// Whether `found` is what a writer gives a parent before its final ACL, `wanted`.
+pub fn is_first_acl(found: &[Acl], wanted: &[Acl]) -> bool {
+    let added = found.strip_prefix(wanted).unwrap_or_default();
+    !added.is_empty() && added.iter().all(|entry| entry.perms == BUILDER_PERMS)
 }
 
 impl<'a> Writer<'a> {
@@ -93,7 +106,7 @@ impl<'a> Writer<'a> {
             with_acl,
             with_versions,
             counters,
-            can_restore: true,
+            can_restore: None,
             batch: Vec::new(),
             bytes: 0,
             own_entry: None,
@@ -126,6 +139,11 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// Adds a parent that an earlier writer has left without its final ACL.
+    pub fn put_unfinished(&mut self, path: String, acl: Vec<Acl>) {
+        self.acls_due.push((path, acl));
+    }
+
     /// Writes what is left, unless `read` has failed, and sets the final ACLs in either case.
     pub fn finish(mut self, read: Result<()>) -> Result<Counts> {
         let written = read.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
@@ -143,10 +161,8 @@ impl<'a> Writer<'a> {
     }
 
     fn settle_counters(&mut self) -> Result<()> {
-        if self.with_versions && !self.can_restore {
-            remark(
-                "--exact: versions are not kept; that needs zk-agent, with a leader of this version",
-            );
+        if self.with_versions && self.can_restore == Some(false) {
+            remark("versions are not kept; that needs zk-agent, with a leader of this version");
         }
         self.counts.has_low_counter = self.counters.settle(self.conn)?;
         Ok(())
@@ -177,16 +193,55 @@ impl<'a> Writer<'a> {
         Ok(true)
     }
 
-    fn flush(&mut self) -> Result<()> {
+    /// Writes the znodes that wait.
+    pub fn flush(&mut self) -> Result<()> {
         let batch = std::mem::take(&mut self.batch);
         self.bytes = 0;
-        let can_restore = self.can_restore;
+        if self.can_restore == Some(true)
+            && self.existing != Existing::Refuse
+            && batch.iter().all(Entry::can_be_restored)
+            && !batch.iter().all(Entry::is_plain)
+        {
+            return self.restore_all(&batch);
+        }
+        let can_restore = self.can_restore != Some(false);
         for run in batch.chunk_by(|a, b| !can_restore || a.is_plain() && b.is_plain()) {
             if run.len() == 1 || !self.write_together(run)? {
                 run.iter().try_for_each(|entry| self.write_one(entry))?;
             }
         }
         Ok(())
+    }
+
+    /// Sends a restoreZnode for each entry at once, and then repeats the refused ones one by one.
+    fn restore_all(&mut self, batch: &[Entry]) -> Result<()> {
+        let (mut asked, mut refused) = (Vec::new(), Vec::new());
+        for entry @ Entry { path, node, .. } in batch {
+            let (first_acl, numbers) = (self.first_acl(entry)?, (node.version, node.counter));
+            let acl = first_acl.as_ref().unwrap_or(&node.acl);
+            asked.push(self.conn.start_restore(
+                path,
+                node.data.as_deref(),
+                acl,
+                node.mode,
+                numbers,
+            )?);
+        }
+        for (entry, asked) in batch.iter().zip(asked) {
+            match asked.wait() {
+                Ok(()) => self.on_written(entry, entry.blocks_children),
+                Err(failure) if failure.code.is_some() => refused.push(entry),
+                Err(failure) => return Err(failure),
+            }
+        }
+        refused.into_iter().try_for_each(|entry| self.write_one(entry))
+    }
+
+    fn on_written(&mut self, entry: &Entry, needs_acl: bool) {
+        if needs_acl {
+            self.acls_due.push((entry.path.clone(), entry.node.acl.clone()));
+        }
+        self.counts.written += 1;
     }
 
     /// For each znode that exists, whether its ACL must be set. Asks nothing if none may exist.
@@ -255,22 +310,19 @@ impl<'a> Writer<'a> {
             }
             Err(_) => self.overwrite(path, node)?,
         };
-        if needs_acl {
-            self.acls_due.push((path.clone(), node.acl.clone()));
-        }
-        self.counts.written += 1;
+        self.on_written(entry, needs_acl);
         Ok(())
     }
 
     /// Creates a znode with its version and counter, or plainly where the server cannot do that.
     fn create(&mut self, entry: &Entry, acl: &[Acl]) -> Result<()> {
         let (Entry { path, node, .. }, data) = (entry, entry.node.data.as_deref());
-        if self.can_restore && !entry.is_plain() {
+        if self.can_restore != Some(false) && !entry.is_plain() {
             match self.conn.restore(path, data, acl, node.mode, (node.version, node.counter)) {
                 Err(failure) if failure.code == Some(Code::UNIMPLEMENTED) => {
-                    self.can_restore = false
+                    self.can_restore = Some(false)
                 }
-                done => return done,
+                done => return done.inspect(|()| self.can_restore = Some(true)),
             }
             // Apache's server closes the connection now, and a request that is sent meanwhile is lost.
             self.conn.exists("/", false).or_else(|_| self.conn.exists("/", false)).ok();
@@ -299,7 +351,7 @@ impl<'a> Writer<'a> {
         // After an interrupt the final ACLs must still be set, so no answer may be abandoned.
         crate::base::interrupt::cut_waits(false);
         if self.own_entry.is_none() {
-            let rights = perms::CREATE | perms::ADMIN;
+            let rights = BUILDER_PERMS;
             // Servers before 3.7 do not list identities.
             let ids = self.conn.who_am_i().unwrap_or_default();
             let has_user = self.conn.has_identity() || ids.iter().any(|(scheme, _)| scheme != "ip");

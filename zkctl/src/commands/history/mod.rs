@@ -1,0 +1,130 @@
+//! history: lists who has changed a znode, or prints it as it was.
+
+pub mod source;
+
+use serde_json::{Map, Value, json};
+
+use crate::base::failure::{Failure, Result};
+use crate::base::lines::each_line;
+use crate::commands::ephemerals::session_id;
+use crate::output::encoding::put_data;
+use crate::output::printer::{Output, cell, printable, remark};
+use crate::session::context::Context;
+use source::{Source, chroot, unknown_output, without_chroot};
+
+/// Lists the newest changes of a znode, oldest first.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "\
+A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
+The history is read from the server's files, so run this on a member, with sudo.")]
+pub struct History {
+    /// The znode; without it, the shell prints its recent commands
+    pub path: Option<String>,
+    /// Also the znodes below it
+    #[arg(short = 'R', short_alias = 'r', long, requires = "path")]
+    pub recursive: bool,
+    /// Only changes from this moment on
+    #[arg(long, value_name = "MOMENT", requires = "path")]
+    pub since: Option<String>,
+    /// Only changes before this moment
+    #[arg(long, value_name = "MOMENT", requires = "path")]
+    pub before: Option<String>,
+    /// Only changes by this session (0x...)
+    #[arg(long, value_name = "ID", requires = "path")]
+    pub session: Option<String>,
+    /// List the newest N changes
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
+    pub limit: usize,
+    /// Print the znode's data as it was before the moment
+    #[arg(long, requires = "before", conflicts_with_all = ["export", "since", "session"])]
+    pub data: bool,
+    /// Print the subtree as it was before the moment, for import
+    #[arg(long, requires = "before", conflicts_with_all = ["since", "session"])]
+    pub export: bool,
+    #[command(flatten)]
+    pub source: Source,
+}
+
+pub fn history(ctx: &mut Context<'_>, args: &History) -> Result<()> {
+    let needs_path = "history needs the path of a znode; without one it works only in zkctl shell";
+    let path = ctx.path(args.path.as_deref().ok_or_else(|| Failure::usage(needs_path))?)?;
+    args.session.as_deref().map(session_id).transpose()?;
+    let output = [(args.data, "--data"), (args.export, "--export")].into_iter().find(|it| it.0);
+    let mut options =
+        vec![output.map_or("--json", |it| it.1).to_owned(), format!("-n{}", args.limit)];
+    options.extend(args.recursive.then(|| "-R".to_owned()));
+    for (name, value) in
+        [("since", &args.since), ("before", &args.before), ("session", &args.session)]
+    {
+        options.extend(value.iter().map(|value| format!("--{name}={value}")));
+    }
+    let (out, result) = args.source.read(ctx, &path, &options)?;
+    if output.is_none() && !out.is_empty() {
+        // A list that damage has ended is printed too.
+        return result.and(print_list(ctx, args, &out));
+    }
+    result?;
+    if args.data { print_data(ctx, &path, &out) } else { print_export(ctx, &out) }
+}
+
+fn strip_chroot(chroot: &str, object: &mut Value) {
+    object["path"] = json!(object["path"].as_str().and_then(|path| without_chroot(chroot, path)));
+}
+
+fn print_list(ctx: &mut Context<'_>, args: &History, out: &[u8]) -> Result<()> {
+    let mut list: Value = serde_json::from_slice(out).map_err(|_| unknown_output())?;
+    let mut changes = std::mem::take(list["changes"].as_array_mut().ok_or_else(unknown_output)?);
+    // The tool lists whole txns.
+    let left_out = changes.drain(..changes.len().saturating_sub(args.limit)).count();
+    let chroot = chroot(ctx);
+    changes.iter_mut().for_each(|change| strip_chroot(&chroot, change));
+    if ctx.printer.json() {
+        ctx.printer.value(&Value::Array(changes))?;
+    } else {
+        let columns = ["time", "zxid", "change", "version", "bytes", "by", "path"];
+        let columns = &columns[..columns.len() - usize::from(!args.recursive)];
+        // A name with a tab or a line feed must not look like further fields or changes.
+        let row =
+            |it: &Value| columns.iter().map(|name| json!(printable(&cell(&it[name])))).collect();
+        ctx.printer.rows(columns, changes.iter().map(row).collect())?;
+    }
+    if ctx.printer.output == Output::Table && list["error"].is_null() {
+        ctx.printer.line(&format!("history begins {}", cell(&list["begins"])))?;
+    }
+    ctx.printer.flush()?;
+    match list["more_before"].as_str() {
+        _ if left_out > 0 => remark("there are older changes; raise -n"),
+        Some(zxid) => {
+            remark(&format!("there are older changes; raise -n, or give --before {zxid}"))
+        }
+        None => {}
+    }
+    if let Some(count @ 1..) = list["unlisted_sessions"].as_u64() {
+        remark(&format!("the log does not name the ephemerals of {count} ended sessions"));
+    }
+    Ok(())
+}
+
+fn print_data(ctx: &mut Context<'_>, path: &str, data: &[u8]) -> Result<()> {
+    match ctx.printer.output {
+        Output::Json => {
+            let mut object = Map::from_iter([("path".to_owned(), json!(path))]);
+            put_data(&mut object, Some(data));
+            ctx.printer.value(&Value::Object(object))
+        }
+        Output::Table if !data.ends_with(b"\n") => ctx.printer.bytes(&[data, b"\n"].concat()),
+        _ => ctx.printer.bytes(data),
+    }
+}
+
+fn print_export(ctx: &mut Context<'_>, lines: &[u8]) -> Result<()> {
+    let chroot = chroot(ctx);
+    if chroot.is_empty() {
+        return ctx.printer.bytes(lines);
+    }
+    each_line(lines, |line| {
+        let mut znode = serde_json::from_str(line).map_err(|_| unknown_output())?;
+        strip_chroot(&chroot, &mut znode);
+        ctx.printer.text(&format!("{znode}\n"))
+    })
+}

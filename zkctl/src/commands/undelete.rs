@@ -1,0 +1,244 @@
+//! undelete: creates the znodes of a past subtree that are missing now, through an ordinary session.
+//!
+//! It never deletes. It is not atomic, but keeps no state: the same command finds what is left to do.
+
+use serde_json::{Value, json};
+use zk_wire::path::is_inside;
+
+use super::history::source::{Source, chroot, unknown_output, without_chroot};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host;
+use crate::output::acl_text::is_shown_as;
+use crate::output::printer::{cell, printable, remark};
+use crate::output::progress::Progress;
+use crate::output::style::grouped;
+use crate::session::conn::Conn;
+use crate::session::context::Context;
+use crate::tree::copy::print_counts;
+use crate::tree::counters::Counters;
+use crate::tree::subtree::{Node, from_json};
+use crate::tree::writer::{Counts, Existing, Writer, is_first_acl};
+
+/// Znodes that are compared at once.
+const BATCH: usize = 200;
+
+/// Brings deleted znodes back.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "\
+A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
+The past is read from the server's files, so run this on a member, with sudo. Ephemerals do not return.")]
+pub struct Undelete {
+    /// The root of the subtree
+    pub path: String,
+    /// Go back to this moment (default: the start of the newest run of deletions by one session)
+    #[arg(long, value_name = "MOMENT")]
+    pub before: Option<String>,
+    /// Also give existing znodes their old data and ACLs
+    #[arg(long)]
+    pub overwrite: bool,
+    /// Print what would be written, and write nothing
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub source: Source,
+}
+
+/// What a past znode needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Create,
+    Overwrite,
+    /// An interrupted undelete has created it, and has not set its final ACL.
+    FinalAcl,
+    /// It exists with other data or another ACL, and stays so.
+    Differs,
+    /// It exists, and this session may not compare it.
+    Unknown,
+    Nothing,
+}
+
+/// A subtree as it was, after the znodes above it.
+struct Past {
+    /// What `zk-agent history` has found out about the moment.
+    head: Value,
+    znodes: Vec<(String, Node, Need)>,
+}
+
+pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
+    let root = ctx.path(&args.path)?;
+    let mut past = Past::read(ctx, &root, args)?;
+    let conn = ctx.conn()?;
+    conn.sync("/")?;
+    for batch in past.znodes.chunks_mut(BATCH) {
+        ctx.go_on()?;
+        compare(&conn, batch, &root, args.overwrite)?;
+    }
+    past.warn();
+    let (all, summary, before) = (past.znodes.len(), past.summary(), cell(&past.head["before"]));
+    let counters = past.counters();
+    let all_compared = past.counted(Need::Unknown).filter(|_| args.overwrite).map_or(Ok(()), |count| {
+        let what = format!("undelete {root}: not readable, so not overwritten: {count}; log in with --auth or --user");
+        Err(Failure::new(exit::NO_AUTH, what))
+    });
+    past.znodes.retain(|(.., need)| !matches!(need, Need::Differs | Need::Unknown | Need::Nothing));
+    if past.znodes.is_empty() {
+        all_compared?;
+        return Err(Failure::new(
+            exit::NO_NODE,
+            format!(
+                "undelete {root}: nothing to restore, all persistent znodes from before {before} exist; for \
+             another moment see zkctl history -R, and give --before"
+            ),
+        ));
+    }
+    if args.dry_run || args.yes {
+        remark(&summary);
+    } else if !host::confirmed(&format!("{summary}. Go on?"))? {
+        let what = format!("{summary}: not confirmed; --yes restores them, -n lists them");
+        return Err(Failure::new(exit::UNCONFIRMED, what));
+    }
+    if args.dry_run {
+        return ctx.printer.list(past.znodes.iter().map(|(path, ..)| json!(path)).collect());
+    }
+    let skipped = (all - past.znodes.len()) as u64;
+    let counts = past.write(ctx, &conn, counters, args.overwrite).map_err(|failure| {
+        failure.within(format_args!(
+            "undelete {root} is not complete, and some ACLs may not be final; repeat it with --before {before}"
+        ))
+    })?;
+    print_counts(ctx, Counts { skipped: counts.skipped + skipped, ..counts }).and(all_compared)
+}
+
+/// Finds out what these znodes need. Those above `root` are only created.
+fn compare(
+    conn: &Conn,
+    znodes: &mut [(String, Node, Need)],
+    root: &str,
+    overwrites: bool,
+) -> Result<()> {
+    let ask = |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
+    let asked = znodes.iter().map(ask).collect::<Result<Vec<_>>>()?;
+    for ((path, node, need), (acl, data)) in znodes.iter_mut().zip(asked) {
+        *need = match (acl.wait(), data.wait()) {
+            (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => Need::Create,
+            (Err(failure), _) | (_, Err(failure)) if failure.exit != exit::NO_AUTH => {
+                return Err(failure);
+            }
+            (Ok((acl, stat)), _) if stat.aversion == 0 && is_first_acl(&acl, &node.acl) => {
+                Need::FinalAcl
+            }
+            _ if !is_inside(root, path) => Need::Nothing,
+            (Ok((acl, _)), Ok((data, _))) if is_shown_as(&node.acl, &acl) && data == node.data => {
+                Need::Nothing
+            }
+            (Err(_), _) | (_, Err(_)) => Need::Unknown,
+            _ if overwrites => Need::Overwrite,
+            _ => Need::Differs,
+        };
+    }
+    Ok(())
+}
+
+impl Past {
+    fn read(ctx: &Context<'_>, root: &str, args: &Undelete) -> Result<Past> {
+        let mut options = vec!["--for-undelete".to_owned()];
+        options.extend(args.before.iter().map(|moment| format!("--before={moment}")));
+        let (out, result) = args.source.read(ctx, root, &options)?;
+        result?;
+        let mut lines = str::from_utf8(&out).map_err(|_| unknown_output())?.lines();
+        let head = lines.next().and_then(|line| serde_json::from_str::<Value>(line).ok());
+        let (head, chroot) = (head.ok_or_else(unknown_output)?, chroot(ctx));
+        if head["server_runs"] != true && !args.source.is_named() {
+            let what =
+                "undelete: these may be the files of another server; name its settings with --conf";
+            return Err(Failure::new(exit::FAILED, what));
+        }
+        let mut znodes = Vec::new();
+        for line in lines {
+            let (path, node) = from_json(line)?;
+            znodes.extend(
+                without_chroot(&chroot, &path).map(|it| (it.to_owned(), node, Need::Nothing)),
+            );
+        }
+        Ok(Past { head, znodes })
+    }
+
+    /// How many znodes have this need, in words; `None` for none.
+    fn counted(&self, wanted: Need) -> Option<String> {
+        match self.znodes.iter().filter(|(.., need)| *need == wanted).count() {
+            0 => None,
+            1 => Some("1 znode".to_owned()),
+            count => Some(format!("{} znodes", grouped(count as u64))),
+        }
+    }
+
+    /// Names what the result will lack.
+    fn warn(&self) {
+        let deletions = &self.head["deletions"];
+        if deletions["may_be_older"] == true {
+            remark(
+                "the deletions may have begun before this server's history; another member may have more",
+            );
+        }
+        if let Some(count @ 1..) = deletions["writes_between"].as_u64() {
+            remark(&format!(
+                "writes between the deletions are not restored: {count}; see zkctl history -R"
+            ));
+        }
+        if let Some(count) = self.counted(Need::Differs) {
+            remark(&format!(
+                "existing with other data or another ACL: {count}; --overwrite sets the old ones"
+            ));
+        }
+    }
+
+    fn summary(&self) -> String {
+        let verbs =
+            [(Need::Create, "create"), (Need::Overwrite, "overwrite"), (Need::FinalAcl, "finish")];
+        let parts = verbs
+            .iter()
+            .filter_map(|(need, verb)| Some(format!("{} to {verb}", self.counted(*need)?)));
+        let [first, last, by] =
+            ["first", "last", "by"].map(|name| cell(&self.head["deletions"][name]));
+        let moment = match self.head["deletions"] {
+            Value::Null => format!("as before {}", cell(&self.head["before"])),
+            _ if first == last => format!("deleted at {first} by {by}"),
+            _ => format!("deleted from {first} to {last} by {by}"),
+        };
+        printable(&parts.chain([moment]).collect::<Vec<_>>().join(", "))
+    }
+
+    fn counters(&self) -> Counters {
+        let mut counters = Counters::default();
+        self.znodes.iter().filter(|it| it.2 == Need::Create).for_each(|it| counters.expect(&it.0));
+        // An application may have created a parent again, with a counter below its old children.
+        self.znodes.iter().for_each(|(path, node, _)| counters.keep(path, node.counter));
+        counters
+    }
+
+    fn write(
+        self,
+        ctx: &Context<'_>,
+        conn: &Conn,
+        counters: Counters,
+        overwrites: bool,
+    ) -> Result<Counts> {
+        let existing = if overwrites { Existing::Overwrite } else { Existing::Skip };
+        let mut writer = Writer::new(conn, existing, true, true, counters);
+        let progress = Progress::start(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
+        // After a failure, parents keep their first ACL, so that this user can go on below them.
+        for (path, node, need) in self.znodes {
+            ctx.go_on()?;
+            progress.add(1);
+            match need {
+                Need::FinalAcl => writer.put_unfinished(path, node.acl),
+                _ => writer.put(path, node)?,
+            }
+        }
+        writer.flush()?;
+        writer.finish(Ok(()))
+    }
+}
