@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 import certificates
 from browser import DOWN, ENTER, ESCAPE, TAB, Browser
 from servers import SUPER, Client, Ensemble, Load, digest
-from zk import GET_CHILDREN, GET_DATA, SET_DATA, text, wait
+from zk import GET_CHILDREN, GET_DATA, SET_DATA, delete, text, wait
 
 CHILDREN = 100_000
 ALICE = ("alice", "pässwörd:密码")
@@ -44,6 +44,7 @@ VIEWS = [
     ("causes", {}, "main:has(.hotPaths) .slow header"),
     ("quotas", {}, ".quotas tbody tr"),
     ("server", {}, "main:has(.problem, .log) .settings pre"),
+    ("history", {"path": "/hostile"}, ".changes :is(.problem, tbody tr)"),
 ]
 OVERFLOW = """
     const outside = (e) => e.checkVisibility() && e.getBoundingClientRect().right > innerWidth + 1;
@@ -279,6 +280,36 @@ def check_hostile_names_and_data(scene, page):
     scene.shoot("tree-hostile")
     assert not page.run("return window.hacked || document.querySelector('main img, main script')")
     assert not re.search("[\u202e\u200b\x1b]", page.run("return document.body.textContent"))
+
+
+def check_history(scene, page):
+    client = Client(scene.followers[0])
+    client.call(100, bytes(4) + text("digest") + text(f"{MARKUP}\u202e:password"))
+    client.create("/scratch/past")
+    for _ in range(110):
+        client.set("/scratch/past", "the old secret")
+    scene.open("tree", path="/scratch/past")
+    page.click(".detail a", "History")
+    page.see(".changes .problem", "only for the super user")
+    scene.log_in(*SUPER)
+    page.see(".changes tbody tr:first-child", "set", "110", f"{MARKUP}U+202E 127.0.0.1")
+    assert "secret" not in page.see(".changes", "since")
+    scene.shoot("history")
+    page.click(".changes a", "Older changes")
+    page.see(".changes tbody tr:nth-child(11):last-child", "create")
+    client.call(*delete("/scratch/past"))
+    page.click(".changes a", "Newest changes")
+    page.see(".changes tbody tr:first-child", "delete")
+    page.click("[name=recursive]")
+    page.fill("[name=path]", "/hostile/" + ENTER)
+    for shown in HOSTILE.values():
+        page.see(".changes tbody tr", f"/hostile/{shown}")
+    assert page.run("return window.hacked") is None
+    page.emulate(width=360)
+    scene.shoot("history-narrow")
+    assert not page.run(OVERFLOW), page.run(OVERFLOW)
+    page.fill("[name=path]", "no-path" + ENTER)
+    page.see(".changes .problem", "no-path")
 
 
 def check_causes_and_quotas(scene, page):

@@ -27,7 +27,8 @@ export class ApiError extends Error {
 async function request(name, values, { method = 'GET', body, as = login }) {
   const headers = { 'X-Requested-With': 'console' };
   if (as) headers.Authorization = as.header;
-  const signal = AbortSignal.timeout(method === 'POST' || name === 'search' ? LONG_TIMEOUT_MS : TIMEOUT_MS);
+  const isLong = method === 'POST' || ['search', 'history'].includes(name);
+  const signal = AbortSignal.timeout(isLong ? LONG_TIMEOUT_MS : TIMEOUT_MS);
   const query = String(new URLSearchParams(values));
   let response, text;
   try {

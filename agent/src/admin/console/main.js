@@ -6,6 +6,7 @@
 import { ApiError, currentUser, get, live, logIn, logOut, poll, redrawFeeds, refreshFeeds, stopFeeds } from './api.js';
 import { causesView, serverView } from './causes.js';
 import { button, dialog, el, facts, field, mark, muted, patch, raw, svg } from './dom.js';
+import { historyView } from './history.js';
 import { findings, overviewView, record, serverName } from './overview.js';
 import { sessionsView } from './sessions.js';
 import { clock, duration, setLanguage, t, word } from './text.js';
@@ -16,7 +17,7 @@ const HEARTBEAT_MS = 1000;
 const LATE_MS = 2500;
 const VIEWS = {
   overview: overviewView, sessions: sessionsView, tree: treeView, causes: causesView, quotas: quotasView,
-  server: serverView,
+  server: serverView, history: historyView,
 };
 
 const [bar, verdict, main] = ['bar', 'verdict', 'view'].map((id) => document.getElementById(id));
@@ -69,7 +70,7 @@ function onLoginButton() {
 }
 
 function openKeys() {
-  const keys = [['1 … 6', 'keyViews'], ['/', 'keySearch'], ['j k', 'keyRows'], ['u', 'parent'], ['r', 'refresh'],
+  const keys = [['1 … 7', 'keyViews'], ['/', 'keySearch'], ['j k', 'keyRows'], ['u', 'parent'], ['r', 'refresh'],
     ['t', 'theme'], ['?', 'keys'], ['Esc', 'close']];
   dialog(t('keys'), facts('keys', keys.map(([key, text]) => [el('kbd', key), t(text)])));
 }

@@ -218,6 +218,26 @@ export const TEXTS = {
   logLevel: ['Level', '级别'],
   levelAsk: ['Set the log level until the next reload or restart', '设置日志级别（重新加载或重启后恢复）'],
   settings: ['Effective settings', '生效的配置'],
+
+  history: ['History', '历史'],
+  historyBegins: ['since {0} ({1})', '始于 {0}（{1}）'],
+  historyEnds: ['The list is not complete.', '列表不完整。'],
+  subtree: ['Subtree', '子树'],
+  change: ['Change', '变更'],
+  version: ['Version', '版本'],
+  bytes: ['Bytes', '字节'],
+  author: ['By', '操作者'],
+  olderChanges: ['Older changes', '更早的变更'],
+  newestChanges: ['Newest changes', '最新的变更'],
+  noChanges: ['No changes.', '没有变更。'],
+  noChangesYet: ['No changes in the part that was searched.', '已搜索的部分中没有变更。'],
+  unlisted: ['The log does not name the ephemerals of {0} ended sessions.', '日志未列出 {0} 个已结束会话的临时节点。'],
+  'change.create': ['create', '创建'],
+  'change.set': ['set', '修改'],
+  'change.acl': ['acl', 'ACL'],
+  'change.delete': ['delete', '删除'],
+  'change.closed': ['closed', '会话关闭'],
+  'change.expired': ['expired', '会话过期'],
 };
 
 const GROUPED = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });

@@ -180,7 +180,8 @@ function znodeDetails(znode, redraw) {
     path !== '/' && !stat.children && action('delete', openDelete),
   ];
   return [
-    heading([raw(path), el('span.tag', word('kind', znode.kind))], actions),
+    heading([raw(path), el('span.tag', word('kind', znode.kind))],
+      el('a', { href: href('history', { path, recursive: false }) }, t('history')), actions),
     el('div', value(znode, redraw)),
     el('h3', t('stat'), muted(t('readAt', clock(znode.readMs)))),
     facts('stat', [

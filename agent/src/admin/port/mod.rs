@@ -16,6 +16,7 @@ mod members;
 mod orders;
 mod status;
 mod tree;
+mod history;
 mod sessions;
 mod writes;
 mod route;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::access::{Caller, Refusal, is_from_another_site, names_this_host};
 use super::origin::Origin;
 use super::shared::{Outcome, Shared};
-use super::{commands, members, orders, sessions, status, tree, writes};
+use super::{commands, history, members, orders, sessions, status, tree, writes};
 use crate::admin::health;
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
@@ -23,7 +23,7 @@ pub const COST: Duration = Duration::from_millis(4);
 /// The same for a scrape, which formats 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
-const API: [&str; 21] = [
+const API: [&str; 22] = [
     "/api/status",
     "/api/members",
     "/api/ensemble",
@@ -37,6 +37,7 @@ const API: [&str; 21] = [
     "/api/children",
     "/api/search",
     "/api/quotas",
+    "/api/history",
     "/api/slow",
     "/api/top",
     "/api/settings",
@@ -52,7 +53,7 @@ macro_rules! files {
 }
 
 /// The console's files by name.
-const CONSOLE: [(&str, &str); 11] = files!(
+const CONSOLE: [(&str, &str); 12] = files!(
     "index.html",
     "console.css",
     "icon.svg",
@@ -63,6 +64,7 @@ const CONSOLE: [(&str, &str); 11] = files!(
     "overview.js",
     "sessions.js",
     "tree.js",
+    "history.js",
     "causes.js"
 );
 
@@ -259,7 +261,7 @@ fn api(
         "log" | "log-level" | "session/end" => {
             caller.refusal_for_the_log()?.map_or(Ok(()), refuse)?
         }
-        "whoami" => caller.check_console()?,
+        "whoami" | "history" => caller.check_console()?,
         "status" | "members" | "slow" | "top" | "settings" => as_reader(caller)?,
         _ if name.starts_with("ensemble") => as_reader(caller)?,
         _ => caller.check_tree().and_then(|()| as_reader(caller))?,
@@ -284,6 +286,7 @@ fn api(
         "znode" => tree::znode(shared, caller, request),
         "children" => tree::children(shared, caller, request),
         "search" => tree::search(shared, caller, request),
+        "history" => history::history(shared, caller, request),
         "quotas" => tree::quotas(shared, caller),
         _ => writes::change(shared, caller, name, request, body),
     }

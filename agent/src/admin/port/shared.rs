@@ -123,6 +123,8 @@ pub struct Shared {
     pub building_bytes_max: usize,
     /// Bytes of large responses that are being sent.
     pub sending_bytes: AtomicUsize,
+    /// Running searches of the history.
+    pub searches: AtomicUsize,
     /// Held while a list of unbounded length is built.
     pub long_list: Mutex<()>,
     /// Held during a snapshot or a restore; has the rate limits of both.
@@ -152,6 +154,7 @@ impl Shared {
             building_bytes: AtomicUsize::new(0),
             building_bytes_max: share.min(BUILDING_BYTES_MAX) as usize,
             sending_bytes: AtomicUsize::new(0),
+            searches: AtomicUsize::new(0),
             long_list: Mutex::default(),
             backup: Mutex::default(),
             scrapes: Mutex::new(Window::new(60_000)),

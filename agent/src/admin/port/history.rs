@@ -1,0 +1,60 @@
+//! The API that lists past changes. No present ACL describes them, so it is for the super user alone.
+
+use std::time::{Duration, Instant};
+
+use super::access::Caller;
+use super::shared::{Outcome, Shared, Taken};
+use super::tree::{limit, path_of};
+use crate::admin::http::{Request, Response};
+use crate::history::list::{List, Query};
+use crate::history::{HistoryError, Moment, Search};
+use crate::json::Json;
+use crate::sys::clock;
+
+/// After this time a search returns what it has, and where to go on.
+const SEARCH_MAX: Duration = Duration::from_secs(5);
+/// The fields of a change in the answer.
+const FIELDS: usize = 9;
+
+pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+    if !caller.rights.is_super() {
+        let reason = "the history is only for the super user; log in as that \
+            (DigestAuthenticationProvider.superDigest), or run sudo zkctl history on the server's host";
+        return Err(Response::error(403, reason));
+    }
+    let query = query(request)?;
+    let Some(_turn) = Taken::of(&shared.searches, 1, 1) else {
+        let busy = Response::error(429, "another search of the history runs; try again");
+        return Err(busy.with("Retry-After", "5"));
+    };
+    let (folders, through) = shared.queries.ask(|view| {
+        (view.disk.dir().folders().clone(), view.serves().then(|| view.core.tree().last_zxid()))
+    })?;
+    if through.is_none() {
+        return Err(Response::error(503, "this server does not serve; ask another member"));
+    }
+    let began = Instant::now();
+    let search = Search { folders: &folders, through, go_on: &|_| began.elapsed() < SEARCH_MAX };
+    let list = List::of(search, &query).map_err(|error| match error {
+        HistoryError::Disk(_) => Response::error(500, error),
+        _ => Response::error(400, error),
+    })?;
+    caller.rights.book(FIELDS * list.size.0, list.size.1);
+    caller.rights.check_size().map(|()| list.json())
+}
+
+fn query(request: &Request) -> Outcome<Query> {
+    let before = request.argument("before").filter(|text| !text.is_empty()).map(|text| {
+        Moment::parse(text, clock::now().wall_ms)
+            .map_err(|remedy| Response::error(400, format!("before={text:?}: {remedy}")))
+    });
+    let is_recursive = request.argument("recursive").map_or(Ok(false), str::parse);
+    Ok(Query {
+        path: path_of(request)?,
+        is_recursive: is_recursive
+            .map_err(|_| Response::error(400, "recursive: give true or false"))?,
+        before: before.transpose()?,
+        limit: limit(request)?,
+        ..Query::default()
+    })
+}
