@@ -105,6 +105,8 @@ pub struct Disk {
     pub stored: Stored,
     /// Its log and snapshots do not load, until a received database replaces them.
     pub is_damaged: bool,
+    /// The txns that each cut has removed, and the txn before them.
+    pub tails: Vec<(Option<Zxid>, Vec<Logged>)>,
     log: Vec<Logged>,
     durable: usize,
     epochs: Epochs,
@@ -128,6 +130,7 @@ impl Disk {
         Disk {
             stored: Stored::default(),
             is_damaged: false,
+            tails: Vec::new(),
             log: Vec::new(),
             durable: 0,
             epochs: Epochs::default(),
@@ -325,7 +328,8 @@ impl Disk {
                         return;
                     }
                     self.rewrites += 1;
-                    self.log.retain(|logged| logged.zxid <= cut);
+                    let tail = self.log.extract_if(.., |logged| logged.zxid > cut).collect();
+                    self.tails.push((self.log.last().map(|logged| logged.zxid), tail));
                     self.snapshots.retain(|saved| saved.zxid <= cut || bugs::on(Bug::Zk4837));
                     for saved in &mut self.snapshots {
                         saved.log_from = saved.log_from.min(self.log.len());
@@ -427,6 +431,12 @@ impl Disk {
     /// All txns of the log.
     pub fn log(&self) -> &[Logged] {
         &self.log
+    }
+
+    /// The received database that the log continues, if there is one, and the later snapshots.
+    pub fn snapshots(&self) -> (Option<&Saved>, &[Saved]) {
+        let (received, later) = self.snapshots.split_at(usize::from(self.begins_later));
+        (received.first(), later)
     }
 
     /// The zxid of the newest snapshot.

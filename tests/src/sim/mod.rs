@@ -315,6 +315,12 @@ impl World {
         }
     }
 
+    /// The disk of each server that serves, with the newest zxid that it has applied.
+    pub fn serving_disks(&self) -> impl Iterator<Item = (&Disk, Zxid)> {
+        let serving = self.servers.iter().filter(|server| server.serving);
+        serving.filter_map(|it| Some((&it.disk, it.replica.as_ref()?.tree().last_zxid())))
+    }
+
     /// Simulated time, in ms.
     pub fn now_ms(&self) -> i64 {
         self.now_ms

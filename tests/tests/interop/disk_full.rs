@@ -107,3 +107,34 @@ fn a_full_btrfs_is_written_in_place_and_read_after_a_start() {
         assert_eq!((data, stat.version), (Some(format!("{:0200}", 499).into_bytes()), 500));
     }
 }
+
+/// Goal: the history never causes a refused write, whether it fills the disk itself or another program does.
+/// Method: default limits on a filesystem of half the history's size.
+#[test]
+fn the_history_is_given_up_before_a_write_is_refused() {
+    let scratch = Scratch::new("history-room");
+    let words = ["-t", "tmpfs", "-o", "size=512m", "tmpfs"];
+    zk_tests::program::run(Command::new(tools::tool("mount")).args(words).arg(scratch.path()));
+    let mounted = Mounted(scratch.path().to_owned());
+    let data = format!("dataDir={}/data", mounted.0.display());
+    let mut server = Server::start(Options::new(Kind::Ours).lines(&[&data, "snapCount=10"]));
+    let mut conn = Conn::open(server.address());
+    conn.create("/a", 0);
+    let write = record::set_data("/a", Some(&vec![7; 500_000]), -1);
+    let mut write_mb = |mb| (0..2 * mb).for_each(|_| drop(conn.ok(Op::SET_DATA, &write)));
+    write_mb(300);
+    let first = mounted.0.join("data/zk-agent/log-0000000000000001");
+    assert!(first.exists(), "{}", server.output());
+    // Otherwise this would also take the room that the server frees.
+    server.signal("STOP");
+    fill(&mounted.0);
+    server.signal("CONT");
+    wait::until("an idle server makes room", || !first.exists());
+    write_mb(300);
+    std::fs::remove_file(mounted.0.join("fill")).expect("the file of somebody else");
+    write_mb(700);
+    server.wait_line("disk: history_shortened");
+    server.kill();
+    server.restart();
+    assert_eq!(Conn::open(server.address()).stat("/a").version, 2600);
+}

@@ -11,5 +11,6 @@ mod core_slices;
 mod fuzz_smoke;
 mod history;
 mod conventions;
+mod past_states;
 mod schedules;
 mod seeds;

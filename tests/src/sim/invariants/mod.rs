@@ -102,7 +102,7 @@ pub struct Monitor {
     /// The txns that were ever served, in order.
     pub chain: Vec<Zxid>,
     /// Digest of every state that was ever served, by the zxid of the tree.
-    digests: BTreeMap<Zxid, u64>,
+    pub digests: BTreeMap<Zxid, u64>,
     /// The established leader of each epoch.
     leaders: BTreeMap<i64, usize>,
     /// The server that offered each epoch, and so chose it with a quorum.

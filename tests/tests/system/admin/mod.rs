@@ -6,6 +6,7 @@ mod apache;
 mod api;
 mod backup;
 mod commands;
+mod history;
 mod long_lists;
 mod metrics;
 mod protocol;

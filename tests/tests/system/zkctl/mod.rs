@@ -15,6 +15,7 @@ mod data;
 mod enable;
 mod follow;
 mod habits;
+mod history;
 mod holders;
 mod hosts;
 mod in_place;
@@ -28,6 +29,7 @@ mod shell;
 mod terminal;
 mod tls;
 mod trees;
+mod undelete;
 mod users;
 mod zkcli;
 

@@ -1,0 +1,153 @@
+//! Goal: the state that the history gives before each zxid is the tree that the ensemble had there.
+//! Method: an ensemble is simulated with faults. The server's own code then writes what happened to one
+//! member's disk into real files, with its cuts and its received database. Each state from these files is
+//! compared with a replay of the served txns, and with the digest of the servers that served it.
+//!
+//! `HISTORY_SEEDS` sets the number of seeds.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use zk_agent::disk::directory::layout::snapshot_path;
+use zk_agent::disk::recovery::loading::Loading;
+use zk_agent::disk::recovery::rewrite::{Rewrite, received_path, replace_history};
+use zk_agent::disk::snapshots::snapshot::SnapshotFile;
+use zk_agent::disk::{DataDir, LogWriter, recover};
+use zk_agent::history::list::{List, Query};
+use zk_agent::history::{HistoryError, Moment, Search, state};
+use zk_core::tree::DataTree;
+use zk_core::{Config, Loader};
+use zk_tests::rng::Rng;
+use zk_tests::scratch::Scratch;
+use zk_tests::sim::disk::{Disk, Logged, Saved};
+use zk_tests::sim::{Plan, World};
+use zk_wire::{StatPersisted, Zxid};
+
+type Znodes = BTreeMap<String, (Option<Vec<u8>>, Vec<u8>, StatPersisted)>;
+
+fn znodes(tree: &DataTree) -> Znodes {
+    let mut all = Znodes::new();
+    tree.walk(|path, number| {
+        let (node, data) = (tree.node(number), tree.data(number).map(<[u8]>::to_vec));
+        all.insert(path.to_owned(), (data, tree.acls.bytes(node.acl).to_vec(), node.persisted()));
+    });
+    // Servers write it without a txn.
+    all.remove("/zookeeper/config");
+    all
+}
+
+/// Starts on the files, appends txns in the same segment or a new one, and stops.
+fn append(dir: &mut DataDir, txns: &[Logged], rng: &mut Rng) {
+    let mut position = recover(dir, &mut Loading::new(&Config::default(), None)).unwrap().log;
+    position.current.take_if(|_| rng.one_in(2));
+    let mut log = LogWriter::start(position, true, Arc::new(|| ())).unwrap();
+    txns.iter().for_each(|logged| log.append(logged.zxid, &logged.txn));
+    log.close().unwrap();
+}
+
+fn save(dir: &DataDir, path: PathBuf, saved: &Saved) {
+    let mut file = SnapshotFile::create_as(path, saved.zxid, dir.identity().cluster).unwrap();
+    saved.pieces.iter().for_each(|piece| file.piece(piece).unwrap());
+    file.finish().unwrap();
+}
+
+fn tail_after<'d>(disk: &'d Disk, logged: &Logged) -> Option<&'d [Logged]> {
+    let mut tails = disk.tails.iter().filter(|(_, tail)| !tail.is_empty());
+    tails.find(|(after, _)| *after == Some(logged.zxid)).map(|(_, tail)| &tail[..])
+}
+
+fn cuts(disk: &Disk) -> usize {
+    disk.log().iter().filter_map(|logged| tail_after(disk, logged)).count()
+}
+
+fn write_files(dir: &mut DataDir, disk: &Disk, rng: &mut Rng) {
+    let (received, later) = disk.snapshots();
+    if let Some(saved) = received {
+        save(dir, received_path(dir.data()), saved);
+        replace_history(dir, saved.zxid).unwrap();
+    }
+    let ends = |it: &Logged| tail_after(disk, it).is_some() || it.zxid.0 % 97 == 0;
+    append(dir, &[], rng);
+    for txns in disk.log().split_inclusive(ends) {
+        append(dir, txns, rng);
+        let last = txns.last().unwrap();
+        if let Some(tail) = tail_after(disk, last) {
+            append(dir, tail, rng);
+            Rewrite::Cut(last.zxid).save(dir).unwrap();
+            append(dir, &[], rng);
+        }
+    }
+    for saved in later.iter().filter(|_| rng.one_in(2)) {
+        save(dir, snapshot_path(dir.data(), saved.zxid), saved);
+    }
+}
+
+/// The changes of the whole tree by zxid, from many short lists.
+fn listed(search: Search<'_>) -> BTreeMap<Zxid, Vec<String>> {
+    let mut query = Query { path: "/".into(), is_recursive: true, limit: 23, ..Query::default() };
+    let mut all = BTreeMap::new();
+    loop {
+        let list = List::of(search, &query).unwrap();
+        assert!(list.error.is_none(), "{list:?}");
+        for entry in list.entries {
+            let paths = entry.changes.into_iter().map(|(path, _)| path).collect();
+            assert_eq!(all.insert(entry.header.zxid, paths), None);
+        }
+        let Some(zxid) = list.more_before else { return all };
+        query.before = Some(Moment::Zxid(zxid));
+    }
+}
+
+/// Returns the number of states that were compared.
+fn compare(world: &World, search: Search<'_>, base: Zxid, seed: u64) -> usize {
+    let (config, listed, mut count) = (Config::default(), listed(search), 0);
+    let mut model = Loader::new(&config);
+    let mut expected = znodes(&Loader::new(&config).finish().tree);
+    for &zxid in world.monitor.chain.iter().filter(|zxid| Some(**zxid) <= search.through) {
+        model.txn(zxid, &world.monitor.proposed[&zxid].txn).unwrap();
+        let before = std::mem::replace(&mut expected, znodes(model.tree()));
+        let found = search.run(|it| state::before(it, it.find(Moment::Zxid(zxid))?, &config));
+        let tree = match found {
+            Err(HistoryError::TooEarly(..)) if zxid <= base => continue,
+            found => found.unwrap_or_else(|error| panic!("seed {seed}, {zxid}: {error}")).0.tree,
+        };
+        assert_eq!(znodes(&tree), before, "seed {seed}, {zxid}");
+        let served = world.monitor.digests.get(&tree.last_zxid());
+        assert!(served.is_none_or(|digest| *digest == tree.digest()), "seed {seed}, {zxid}");
+        for path in before.keys().chain(expected.keys()).filter(|it| !it.starts_with("/zookeeper"))
+        {
+            let own = |all: &Znodes| all.get(path).map(|(.., stat)| (stat.mzxid, stat.aversion));
+            let is_listed = listed.get(&zxid).is_some_and(|paths| paths.contains(path));
+            assert_eq!(is_listed, own(&before) != own(&expected), "seed {seed}, {zxid}, {path}");
+        }
+        count += 1;
+    }
+    count
+}
+
+#[test]
+fn the_state_before_each_zxid_is_the_one_that_was_served() {
+    let seeds = std::env::var("HISTORY_SEEDS").map_or(100, |count| count.parse().unwrap());
+    let (mut states, mut cut, mut received) = (0, 0, 0);
+    for seed in 1..=seeds {
+        let mut world =
+            World::new(Plan { logs_authors: true, ..Plan::without_operator(seed) }, seed);
+        world.run();
+        let troubles = |(disk, _): &(&Disk, _)| (cuts(disk), disk.snapshots().0.is_some());
+        let (disk, applied) = world.serving_disks().max_by_key(troubles).unwrap();
+        // Cuts are rare, so most seeds only look for one.
+        if cuts(disk) == 0 && seed % 20 != 0 {
+            continue;
+        }
+        let (home, base) = (Scratch::new("past"), disk.snapshots().0.map(|saved| saved.zxid));
+        let mut dir = DataDir::open(home.path(), None, 1, 0).unwrap();
+        write_files(&mut dir, disk, &mut Rng::new(seed));
+        let through = Some(applied);
+        let search = Search { folders: dir.folders(), through, go_on: &|_| true };
+        states += compare(&world, search, base.unwrap_or_default(), seed);
+        (cut, received) = (cut + cuts(disk), received + usize::from(base.is_some()));
+    }
+    println!("{states} states, {cut} cuts, {received} received databases");
+    assert!(states > 500 && cut > 0 && received > 0, "{states}, {cut}, {received}");
+}

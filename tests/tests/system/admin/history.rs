@@ -1,0 +1,29 @@
+//! The list of past changes, and who gets it.
+
+use zk_tests::reconfig::SUPER_DIGEST;
+use zk_tests::{record, wait};
+use zk_wire::Op;
+
+use super::http::{AS_ALICE, BY_ADDRESS, standalone};
+
+#[test]
+fn only_the_super_user_gets_the_history_and_never_its_data() {
+    let (_server, admin, mut conn) = standalone(&[SUPER_DIGEST, "admin.openRootAcl=allow"]);
+    conn.ok(Op::CREATE, &record::create("/n", b"secret", 0));
+    conn.ok(Op::DELETE, &record::path_int("/n", -1));
+    for headers in [&[][..], &[AS_ALICE], &[BY_ADDRESS], &["Authorization: digest super:wrong"]] {
+        assert_eq!(admin.call("GET /api/history?path=/n", headers, b"").status, 403, "{headers:?}");
+    }
+    let ask = |query: &str| {
+        admin.call(&format!("GET /api/history?{query}"), &["Authorization: digest super:test"], b"")
+    };
+    let newest = ask("path=/&recursive=true&limit=1").json();
+    assert_eq!(newest["changes"][0]["change"], "delete");
+    let older = ask(&format!("path=/n&before={}", newest["more_before"].as_str().unwrap()));
+    assert_eq!(older.json()["changes"][0]["bytes"], 6);
+    assert!(older.json()["more_before"].is_null() && !older.text().contains("secret"));
+    for query in ["path=n", "path=/n&before=noon", "path=/n&before=9d", "path=/n&recursive=2"] {
+        assert_eq!(ask(query).status, 400, "{query}");
+    }
+    wait::until("a reach", || admin.metric("zk_agent_history_seconds") >= Some(1.0));
+}

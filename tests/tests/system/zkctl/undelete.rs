@@ -1,0 +1,149 @@
+//! Goal: a subtree that was deleted and restored equals the old one in data, ACLs, versions and counters.
+//! Method: seeded subtrees on real servers, compared by their exports.
+
+use zk_tests::ensemble::Ensemble;
+use zk_tests::fixture::Conn;
+use zk_tests::reconfig::{SUPER_DIGEST, open_as_super};
+use zk_tests::record;
+use zk_tests::rng::Rng;
+use zk_wire::{Acl, Op, perms};
+
+use super::history::{conf, on_files};
+use super::*;
+
+fn as_super(server: &Server, words: &[&str]) -> String {
+    good(server, &[&["--auth", "digest:super:test"], words].concat())
+}
+
+fn export(server: &Server, root: &str) -> String {
+    good(server, &["sync", "/"]);
+    as_super(server, &["export", root])
+}
+
+/// Plants a subtree in which some parents let nobody create children.
+fn plant(server: &Server, root: &str, seed: u64, steps: usize) {
+    let (mut conn, mut rng) = (open_as_super(server.address()).unwrap(), Rng::new(seed));
+    let closed =
+        vec![Acl::new(perms::READ, "world", "anyone"), Acl::new(perms::ALL, "digest", "a,b:hash")];
+    let mut paths = vec![conn.create(root, 0)];
+    conn.ok(Op::SET_ACL, &record::set_acl(root, &closed, -1));
+    for step in 0..steps {
+        let (path, data) = (rng.pick(&paths).clone(), rng.bytes(step % 5));
+        match rng.below(7) {
+            0 | 1 => paths.push(conn.create(&format!("{path}/n-"), 2)),
+            2 => paths.push(conn.create(&format!("{path}/密 {step}"), 0)),
+            3 => drop(conn.create(&format!("{path}/lock-"), 3)),
+            4 => drop(conn.ok(Op::SET_ACL, &record::set_acl(&path, &closed, -1))),
+            5 => drop(conn.ok(Op::SET_DATA, &record::set_data(&path, None, -1))),
+            _ => drop(conn.ok(Op::SET_DATA, &record::set_data(&path, Some(&data), -1))),
+        }
+    }
+}
+
+fn undelete(server: &Server, options: &str) -> Ran {
+    let ran = on_files(server, &format!("undelete --yes {options}"));
+    assert_eq!(ran.exit, 0, "{ran:?}");
+    ran
+}
+
+fn restored_subtrees_are_equal_on(follower: Kind) {
+    let mut ensemble = Ensemble::start(
+        &[follower, Kind::Ours, Kind::Ours].map(|it| (it, "participant")),
+        &[SUPER_DIGEST],
+    );
+    let leader = ensemble.wait_serving(3);
+    assert_ne!(leader, 0, "of empty members, the lowest id never wins");
+    let (other, own) = (&ensemble.servers[0], &ensemble.servers[3 - leader]);
+    for seed in 1..=3 {
+        let root = format!("/app{seed}");
+        plant(own, &root, seed, 250 * seed as usize);
+        let before = export(other, &root);
+        as_super(own, &["rm", "-R", "--yes", &root]);
+        let by = if follower.is_apache() { "by session 0x" } else { "by super 127.0.0.1" };
+        let ran = undelete(own, &root);
+        assert!(ran.error.contains(by) && ran.error.lines().count() == 1, "{ran:?}");
+        assert_eq!(export(other, &root), before, "seed {seed}");
+        assert_eq!(on_files(own, &format!("undelete --yes {root}")).exit, 3);
+    }
+    ensemble.assert_no_mismatch();
+}
+
+#[test]
+fn a_restored_subtree_equals_the_old_one() {
+    restored_subtrees_are_equal_on(Kind::Ours);
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn a_restored_subtree_equals_the_old_one_on_an_apache_follower() {
+    restored_subtrees_are_equal_on(Kind::Apache(Release::Apache39));
+}
+
+#[test]
+fn the_same_command_continues_after_an_interruption() {
+    let server =
+        Server::start(Options::new(Kind::Ours).lines(&[SUPER_DIGEST, "enforceQuota=true"]));
+    good(&server, &["create", "/top"]);
+    plant(&server, "/top/app", 4, 2000);
+    let before = export(&server, "/top/app");
+    for cause in ["KILL", "INT", "quota"] {
+        as_super(&server, &["rm", "-R", "--yes", "/top/app"]);
+        if cause == "quota" {
+            good(&server, &["setquota", "-N", "300", "/top"]);
+            let ran = on_files(&server, "undelete --yes /top/app");
+            assert!(
+                ran.exit == 1 && ran.out.is_empty() && ran.error.contains("not complete"),
+                "{ran:?}"
+            );
+            good(&server, &["delquota", "/top"]);
+        } else {
+            let mut watcher = Conn::open(server.address());
+            watcher.call(Op::EXISTS, &record::path_watch("/top/app", true));
+            let words = ["undelete", "--yes", "/top/app", &conf(&server)];
+            let mut child = spawn(&server.address().to_string(), &words);
+            watcher.wait_event();
+            signal(&child, cause);
+            child.wait().unwrap();
+        }
+        // A signal may come too late; then nothing is left to do.
+        let ran = on_files(&server, "undelete --yes /top/app");
+        assert!([0, 3].contains(&ran.exit), "{cause}: {ran:?}");
+        assert_eq!(export(&server, "/top/app"), before, "{cause}");
+    }
+}
+
+#[test]
+fn what_an_application_has_written_since_stays_unless_it_is_overwritten() {
+    let server = server(Kind::Ours);
+    let mut app = Conn::open(server.address());
+    good(&server, &["create", "-p", "/app/queue", "old"]);
+    (0..5).for_each(|_| drop(app.create("/app/queue/n-", 2)));
+    good(&server, &["rm", "/app/queue/n-0000000000", "/app/queue/n-0000000001"]);
+    good(&server, &["rm", "-R", "/app"]);
+    good(&server, &["create", "-p", "/app/queue", "new"]);
+    good(&server, &["create", "/app/added"]);
+    app.create("/app/lock", 1);
+    app.ok(Op::DELETE, &record::path_int("/app/lock", -1));
+    assert_eq!(undelete(&server, "/app -n").out.lines().count(), 3);
+    assert!(app.children("/app/queue").is_empty());
+    assert!(undelete(&server, "/app").error.contains("--overwrite"));
+    assert_eq!(app.data("/app/queue").0.unwrap(), b"new");
+    assert_eq!(app.create("/app/queue/n-", 2), "/app/queue/n-0000000005");
+    assert!(undelete(&server, "/app --overwrite").out.starts_with("written\t1\n"));
+    assert_eq!(app.data("/app/queue").0.unwrap(), b"old");
+    assert_eq!(app.children("/app"), ["added", "queue"]);
+}
+
+#[test]
+fn missing_parents_return_as_they_were_also_below_a_chroot() {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "-p", "/shop/app/a", "a"]);
+    good(&server, &["set", "/shop/app", "parent"]);
+    good(&server, &["setAcl", "/shop/app", "ip:127.0.0.1:cdrwa"]);
+    let before = good(&server, &["export", "/shop/app"]);
+    good(&server, &["rm", "-R", "/shop"]);
+    let words = ["undelete", "--yes", "/app/a", &conf(&server)];
+    let ran = finish(spawn(&format!("{}/shop", server.address()), &words));
+    assert_eq!(ran.exit, 0, "{ran:?}");
+    assert_eq!(good(&server, &["export", "/shop/app"]), before);
+}
