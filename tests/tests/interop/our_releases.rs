@@ -7,7 +7,11 @@ use std::time::Duration;
 
 use zk_tests::crowd::{Crowd, Noticed};
 use zk_tests::ensemble::{Ensemble, Member, compare};
+use zk_tests::raw::{framed, request};
+use zk_tests::reconfig::{Changing, open_as_super};
+use zk_tests::record;
 use zk_tests::server::Kind;
+use zk_wire::{Code, Op};
 
 /// Returns how many connections were closed in the upgrade, in two more rolling restarts, and on the way back.
 fn up_and_down(earlier: Kind) -> [usize; 4] {
@@ -47,4 +51,29 @@ fn connections_are_kept_once_no_member_is_of_a_release() {
 #[test]
 fn connections_are_handed_over_from_and_to_the_first_version_of_format_1() {
     assert_eq!(up_and_down(Kind::Earlier("15c105d")), [0; 4]);
+}
+
+/// A write that is proposed just after a reconfig is committed with a txn that changes nothing.
+#[test]
+fn releases_follow_a_leader_that_commits_a_write_after_a_reconfig() {
+    let kinds = [Kind::Earlier("6a5aeec"), Kind::Earlier("2b9fb30"), Kind::Ours];
+    let mut ensemble = Changing::start(kinds, &[]);
+    while let Some(sid) = ensemble.leader().filter(|sid| *sid != 3) {
+        ensemble.servers.get_mut(&sid).unwrap().kill();
+        ensemble.wait_until("another leader", |it| it.leader().is_some());
+        ensemble.servers.get_mut(&sid).unwrap().respawn();
+        ensemble.wait_until("its return", |it| it.mode(sid).is_some());
+    }
+    ensemble.spawn(Kind::Ours, 4, "participant");
+    ensemble.wait_until("the new server", |it| it.mode(4).is_some());
+    let mut conn = open_as_super(ensemble.address(3)).unwrap();
+    let change = record::reconfig(Some(&ensemble.line(4, "participant")));
+    let create = record::create("/after", b"", 0);
+    let both = [request(8, Op::RECONFIG, &change), request(9, Op::CREATE, &create)];
+    conn.raw.send(&both.map(|body| framed(&body)).concat());
+    let [changed, created] = [conn.receive().header, conn.receive().header];
+    assert_eq!([changed.code, created.code], [Code::OK; 2]);
+    conn.create("/later", 0);
+    assert_eq!(conn.stat("/later").czxid, conn.stat("/after").czxid + 2, "a txn is between them");
+    compare::assert_equal_trees(&[1, 2, 3, 4].map(|sid| ensemble.address(sid)));
 }
