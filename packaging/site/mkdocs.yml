@@ -29,6 +29,7 @@ nav:
   - How to:
       - Connect Kafka, Solr, HBase: docs/APPLICATIONS.md
       - Operate: docs/OPERATING.md
+      - History and undelete: docs/HISTORY.md
       - Repair failures: docs/FAILURES.md
       - Secure: docs/SECURITY.md
       - Monitor: docs/MONITORING.md

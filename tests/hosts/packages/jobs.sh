@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# jobs.sh - the commands of OPERATING, FAILURES, SECURITY and MONITORING in docs/, as they are written.
+# jobs.sh - the commands of OPERATING, HISTORY, FAILURES, SECURITY and MONITORING in docs/, as they are written.
 #
 # Goal: each job works with the packages' own settings and units, and leaves the data that its page promises.
 # Method: five hosts with systemd as PID 1. In a block of a page, "# on zk1, zk2" names the hosts of the lines below
@@ -39,7 +39,7 @@ awk -v to="$work/blocks" '
     !inside && /^#+ / { heading = $0; sub(/^#+ /, "", heading); count = 0 }
     inside && /^# on / { hosts = substr($0, 6); gsub(/,/, "", hosts); next }
     hosts != "" { print hosts "|" $0 > (to "/" heading "." count) }
-' "$top"/docs/{OPERATING,FAILURES,SECURITY,MONITORING}.md
+' "$top"/docs/{OPERATING,HISTORY,FAILURES,SECURITY,MONITORING}.md
 
 job() { # job HEADING [N]
     local block=$1.${2:-1} hosts line
@@ -113,6 +113,15 @@ hold_lock zk2
 on zk2 'zkctl sessions --all | grep ^0x'
 job 'Free a lock'
 on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
+on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
+job 'Who changed a znode'
+prints zk1 'runuser -u nobody -- zkctl history /app 2>&1 | grep -c sudo' 1
+job Undelete
+prints zk2 'zkctl sync / && zkctl get /app/config' old
+sleep 4
+job 'A past state'
+prints zk1 'zk-agent snapshot --export --path /app backups/past-* | cmp - app.jsonl && wc -l < app.jsonl' 2
+
 on zk1 'zkctl set -p /app/key value'
 job 'Back up'
 on zk1 'zkctl rm -R /app'
