@@ -18,6 +18,8 @@ use super::log_file::{BLOCK_BYTES, LogFile, is_refusal};
 use super::scan::{SegmentFile, part_above};
 use super::segment::{HEADER_BYTES, Header, RECORDS_START, SEGMENT_BYTES_MAX, SegmentInfo};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
+use crate::disk::error::Context;
+use crate::disk::files::remove;
 use crate::sys::file::{allocate, is_full, random_u64, sync_dir, write_in_place};
 use crate::worker::{Task, Wake, Worker};
 
@@ -341,14 +343,27 @@ impl Task for Allocation {
 }
 
 impl Allocation {
+    /// The oldest segment goes first, durably, so that the serial numbers never have a hole. The newest
+    /// become spares. After a failure the rest stays until the next release.
     fn release(&mut self, release: Release) {
         self.has_history = release.has_history;
         let spares_max = SPARES_MAX + (release.spare_bytes / SEGMENT_BYTES_MAX) as usize;
         let excess = self.spares.len().saturating_sub(spares_max);
         self.spares.drain(..excess).for_each(|spare| remove_spare(&spare));
         let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
-        let gone = self.segments.drain(..part_above(&firsts, release.through)).collect();
-        self.spares.extend(clear(&self.site, gone, spares_max - self.spares.len()));
+        for left in (1..=part_above(&firsts, release.through)).rev() {
+            let SegmentInfo { serial, path, .. } = &self.segments[0];
+            let spare = spare_path(&self.site.dir, *serial);
+            // On btrfs a rename needs free space.
+            if self.spares.len() + left <= spares_max && fs::rename(path, &spare).is_ok() {
+                self.spares.push(spare);
+            }
+            let dir = &self.site.dir;
+            if let Err(error) = remove(path).and_then(|()| sync_dir(dir).context("sync", dir)) {
+                return log::warn!("disk: {error}");
+            }
+            self.segments.remove(0);
+        }
     }
 
     fn attempt(&mut self, serial: u64, size: u64) -> Option<Option<EmptySegment>> {
@@ -403,27 +418,6 @@ fn remove_spare(spare: &Path) {
     }
 }
 
-/// Keeps the newest `spares` as such, and removes the others. The oldest goes first, durably, so that
-/// the serial numbers never have a hole. After a failure the rest stays until a later start.
-fn clear(site: &SegmentDir, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
-    let removed = gone.len().saturating_sub(spares);
-    let mut kept = Vec::new();
-    for (index, segment) in gone.iter().enumerate() {
-        let result = if index < removed {
-            fs::remove_file(&segment.path)
-        } else {
-            let spare = spare_path(&site.dir, segment.serial);
-            fs::rename(&segment.path, &spare).map(|()| kept.push(spare))
-        };
-        if let Err(error) = result.and_then(|()| sync_dir(&site.dir)) {
-            log::warn!("disk: cannot clear {} error=\"{error}\"", segment.path.display());
-            break;
-        }
-    }
-    log::debug!("disk: cleared log segments count={} recycled={}", gone.len(), kept.len());
-    kept
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -431,6 +425,33 @@ mod tests {
 
     fn site(dir: &tempfile::TempDir) -> SegmentDir {
         SegmentDir { dir: dir.path().to_owned(), cluster: 5, force_sync: true }
+    }
+
+    #[test]
+    fn a_segment_that_cannot_be_removed_leaves_no_hole() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |serial| segment_path(dir.path(), serial);
+        fs::create_dir(path(1)).unwrap();
+        (2..=6).for_each(|serial| fs::write(path(serial), b"").unwrap());
+        let info = |serial| SegmentInfo {
+            serial,
+            first: Some(Zxid(serial as i64)),
+            size: 0,
+            path: path(serial),
+        };
+        let allocator = SegmentAllocator::start(
+            site(&dir),
+            (1..=6).map(info).collect(),
+            Vec::new(),
+            &no_wake(),
+        )
+        .unwrap();
+        for through in [Zxid(3), Zxid(5)] {
+            allocator.release(Release { through, ..Release::default() });
+        }
+        allocator.request(7, 1 << 19);
+        allocator.take(7, 1 << 19).unwrap();
+        assert!((1..=7).all(|serial| path(serial).exists()));
     }
 
     #[test]
