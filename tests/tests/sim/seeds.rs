@@ -165,5 +165,7 @@ fn who_has_nothing_to_do_sleeps() {
 /// The list shrinks to one voter, whose disk must not be wiped: that would be the loss of a quorum.
 #[test]
 fn the_only_voter_of_a_proposed_list_keeps_its_disk() {
-    assert_eq!(trial::run(4_100_242_977, false).result.err().map(|failure| failure.text), None);
+    for seed in [4_100_242_977, 4_100_393_414] {
+        assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
+    }
 }
