@@ -196,8 +196,10 @@ impl Cursor {
                 break false;
             }
             if record.kind == Kind::Txn {
+                // Where an epoch begins, only the watermark shows that damage has hidden txns.
                 let follows = last.is_none_or(|last| {
-                    last.next() == Some(record.zxid) || record.zxid.epoch() > last.epoch()
+                    last.next() == Some(record.zxid)
+                        || record.zxid.epoch() > last.epoch() && record.watermark <= last
                 });
                 if !follows {
                     let detail = format!("txn {} does not follow at {offset}", record.zxid);
@@ -233,10 +235,14 @@ impl Cursor {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt;
+
     use tempfile::TempDir;
 
     use super::*;
     use crate::disk::log::allocator::Release;
+    use crate::disk::log::record::bytes_for;
+    use crate::disk::log::writer::LogPosition;
     use crate::disk::testing::{Log, no_wake, recover_all, txn};
     use crate::testing::PATIENCE;
     use crate::worker::Worker;
@@ -352,5 +358,26 @@ mod tests {
         assert!(ended < 9000, "nothing was let go");
         let piece = reading.ask(2, 9000).unwrap();
         assert_eq!(piece.before, None, "the log begins later now");
+    }
+
+    /// Goal: no damaged record leads to a piece with a gap, also where the next segment begins an epoch.
+    #[test]
+    fn txns_after_a_damaged_record_are_never_left_out() {
+        let test = tempfile::tempdir().unwrap();
+        let all = [1, 2, 3, 4, Zxid::new(1, 1).0, Zxid::new(1, 2).0];
+        for range in [all[0]..=all[3], all[4]..=all[5]] {
+            let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+            Log::start_at(LogPosition { current: None, ..recovery.log }).write(range, TXN_BYTES);
+        }
+        let path = segment_path(&test.path().join("zk-agent"), 1);
+        let file = std::fs::File::options().write(true).open(path).unwrap();
+        assert_eq!(zxids(&Reading::start(&test).ask(0, all[5]).unwrap()), all);
+        for record in (1..4).rev() {
+            let offset = RECORDS_START + record * bytes_for(TXN_BYTES) as u64;
+            file.write_all_at(b"damage", offset + 100).unwrap();
+            for after in 0..=4 {
+                assert!(Reading::start(&test).ask(after, all[5]).is_none(), "{record} {after}");
+            }
+        }
     }
 }
