@@ -93,7 +93,7 @@ pub fn dump(
     let filter = options.filter.clone();
     let mut dumper = Dumper { options, filter, out, progress, total, before: 0, shown: 0 };
     if native {
-        dumper.segments(&files)?;
+        dumper.segments(&files).map_err(without_cut)?;
     } else {
         for file in &files {
             dumper.apache(file)?;
@@ -103,6 +103,14 @@ pub fn dump(
     progress(total, total);
     out.flush().context("write the txns of", path)?;
     Ok(shown)
+}
+
+/// The damage may be older than the snapshots. A cut would then give up txns for nothing.
+fn without_cut(error: DiskError) -> DiskError {
+    let DiskError::Corrupt { .. } = error else { return error };
+    let remedy =
+        "name a later file to read on; zk-agent verify shows whether a start needs this one";
+    DiskError::Damaged { detail: error.cause(), remedy: remedy.into() }
 }
 
 /// Whether the files are ours, and which.

@@ -16,6 +16,7 @@ use super::verify::{Verdict, verify};
 use crate::commands::line::{Command, parse};
 use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::directory::layout::{list_segments, segment_path};
+use crate::disk::log::allocator::Release;
 use crate::disk::recover;
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{Collect, Log, no_wake, recover_all};
@@ -382,4 +383,38 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     fs::write(newest.join("version-2/snapshot.1"), b"damaged").unwrap();
     assert!(make(3500, Some(1)).is_err());
     assert!(older.is_dir(), "the last good backup stays");
+}
+
+/// Goal: a start and `verify` refuse a harmed segment exactly if the snapshot needs it, and no tool
+/// advises a cut otherwise.
+#[test]
+fn harm_that_is_older_than_the_snapshot_is_passed_over() {
+    let harms: [fn(&TempDir); 3] = [
+        |test| fs::remove_file(segment(test, 2)).unwrap(),
+        |test| fs::write(segment(test, 2), [7; 5000]).unwrap(),
+        |test| _ = damage(test, 2, 3),
+    ];
+    for (harm, zxid) in harms.into_iter().flat_map(|it| [19, 20, 25].map(|zxid| (it, zxid))) {
+        let test = written();
+        let (dir, ..) = recover_all(test.path()).unwrap();
+        let file = SnapshotFile::create(dir.data(), Zxid(zxid), dir.identity().cluster);
+        file.unwrap().finish().unwrap();
+        drop(dir);
+        harm(&test);
+        let shown = dump(test.path(), &DumpOptions::default(), &mut Vec::new(), &mut |_, _| ());
+        let mut said = shown.unwrap_err().to_string();
+        let good = verify(test.path(), None, &mut |it| said += &it.line, &mut |_, _| ()).unwrap();
+        let started = recover_all(test.path());
+        assert_eq!((good, started.is_ok()), (zxid >= 20, zxid >= 20), "{zxid}: {said}");
+        let Ok((_dir, recovery, state)) = started else { continue };
+        assert!(said.contains("not needed") && !said.contains("--cut"), "{said}");
+        assert!(state.txns.iter().map(|it| it.0.0).eq(zxid + 1..=30));
+        let log = Log::start(recovery);
+        log.writer.purge(Release { through: Zxid(zxid), ..Release::default() });
+        let began = std::time::Instant::now();
+        while segment(&test, 1).exists() || segment(&test, 2).exists() {
+            assert!(began.elapsed() < crate::testing::PATIENCE, "the old files are not purged");
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+    }
 }

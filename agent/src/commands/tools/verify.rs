@@ -14,8 +14,9 @@ use crate::disk::directory::layout::{list_segments, list_snapshots};
 use crate::disk::directory::whole::{check_end, check_folders, stored_zxid};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::log::scan::{
-    Outcome, Part, SegmentFile, first_watermark, first_zxid, part_above, scan_log,
+    Outcome, Part, SegmentFile, continues, first_watermark, first_zxid, part_above, scan_log,
 };
+use crate::disk::log::segment::UNKNOWN_FORMAT;
 use crate::disk::replay::Replay;
 use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
@@ -180,22 +181,29 @@ impl Check<'_> {
         listed: &[(u64, PathBuf)],
         snapshot: Option<Zxid>,
     ) -> Result<Option<Zxid>> {
-        let mut opened = Vec::new();
+        let (mut opened, mut gaps) = (Vec::<SegmentFile>::new(), Vec::new());
         for (serial, path) in listed {
+            if let Some(before) = opened.last().filter(|it| it.header.serial + 1 != *serial) {
+                let (before, after) = (before.source.path.display(), path.display());
+                gaps.push(format!("{before} and {after}: segments between are missing"));
+                opened.clear();
+            }
             match SegmentFile::open(path)? {
                 Ok(segment) if segment.header.serial == *serial => opened.push(segment),
                 Ok(_) => self.say(false, format!("{}: belongs elsewhere", path.display())),
-                Err(detail) => self.say(false, format!("{}: {detail}", path.display())),
+                Err(detail) if detail.ends_with(UNKNOWN_FORMAT) => {
+                    self.say(false, format!("{}: {detail}", path.display()));
+                }
+                Err(detail) => {
+                    gaps.push(format!("{}: {detail}", path.display()));
+                    opened.clear();
+                }
             }
         }
         let parts: Vec<Part<'_>> = opened.iter().map(SegmentFile::part).collect();
-        for pair in parts.windows(2) {
-            if pair[0].header.serial + 1 != pair[1].header.serial {
-                let (before, after) = (pair[0].path.display(), pair[1].path.display());
-                self.say(false, format!("{before} and {after}: segments between are missing"));
-            }
-        }
         let firsts = parts.iter().map(first_zxid).collect::<Result<Vec<_>>>()?;
+        let is_whole = snapshot.is_some_and(|base| firsts.iter().any(|it| continues(*it, base)));
+        self.say_damaged(!is_whole, gaps);
         let began = parts.first().map_or(Ok(None), first_watermark)?;
         let (done, total) = (self.done, self.total);
         let progress = &mut self.progress;
@@ -207,17 +215,15 @@ impl Check<'_> {
             Ok(outcome) => self.verify(&outcome, &parts, began, snapshot),
             Err(error @ DiskError::Corrupt { .. }) => {
                 // A start reads the log from the snapshot on.
-                let needed = snapshot.is_none_or(|base| {
-                    let parts = &parts[part_above(&firsts, base)..];
-                    scan_log(parts, Some(base), &mut |_, _, _, _| Ok(())).is_err()
-                });
-                let line = match self.is_member {
-                    true => {
-                        error.cause() + "; a member gets its data from the others, never by a cut"
+                let from = snapshot.map_or(0, |base| part_above(&firsts, base));
+                match scan_log(&parts[from..], snapshot, &mut |_, _, _, _| Ok(())) {
+                    Ok(_) => self.say_damaged(false, vec![error.cause()]),
+                    Err(needed) if self.is_member => {
+                        let remedy = "a member gets its data from the others, never by a cut";
+                        self.say(false, format!("{}; {remedy}", needed.cause()));
                     }
-                    false => error.to_string(),
-                };
-                self.say_damaged(needed, vec![line]);
+                    Err(needed) => self.say(false, needed.to_string()),
+                }
             }
             Err(error) => return Err(error),
         }

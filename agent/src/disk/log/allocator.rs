@@ -352,10 +352,11 @@ impl Allocation {
         self.spares.drain(..excess).for_each(|spare| remove_spare(&spare));
         let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
         for left in (1..=part_above(&firsts, release.through)).rev() {
-            let SegmentInfo { serial, path, .. } = &self.segments[0];
+            let SegmentInfo { serial, path, size, .. } = &self.segments[0];
             let spare = spare_path(&self.site.dir, *serial);
+            let is_wanted = *size > 0 && self.spares.len() + left <= spares_max;
             // On btrfs a rename needs free space.
-            if self.spares.len() + left <= spares_max && fs::rename(path, &spare).is_ok() {
+            if is_wanted && fs::rename(path, &spare).is_ok() {
                 self.spares.push(spare);
             }
             let dir = &self.site.dir;

@@ -114,8 +114,12 @@ pub fn first_watermark(part: &Part<'_>) -> Result<Option<Zxid>> {
 
 /// The index of the part where a scan above `base` begins, given the first zxid of each.
 pub fn part_above(firsts: &[Option<Zxid>], base: Zxid) -> usize {
-    let reaches = |first: Zxid| first <= base || base.next() == Some(first);
-    firsts.iter().rposition(|first| first.is_some_and(reaches)).unwrap_or(0)
+    firsts.iter().rposition(|first| continues(*first, base)).unwrap_or(0)
+}
+
+/// Whether a log that begins with the txn `first` lacks no txn above `base`.
+pub fn continues(first: Option<Zxid>, base: Zxid) -> bool {
+    first.is_some_and(|first| first <= base || base.next() == Some(first))
 }
 
 /// Reads the parts, which are in the order of their serial numbers and without holes.

@@ -112,7 +112,7 @@ pub struct SegmentInfo {
     pub serial: u64,
     /// The zxid of its first txn, once there is one.
     pub first: Option<Zxid>,
-    /// Bytes of the file.
+    /// Bytes of the file; 0 if its header is damaged, and then it is never recycled.
     pub size: u64,
     /// Where it is.
     pub path: PathBuf,

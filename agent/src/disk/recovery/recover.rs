@@ -25,7 +25,7 @@ use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::scan::{
-    End, Outcome, Part, first_watermark, first_zxid, part_above, record_at, scan_through,
+    End, Outcome, Part, continues, first_watermark, first_zxid, part_above, record_at, scan_through,
 };
 use crate::disk::log::segment::{Header, RECORDS_START, SegmentInfo, UNKNOWN_FORMAT};
 use crate::disk::log::tail;
@@ -68,9 +68,9 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     }
     let cut = rewrite.and_then(Rewrite::cut);
     let (folders, identity) = (dir.folders(), dir.identity());
-    let (segments, unfinished) = open_segments(folders, identity, true)?;
+    let Found { segments, unfinished, older, gap } = open_segments(folders, identity, true)?;
     let (loaded, FirstBase { base, wants_snapshot, epochs }) =
-        load_base(folders, identity, &segments, cut, replay, &mut notes)?;
+        load_base(folders, identity, &segments, gap, cut, replay, &mut notes)?;
     if !wants_snapshot {
         warn_of_newer(dir, &mut notes);
     }
@@ -100,7 +100,8 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         tail::save(dir, last);
         Extent::renew(dir.folders(), last, !segments.is_empty())?;
     }
-    let log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
+    let mut log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
+    log.segments.splice(..0, older);
     if Some(epochs) != stored && epochs != Epochs::default() {
         save_epochs(&dir.epochs_path(), epochs)?;
     }
@@ -131,9 +132,9 @@ pub fn read(
         return Ok((zxid, stored.unwrap_or_default()));
     }
     let cut = rewrite.and_then(Rewrite::cut);
-    let (segments, _) = open_segments(dir, identity, false)?;
+    let Found { segments, gap, .. } = open_segments(dir, identity, false)?;
     let (_, FirstBase { base, epochs, .. }) =
-        load_base(dir, identity, &segments, cut, replay, &mut Vec::new())?;
+        load_base(dir, identity, &segments, gap, cut, replay, &mut Vec::new())?;
     let end = cut.or(through).map(|end| end.max(base));
     let last = replay_log(&segments, base, end, replay)?.last.unwrap_or(base).max(base);
     Ok((last, stored.unwrap_or(epochs)))
@@ -144,12 +145,19 @@ fn load_base(
     dir: &Folders,
     identity: &Identity,
     segments: &[Opened],
+    gap: Option<DiskError>,
     cut: Option<Zxid>,
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
 ) -> Result<(Option<Zxid>, FirstBase)> {
     let mut unread = None;
     let loaded = load_newest(&dir.data, identity.cluster, cut, replay, notes, &mut unread)?;
+    if let Some(gap) = gap {
+        if !loaded.is_some_and(|base| segments.iter().any(|it| continues(it.first, base))) {
+            return Err(unread.unwrap_or(gap));
+        }
+        notes.push(format!("{}; the state is whole, and the history begins later", gap.cause()));
+    }
     let base = match loaded {
         Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },
         // A read error does not mean that the state is lost: another start may succeed.
@@ -170,15 +178,27 @@ impl Opened {
     fn part(&self) -> Part<'_> {
         Part { path: &self.source.path, header: self.header, source: &self.source }
     }
+
+    fn into_info(self) -> SegmentInfo {
+        let Header { serial, size, .. } = self.header;
+        SegmentInfo { serial, first: self.first, size, path: self.source.path }
+    }
 }
 
-/// Also returns the newest file if it is empty.
-fn open_segments(
-    dir: &Folders,
-    identity: &Identity,
-    writes: bool,
-) -> Result<(Vec<Opened>, Option<PathBuf>)> {
-    let mut unfinished = None;
+/// The files of a log.
+struct Found {
+    /// The segments after the last gap.
+    segments: Vec<Opened>,
+    /// The newest file, if it is empty.
+    unfinished: Option<PathBuf>,
+    /// The last segment that is missing or has a damaged header.
+    gap: Option<DiskError>,
+    /// The files up to that gap. They stay until they are purged.
+    older: Vec<SegmentInfo>,
+}
+
+fn open_segments(dir: &Folders, identity: &Identity, writes: bool) -> Result<Found> {
+    let (mut unfinished, mut gap, mut older) = (None, None, Vec::new());
     let mut listed = list_segments(&dir.logs)?;
     if let Some((_, path)) = listed.last() {
         // An empty file holds no record.
@@ -189,7 +209,7 @@ fn open_segments(
     let mut opened: Vec<Opened> = Vec::new();
     for (serial, path) in listed {
         if let Some(before) = opened.last().filter(|before| before.header.serial + 1 != serial) {
-            return Err(DiskError::Damaged {
+            gap = Some(DiskError::Damaged {
                 detail: format!(
                     "{} is followed by {}: the log segments between are missing",
                     before.source.path.display(),
@@ -197,21 +217,23 @@ fn open_segments(
                 ),
                 remedy: "restore them from a copy".into(),
             });
+            older.extend(opened.drain(..).map(Opened::into_info));
         }
         let file = File::options().read(true).write(writes).open(&path).context("open", &path)?;
-        let refuse = |detail: String| DiskError::Corrupt {
-            path: path.clone(),
-            offset: 0,
-            last_good: opened.last().and_then(|before| before.first).unwrap_or(Zxid::ZERO),
-            detail,
-        };
         let source = MappedFile::new(file, &path);
         let header = match Header::read(&source).context("read", &path)? {
             Err(detail) if detail.ends_with(UNKNOWN_FORMAT) => {
                 let detail = format!("{detail}; start the version that wrote it");
                 return Err(DiskError::Identity { path, detail });
             }
-            other => other.map_err(refuse)?,
+            Err(detail) => {
+                let last_good = opened.last().and_then(|before| before.first).unwrap_or(Zxid::ZERO);
+                gap = Some(DiskError::Corrupt { path: path.clone(), offset: 0, last_good, detail });
+                older.extend(opened.drain(..).map(Opened::into_info));
+                older.push(SegmentInfo { serial, first: None, size: 0, path });
+                continue;
+            }
+            Ok(header) => header,
         };
         if header.serial != serial || header.cluster != identity.cluster {
             let detail = "this segment belongs elsewhere: its header has another serial number \
@@ -223,15 +245,13 @@ fn open_segments(
         if writes {
             source.file.sync_data().context("sync", &path)?;
         }
-        opened.push(Opened { source, header, first: None });
-    }
-    for segment in &mut opened {
-        segment.first = first_zxid(&segment.part())?;
+        let first = first_zxid(&Part { path: &path, header, source: &source })?;
+        opened.push(Opened { source, header, first });
     }
     if writes {
         sync_dir(&dir.logs).context("sync", &dir.logs)?;
     }
-    Ok((opened, unfinished))
+    Ok(Found { segments: opened, unfinished, gap, older })
 }
 
 /// Loads the newest good snapshot in `data`, if there is one, and notes the bad ones. Snapshots
