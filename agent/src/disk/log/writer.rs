@@ -45,6 +45,8 @@ pub struct LogPosition {
     pub folders: Option<Folders>,
     /// Where segments are made.
     pub site: SegmentDir,
+    /// The state that was loaded before the log: usually that of a snapshot.
+    pub base: Zxid,
     /// The newest txn there is, in the log or a snapshot; everything up to it is durable.
     pub last: Zxid,
     /// The segment to continue in: its file, header and the offset of the next record. `None`: a
@@ -135,7 +137,8 @@ impl LogWriter {
     /// # Errors
     /// When the segment cannot be opened or made, or no thread started.
     pub fn start(position: LogPosition, force_sync: bool, wake: Wake) -> Result<LogWriter> {
-        let LogPosition { folders, mut site, last, current, mut segments, mut spares } = position;
+        let LogPosition { folders, mut site, last, current, mut segments, mut spares, .. } =
+            position;
         site.force_sync = force_sync;
         let dir = site.dir.clone();
         let segment = match current {

@@ -477,6 +477,7 @@ fn settle(
     Ok(LogPosition {
         folders: Some(dir.folders().clone()),
         site,
+        base,
         last,
         current,
         segments: kept,

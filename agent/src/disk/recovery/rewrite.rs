@@ -230,6 +230,7 @@ fn install(dir: &mut DataDir, rewrite: Rewrite, zxid: Zxid) -> Result<LogPositio
     Ok(LogPosition {
         folders: Some(dir.folders().clone()),
         site,
+        base: zxid,
         last: zxid,
         current: None,
         segments: Vec::new(),

@@ -500,6 +500,7 @@ impl Disk {
     }
 
     fn open_log(&mut self, position: LogPosition) -> Result<(), DiskError> {
+        self.snapshots.keep(position.base);
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
         self.seen = log.stats();
         self.log = Log::Open(log);

@@ -87,6 +87,7 @@ enum Order {
     Piece(Vec<u8>),
     Finish,
     Abandon,
+    Keep(Zxid),
     /// Purge, and use these limits from now on.
     Purge(HistoryLimits),
     /// Purge if room is scarce, or the oldest base has expired.
@@ -162,6 +163,11 @@ impl SnapshotWriter {
     /// The time of the oldest state that the files hold, in ms since 1970.
     pub fn history_begins_ms(&self) -> Option<i64> {
         self.kept.begins_ms
+    }
+
+    /// Keeps the state that was loaded from all purges, until the next snapshot is taken.
+    pub fn keep(&self, loaded: Zxid) {
+        self.worker.order(Order::Keep(loaded));
     }
 
     /// Asks for a purge, because the files or the limits have changed.
@@ -255,6 +261,7 @@ impl Writing {
             }
             Order::Finish => return self.finish(),
             Order::Abandon => self.discard(),
+            Order::Keep(loaded) => self.options.retention.loaded = Some(loaded),
             Order::Purge(limits) => self.options.retention.history = limits,
             Order::Check | Order::MakeRoom => {}
         }
@@ -264,6 +271,7 @@ impl Writing {
     fn finish(&mut self) -> io::Result<Option<SnapshotEnd>> {
         let Some((file, zxid, received)) = self.file.take() else { return Ok(None) };
         file.finish()?;
+        self.options.retention.loaded.take_if(|_| !received);
         Ok(Some(if received { SnapshotEnd::Received(zxid) } else { SnapshotEnd::Taken(zxid) }))
     }
 

@@ -30,6 +30,8 @@ pub struct Retention {
     /// Complete snapshots for recovery, with the log since the oldest. While there are fewer, all stays.
     snapshots: usize,
     pub history: HistoryLimits,
+    /// The state that the server has loaded. Newer snapshots may look complete, but were not readable.
+    pub loaded: Option<Zxid>,
 }
 
 /// How much room the disk has.
@@ -69,7 +71,7 @@ impl Retention {
     pub fn new(dir: &DataDir, snapshots: usize, history: HistoryLimits) -> Retention {
         let (data, logs) = (dir.data().to_owned(), dir.logs().to_owned());
         let (created_ms, snapshots) = (dir.identity().created_ms, snapshots.max(KEEP_MIN));
-        Retention { data, logs, created_ms, snapshots, history }
+        Retention { data, logs, created_ms, snapshots, history, loaded: None }
     }
 
     /// Asks the filesystems.
@@ -90,7 +92,8 @@ impl Retention {
             let (time_ms, file_bytes) = (modified_ms(&file), file.len());
             states.push(Base { zxid: *zxid, time_ms, file_bytes, log_bytes: 0 });
         }
-        let needed = states.len().checked_sub(self.snapshots).map(|at| states[at]);
+        let mut older = states.iter().copied().rev().skip(self.snapshots - 1);
+        let needed = older.find(|it| self.loaded.is_none_or(|loaded| it.zxid <= loaded));
         if log.began.map_or(states.is_empty(), |began| began == Zxid::ZERO) {
             let time_ms = self.created_ms;
             states.insert(0, Base { zxid: Zxid::ZERO, time_ms, file_bytes: 0, log_bytes: 0 });
@@ -207,6 +210,19 @@ mod tests {
                 (expected[0], Some(expected[0] * 1000))
             );
             assert_eq!(kept.log.has_history, expected.len() > 3);
+        }
+    }
+
+    #[test]
+    fn the_loaded_snapshot_stays_however_many_newer_ones_look_complete() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        (1..=6).for_each(|zxid| take(&dir, zxid));
+        let mut retention = Retention::new(&dir, 3, HistoryLimits::default());
+        for (loaded, through) in [(0, 0), (2, 2), (6, 4)] {
+            retention.loaded = Some(Zxid(loaded));
+            assert_eq!(retention.purge(Room::None, 0).unwrap().log.through, Zxid(through));
+            assert_eq!(left(&dir)[0], through.max(1));
         }
     }
 }

@@ -58,7 +58,15 @@ fn live(test: &TempDir, segment: (PathBuf, Header), batches: &[Batch]) -> Vec<Ve
     let path = segment.0.clone();
     let current = Some((segment.0, segment.1, RECORDS_START));
     let (segments, spares, site) = (Vec::new(), Vec::new(), site(test));
-    let position = LogPosition { folders: None, site, last: Zxid::ZERO, current, segments, spares };
+    let position = LogPosition {
+        folders: None,
+        site,
+        base: Zxid::ZERO,
+        last: Zxid::ZERO,
+        current,
+        segments,
+        spares,
+    };
     let mut log = Log::start_at(position);
     let mut images = vec![fs::read(&path).unwrap()];
     for (first, last, bytes) in batches {
