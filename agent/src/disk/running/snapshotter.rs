@@ -290,12 +290,10 @@ impl Writing {
     }
 
     fn purge(&mut self, room: Room) -> Kept {
-        if room != Room::Enough && self.kept.log.has_history {
-            log::warn!(
-                "disk: history_shortened (less than a tenth of the disk is free, or a quota is used up)"
-            );
-        }
         let kept = self.options.retention.purge(room, clock::now().wall_ms);
+        if kept.as_ref().is_ok_and(|kept| kept.is_shortened) && !self.kept.is_shortened {
+            log::warn!("disk: history_shortened (the disk is nearly full, or a quota is used up)");
+        }
         self.kept = kept.unwrap_or_else(|error| {
             if !self.kept.has_failed {
                 log::warn!("disk: {error}");

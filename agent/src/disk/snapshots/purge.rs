@@ -18,8 +18,9 @@ use crate::sys::file::{modified_ms, space, sync_dir};
 
 /// Snapshots that are always kept: one that cannot be read must not be the only one.
 pub const KEEP_MIN: usize = 3;
-/// History is given up while less than this part of a filesystem is free.
+/// History is given up while the free space of a filesystem is below both this part and this size.
 const FREE_PART_MIN: u64 = 10;
+const FREE_BYTES_MIN: u64 = 10 << 30;
 
 /// The files of a server, and how many of them to keep.
 #[derive(Clone, Debug)]
@@ -53,6 +54,8 @@ pub struct Kept {
     pub begins_ms: Option<i64>,
     /// When the oldest base may go.
     pub expiry_ms: i64,
+    /// A base was given up for room.
+    pub is_shortened: bool,
     /// It is to be repeated, and nothing else is known.
     pub has_failed: bool,
 }
@@ -76,7 +79,9 @@ impl Retention {
 
     /// Asks the filesystems.
     pub fn room(&self) -> Room {
-        let is_scarce = |dir| space(dir).is_ok_and(|(free, size)| free < size / FREE_PART_MIN);
+        let is_scarce = |dir| {
+            space(dir).is_ok_and(|(free, size)| free < FREE_BYTES_MIN.min(size / FREE_PART_MIN))
+        };
         if is_scarce(&self.data) || is_scarce(&self.logs) { Room::Scarce } else { Room::Enough }
     }
 
@@ -122,6 +127,7 @@ impl Retention {
             log: Release { through: oldest.zxid, has_history, spare_bytes },
             begins_ms: Some(oldest.time_ms),
             expiry_ms: bases::expiry_ms(kept, needed.time_ms, self.history),
+            is_shortened: kept.len() < chosen.len(),
             has_failed: false,
         })
     }
@@ -210,6 +216,7 @@ mod tests {
                 (expected[0], Some(expected[0] * 1000))
             );
             assert_eq!(kept.log.has_history, expected.len() > 3);
+            assert_eq!(kept.is_shortened, room != Room::Enough);
         }
     }
 
