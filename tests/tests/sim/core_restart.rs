@@ -2,7 +2,7 @@
 
 use zk_core::Loader;
 use zk_tests::drive::chaos::{self, Chaos};
-use zk_tests::drive::{Driver, Portrait, Snapshot, load};
+use zk_tests::drive::{Driver, Portrait, Snapshot, Stimulus, load};
 
 const LIVES: usize = 25;
 const STEPS_MAX: usize = 2_500;
@@ -98,4 +98,17 @@ fn half_a_snapshot_is_none() {
     }
     let mut loader = Loader::new(&driver.config);
     assert!(loader.piece(&[]).is_err(), "an empty piece");
+}
+
+#[test]
+fn a_failed_snapshot_is_repeated_after_a_second_and_then_less_often() {
+    let mut driver = Driver::new(zk_core::Config::default(), chaos::start());
+    driver.step(&Stimulus::SnapshotWanted);
+    for pause_s in [1, 2, 4, 8, 16, 32, 60, 60] {
+        assert!(driver.snapshot.take().is_some(), "before the pause of {pause_s} s");
+        driver.step(&Stimulus::SnapshotFailed);
+        driver.step(&Stimulus::Tick(pause_s * 1000 - 1, 0));
+        assert!(driver.snapshot.is_none(), "in the pause of {pause_s} s");
+        driver.step(&Stimulus::Tick(1, 0));
+    }
 }

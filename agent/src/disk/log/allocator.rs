@@ -51,6 +51,8 @@ pub struct Release {
     pub has_history: bool,
     /// Room for more spares than usual.
     pub spare_bytes: u64,
+    /// Only one spare is kept, so that a snapshot finds room.
+    pub is_scarce: bool,
 }
 
 /// A directory of segments, with the options that all of them share.
@@ -347,7 +349,8 @@ impl Allocation {
     /// become spares. After a failure the rest stays until the next release.
     fn release(&mut self, release: Release) {
         self.has_history = release.has_history;
-        let spares_max = SPARES_MAX + (release.spare_bytes / SEGMENT_BYTES_MAX) as usize;
+        let usual = if release.is_scarce { 1 } else { SPARES_MAX };
+        let spares_max = usual + (release.spare_bytes / SEGMENT_BYTES_MAX) as usize;
         let excess = self.spares.len().saturating_sub(spares_max);
         self.spares.drain(..excess).for_each(|spare| remove_spare(&spare));
         let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
@@ -544,5 +547,24 @@ mod tests {
         let site = site(&dir);
         assert!(site.make(1, 1 << 60, &|| ()).is_err());
         assert_eq!(fs::read_dir(&site.dir).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn fewer_spares_are_kept_while_room_is_scarce() {
+        for (is_scarce, spares) in [(false, 2), (true, 1)] {
+            let dir = tempfile::tempdir().unwrap();
+            let segments = (1..=5).map(|serial| {
+                let path = site(&dir).make(serial, 1 << 16, &|| ()).unwrap().path;
+                SegmentInfo { serial, first: Some(Zxid(serial as i64)), size: 1 << 16, path }
+            });
+            let allocator =
+                SegmentAllocator::start(site(&dir), segments.collect(), Vec::new(), &no_wake())
+                    .unwrap();
+            allocator.release(Release { through: Zxid(5), is_scarce, ..Release::default() });
+            // This waits for the release, and renames one of the spares.
+            allocator.request(6, 1 << 16);
+            allocator.take(6, 1 << 16).unwrap();
+            assert_eq!(fs::read_dir(&dir).unwrap().count(), 1 + spares);
+        }
     }
 }

@@ -118,13 +118,14 @@ impl Retention {
             zxid < needed.zxid && kept.iter().all(|it| it.zxid != zxid)
         })?;
         let (oldest, has_history) = (kept.first().unwrap_or(&needed), !kept.is_empty());
+        let is_scarce = room != Room::Enough;
         // The segments of a base are released at once. As spares they save filling new ones with zeros.
         let spare_bytes = match self.history.bytes_max {
-            _ if room != Room::Enough || !has_history => 0,
+            _ if is_scarce || !has_history => 0,
             max => (max - bases::bytes(kept)).min(max / u64::from(bases::PARTS)),
         };
         Ok(Kept {
-            log: Release { through: oldest.zxid, has_history, spare_bytes },
+            log: Release { through: oldest.zxid, has_history, spare_bytes, is_scarce },
             begins_ms: Some(oldest.time_ms),
             expiry_ms: bases::expiry_ms(kept, needed.time_ms, self.history),
             is_shortened: kept.len() < chosen.len(),

@@ -10,8 +10,10 @@ use crate::ids::PeerId;
 use crate::replica::cx::Cx;
 use crate::time::Now;
 
-/// Pause after a snapshot has failed, in ms.
-const RETRY_MS: i64 = 60_000;
+/// The pause after a failed snapshot doubles between these. The first is short, because the history
+/// makes room at once.
+const RETRY_MS_MIN: i64 = 1000;
+const RETRY_MS_MAX: i64 = 60_000;
 /// Bytes of the database that are handed to the network at once.
 const SLICE_BYTES: usize = 64 << 10;
 /// A log is long when it exceeds `LONG_LOG_BYTES` plus `LONG_LOG_BYTES_PER_ZNODE` for each znode.
@@ -47,6 +49,8 @@ pub(super) struct Snapshots {
     limits: (u64, u64),
     /// After a failure no snapshot is due until this time.
     retry_at_ms: Option<i64>,
+    /// The pause after the next failure.
+    retry_ms: i64,
     rng: Rng,
 }
 
@@ -60,6 +64,7 @@ impl Snapshots {
             logged,
             limits,
             retry_at_ms: None,
+            retry_ms: RETRY_MS_MIN,
             rng,
         }
     }
@@ -169,7 +174,7 @@ impl Pipeline {
 
     /// Returns whether the snapshot was a received database.
     pub fn on_snapshot_taken(&mut self, cx: &mut Cx, zxid: Zxid) -> bool {
-        self.snapshots.last = zxid;
+        (self.snapshots.last, self.snapshots.retry_ms) = (zxid, RETRY_MS_MIN);
         cx.log(Level::Info, format!("snapshot: taken zxid={zxid}"));
         self.snapshots.end_on_disk()
     }
@@ -179,7 +184,8 @@ impl Pipeline {
         if self.has_snapshot_pieces() {
             self.tree.snapshot_abort();
         }
-        self.snapshots.retry_at_ms = Some(now.mono_ms + RETRY_MS);
+        self.snapshots.retry_at_ms = Some(now.mono_ms + self.snapshots.retry_ms);
+        self.snapshots.retry_ms = RETRY_MS_MAX.min(2 * self.snapshots.retry_ms);
         self.snapshots.logged.0 = self.snapshots.limits.0 + 1;
         self.snapshots.end_on_disk()
     }
