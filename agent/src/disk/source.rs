@@ -58,7 +58,7 @@ impl MappedFile {
 
 impl Source for MappedFile {
     fn size(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        self.file.size()
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
@@ -76,7 +76,17 @@ impl Source for MappedFile {
             return Ok(());
         }
         // Where the map fails, `pread` either succeeds or returns the exact error.
-        self.file.read_exact_at(into, offset).map_err(|error| match error.kind() {
+        Source::read_at(&self.file, offset, into)
+    }
+}
+
+impl Source for File {
+    fn size(&self) -> io::Result<u64> {
+        Ok(self.metadata()?.len())
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        self.read_exact_at(into, offset).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), "the file was shortened"),
             _ => error,
         })

@@ -13,6 +13,7 @@ use crate::disk::log::record::Kind;
 use crate::disk::log::scan::{SegmentFile, first_watermark, record_at, scan_log};
 use crate::disk::log::segment::RECORDS_START;
 use crate::disk::source::Window;
+use crate::sys::file::never_read_ahead;
 
 /// Gets the zxid and the bytes of a txn. An error describes what is wrong with them.
 pub type Visit<'v> = dyn FnMut(Zxid, &[u8]) -> std::result::Result<ControlFlow<()>, String> + 'v;
@@ -89,7 +90,10 @@ impl Segment {
         if file.header.salt != self.salt {
             return Err(damaged(path, 0, "it was replaced during the search"));
         }
-        let (part, mut window) = (file.part(), Window::new(&file.source).context("read", path)?);
+        // The server's syncs would wait behind megabytes that are read ahead.
+        never_read_ahead(&file.source.file);
+        let (part, mut window) =
+            (file.part(), Window::new(&file.source.file).context("read", path)?);
         let (mut offset, mut last) = (RECORDS_START, self.after);
         let missing =
             |offset, last| damaged(path, offset, &format!("the txn after {last} is missing"));

@@ -157,6 +157,11 @@ pub fn will_read_on(file: &File) {
     advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_SEQUENTIAL);
 }
 
+/// Switches reading ahead off for this descriptor: a hint, so errors do not matter.
+pub fn never_read_ahead(file: &File) {
+    advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+}
+
 /// Announces that a range will be read soon: a hint, so errors do not matter.
 pub fn will_read(file: &File, offset: u64, bytes: u64) {
     advise(file, offset, bytes, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
