@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use zk_wire::properties::is_secret;
+use zk_wire::wording::printable;
 
 use crate::settings::keys::{self, Key, Part, Support, ValueType};
 use crate::settings::misspelt;
@@ -50,7 +51,8 @@ pub struct Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}: {}; {}", self.origin, self.given, self.reason, self.remedy)
+        let line = format!("{}: {}: {}; {}", self.origin, self.given, self.reason, self.remedy);
+        f.write_str(&printable(&line))
     }
 }
 
@@ -78,7 +80,7 @@ pub struct Warning {
 
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}: {}", self.origin, self.key, self.text)
+        f.write_str(&printable(&format!("{}: {}: {}", self.origin, self.key, self.text)))
     }
 }
 
