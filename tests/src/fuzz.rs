@@ -35,6 +35,7 @@ pub const TARGETS: &[Target] = &[
     ("peer_sasl", shell::peer_sasl),
     ("http_request", shell::http_request),
     ("zoo_cfg", shell::zoo_cfg),
+    ("moment", shell::moment),
     ("handover_state", handover::handover_state),
     ("log_scan", disk::log_scan),
     ("snapshot_load", disk::snapshot_load),

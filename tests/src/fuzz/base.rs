@@ -162,6 +162,7 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
              3;x\r\nabc\r\n0\r\nA: b\r\n\r\n",
             "POST /api/set HTTP/1.0\r\nContent-Length: 2\r\n\r\nab",
         ]),
+        "moment" => texts(&["0x70000a1b2", "1h30m", "2026-03-02T10:14:07.250+01:00"]),
         "zoo_cfg" => texts(&[ZOO_CFG, "clientPort=2181\n", "a\\u0041=\\\n"]),
         // Of these the input is a list of places to damage in a good file.
         _ => vec![Vec::new(), vec![0, 40, 1], vec![0x10, 0, 0x80, 0x10, 9, 0xff]],

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use zk_agent::admin::http::Request;
 use zk_agent::admin::http::body::Body;
+use zk_agent::history::Moment;
 use zk_agent::net::clients::client_port::{Framing, Item};
 use zk_agent::net::peers::exchange::{self, Action, Packet, Party};
 use zk_agent::net::peers::hosts::Hosts;
@@ -105,4 +106,11 @@ pub fn zoo_cfg(bytes: &[u8]) {
     if let Err(refusal) = load(&source) {
         assert!(!refusal.to_string().contains('\n'), "a refusal is one line");
     }
+}
+
+/// Any moment can be printed, and a printed zxid is read as the same one.
+pub fn moment(bytes: &[u8]) {
+    let Ok(moment) = Moment::parse(&String::from_utf8_lossy(bytes), 1 << 40) else { return };
+    let again = Moment::parse(&moment.to_string(), 0);
+    assert!(again == Ok(moment) || matches!(moment, Moment::Time(_)), "{moment:?}");
 }
