@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::io::{self, BufWriter, IsTerminal, Write, stderr, stdout};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use zk_core::tree::DataTree;
 use zk_wire::wording::{harmless, printable};
@@ -25,6 +26,8 @@ use crate::sys::file::{is_locked, lower_thread_priority};
 
 /// Steps of `nice` below the server.
 const NICE: i32 = 10;
+/// How long an undelete waits for a member that lags.
+const LAG_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
@@ -43,6 +46,7 @@ pub enum Output {
     Data,
     Export,
     /// For `zkctl undelete`: a line about the moment, the znodes above the path, and then the export.
+    /// The session of the query is one that has just written: files that lack it are refused.
     Undelete,
 }
 
@@ -60,6 +64,9 @@ pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
             say("the list is not complete");
             Err(error.into())
         });
+    }
+    if let (Output::Undelete, Some(session)) = (options.output, query.session) {
+        wait_for_txn(settings, session)?;
     }
     let path = &query.path;
     let (head, tree) = search(settings, |it| it.run(|history| past(history, query, settings)))??;
@@ -97,8 +104,20 @@ fn folders(settings: &Offline) -> Folders {
     Folders::named(&settings.data_dir, Some(&settings.log_dir))
 }
 
-fn server_runs(settings: &Offline) -> bool {
-    is_locked(&folders(settings).data.join(LOCK))
+/// Waits until the server has applied a txn of this session. Then its files are of the same ensemble, and
+/// have all earlier txns.
+fn wait_for_txn(settings: &Offline, session: i64) -> Result<(), HistoryError> {
+    let (folders, began) = (&folders(settings), Instant::now());
+    loop {
+        let (is_last, runs) = (began.elapsed() > LAG_MAX, is_locked(&folders.data.join(LOCK)));
+        let through = runs.then(|| committed(settings)).flatten();
+        let search = Search { folders, through, go_on: &|_| true };
+        match search.run(|history| history.has_recent_txn_of(session))? {
+            true => return Ok(()),
+            false if runs && !is_last => std::thread::sleep(LAG_MAX / 10),
+            false => return Err(HistoryError::NotCurrent(settings.data_dir.clone())),
+        }
+    }
 }
 
 /// Searches up to the txn that the server has applied, and shows the progress on a terminal.
@@ -107,8 +126,8 @@ fn search<T>(
     work: impl FnOnce(Search<'_>) -> Result<T, HistoryError>,
 ) -> Result<T, HistoryError> {
     lower_thread_priority(NICE);
-    let (folders, runs, dir) =
-        (&folders(settings), server_runs(settings), settings.data_dir.display());
+    let (folders, dir) = (&folders(settings), settings.data_dir.display());
+    let runs = is_locked(&folders.data.join(LOCK));
     let through = runs.then(|| committed(settings)).flatten();
     match Identity::load(&folders.data.join("identity"))? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => say(&format!(
@@ -163,7 +182,6 @@ fn past(
     };
     let head = object! {
         "before": Json::hex(zxid.0),
-        "server_runs": server_runs(settings),
         "deletions": run.map(describe),
     };
     Ok(Ok((head, state::before(history, zxid, &settings.core)?.0.tree)))

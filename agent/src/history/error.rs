@@ -1,6 +1,7 @@
 //! Why a search of the history has no answer.
 
 use std::io::ErrorKind;
+use std::path::PathBuf;
 
 use zk_wire::Zxid;
 
@@ -15,6 +16,8 @@ pub enum HistoryError {
     TooLate(Zxid, Zxid),
     /// The files do not give the exact tree before this zxid.
     Inexact(Zxid),
+    /// The files in this directory lack a txn that the ensemble has just committed.
+    NotCurrent(PathBuf),
     /// The caller has ended the search.
     Stopped,
     Disk(DiskError),
@@ -56,6 +59,12 @@ impl std::fmt::Display for HistoryError {
             HistoryError::Inexact(zxid) => write!(
                 f,
                 "this server's files do not give the exact tree before {zxid}; ask another member"
+            ),
+            HistoryError::NotCurrent(dir) => write!(
+                f,
+                "{} is of another ensemble than --servers, or its member lags or does not serve; run \
+                 this on a member that serves, or give --data-dir to use these files anyway",
+                dir.display()
             ),
             HistoryError::Stopped => {
                 f.write_str("the search takes too long; give a zxid, not a time")

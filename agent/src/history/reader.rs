@@ -139,6 +139,18 @@ impl<'a> History<'a> {
         self.damage.clone().map_or(Ok(()), |detail| Err(refusal(detail, "ask another member")))
     }
 
+    /// Whether the two newest segments have a txn of this session.
+    pub fn has_recent_txn_of(&self, session: i64) -> Result<bool> {
+        for part in self.parts().into_iter().rev().take(2) {
+            let mut is_found = false;
+            self.each(part, |txn| is_found |= txn.header.session == session)?;
+            if is_found {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether no txn was ever given up.
     pub(super) fn is_from_first_txn(&self) -> bool {
         self.txns.start == Zxid(1)

@@ -4,6 +4,7 @@
 
 use serde_json::{Value, json};
 use zk_wire::path::is_inside;
+use zkclient::multi::Write;
 
 use super::history::source::{Source, chroot, unknown_output, without_chroot};
 use crate::base::failure::{Failure, Result, exit};
@@ -112,6 +113,16 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     print_counts(ctx, Counts { skipped: counts.skipped + skipped, ..counts }).and(all_compared)
 }
 
+/// Lets a new session commit a txn that changes nothing, and returns its id. Only the current files of
+/// this ensemble have that txn.
+fn leave_txn(ctx: &Context<'_>) -> Result<i64> {
+    let conn = Conn::open(&ctx.target)?;
+    // A local session has no txn of its own. A check is logged even if it fails.
+    conn.multi(&[Write::Check("/", -1)])?;
+    let session = conn.id();
+    conn.close().map(|()| session)
+}
+
 /// Finds out what these znodes need. Those above `root` are only created.
 fn compare(
     conn: &Conn,
@@ -146,16 +157,14 @@ impl Past {
     fn read(ctx: &Context<'_>, root: &str, args: &Undelete) -> Result<Past> {
         let mut options = vec!["--for-undelete".to_owned()];
         options.extend(args.before.iter().map(|moment| format!("--before={moment}")));
+        if args.source.data_dir.is_none() {
+            options.push(format!("--session={:#x}", leave_txn(ctx)?));
+        }
         let (out, result) = args.source.read(ctx, root, &options)?;
         result?;
         let mut lines = str::from_utf8(&out).map_err(|_| unknown_output())?.lines();
         let head = lines.next().and_then(|line| serde_json::from_str::<Value>(line).ok());
         let (head, chroot) = (head.ok_or_else(unknown_output)?, chroot(ctx));
-        if head["server_runs"] != true && !args.source.is_named() {
-            let what =
-                "undelete: these may be the files of another server; name its settings with --conf";
-            return Err(Failure::new(exit::FAILED, what));
-        }
         let mut znodes = Vec::new();
         for line in lines {
             let (path, node) = from_json(line)?;

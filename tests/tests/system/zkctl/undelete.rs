@@ -147,3 +147,17 @@ fn missing_parents_return_as_they_were_also_below_a_chroot() {
     assert_eq!(ran.exit, 0, "{ran:?}");
     assert_eq!(good(&server, &["export", "/shop/app"]), before);
 }
+
+#[test]
+fn the_files_of_another_ensemble_are_used_only_on_request() {
+    let start = || Server::start(Options::new(Kind::Ours).line("localSessionsEnabled=true"));
+    let (one, other) = (start(), start());
+    good(&one, &["create", "/app"]);
+    good(&one, &["rm", "/app"]);
+    let refusal = bad(&other, 1, &["undelete", "--yes", "/app", &conf(&one)]);
+    assert!(refusal.contains("another ensemble"), "{refusal}");
+    let files = format!("--data-dir={}/data", one.home().display());
+    assert_eq!(zkctl(other.address(), &["undelete", "--yes", "/app", &files]).exit, 0);
+    undelete(&one, "/app");
+    assert_eq!(good(&other, &["export", "/app"]), good(&one, &["export", "/app"]));
+}

@@ -27,7 +27,7 @@ pub struct Source {
 }
 
 impl Source {
-    pub fn is_named(&self) -> bool {
+    fn is_named(&self) -> bool {
         self.conf.is_some() || self.data_dir.is_some()
     }
 
