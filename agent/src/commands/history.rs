@@ -177,6 +177,8 @@ fn past(
             "last": Moment::Time(run.last_ms).to_string(),
             "may_be_older": run.may_be_older(history),
             "writes_between": run.writes_between,
+            "earlier_time": run.earlier.map(|it| Moment::Time(it.time_ms).to_string()),
+            "earlier_zxid": run.earlier.map(|it| Json::hex(it.zxid.0)),
             "by": run.author,
         }
     };

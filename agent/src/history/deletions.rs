@@ -23,6 +23,8 @@ pub struct Run {
     /// Writes in the subtree between its deletions. The state before the run lacks them.
     pub writes_between: u64,
     writes_before: u64,
+    /// The first txn of the run that was the newest when this one began.
+    pub earlier: Option<TxnHeader>,
 }
 
 #[derive(Default)]
@@ -93,6 +95,7 @@ impl Finder {
 
     fn on_deletion(&mut self, txn: &Txn<'_>, writes_before: u64) {
         let TxnHeader { session, time_ms, .. } = txn.header;
+        let earlier = self.runs.get(&self.newest).map(|run| run.first);
         if std::mem::take(&mut self.is_newest_closed) {
             self.runs.remove(&self.newest);
         }
@@ -102,6 +105,7 @@ impl Finder {
             author: changes::author(txn),
             writes_between: 0,
             writes_before,
+            earlier,
         };
         let run = self.runs.entry(session).or_insert_with(begin);
         if time_ms.abs_diff(run.last_ms) > PAUSE_MS_MAX {

@@ -2,7 +2,7 @@
 //!
 //! It never deletes. It is not atomic, but keeps no state: the same command finds what is left to do.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use zk_wire::path::is_inside;
 use zkclient::multi::Write;
 
@@ -15,8 +15,7 @@ use crate::output::progress::Progress;
 use crate::output::style::grouped;
 use crate::session::conn::Conn;
 use crate::session::context::Context;
-use crate::tree::copy::print_counts;
-use crate::tree::counters::Counters;
+use crate::tree::counters::{Counters, counter_of};
 use crate::tree::subtree::{Node, from_json};
 use crate::tree::writer::{Counts, Existing, Writer, is_first_acl};
 
@@ -58,6 +57,8 @@ enum Need {
     Differs,
     /// It exists, and this session may not compare it.
     Unknown,
+    /// It is an ephemeral now, or would be below one.
+    Ephemeral,
     Nothing,
 }
 
@@ -66,6 +67,8 @@ struct Past {
     /// What `zk-agent history` has found out about the moment.
     head: Value,
     znodes: Vec<(String, Node, Need)>,
+    /// Znodes that were created again, and would repeat sequence numbers.
+    low_counters: Vec<String>,
 }
 
 pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
@@ -73,20 +76,15 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     let mut past = Past::read(ctx, &root, args)?;
     let conn = ctx.conn()?;
     conn.sync("/")?;
-    for batch in past.znodes.chunks_mut(BATCH) {
-        ctx.go_on()?;
-        compare(&conn, batch, &root, args.overwrite)?;
-    }
-    past.warn();
+    past.compare(ctx, &conn, &root, args.overwrite)?;
+    let warnings = past.warnings();
+    warnings.iter().for_each(|warning| remark(warning));
     let (all, summary, before) = (past.znodes.len(), past.summary(), cell(&past.head["before"]));
-    let counters = past.counters();
-    let all_compared = past.counted(Need::Unknown).filter(|_| args.overwrite).map_or(Ok(()), |count| {
-        let what = format!("undelete {root}: not readable, so not overwritten: {count}; log in with --auth or --user");
-        Err(Failure::new(exit::NO_AUTH, what))
-    });
-    past.znodes.retain(|(.., need)| !matches!(need, Need::Differs | Need::Unknown | Need::Nothing));
-    if past.znodes.is_empty() {
-        all_compared?;
+    let (counters, lack) = (past.counters(), past.lack(&root, args.overwrite));
+    past.znodes
+        .retain(|(.., need)| matches!(need, Need::Create | Need::Overwrite | Need::FinalAcl));
+    if past.znodes.is_empty() && past.low_counters.is_empty() {
+        lack?;
         return Err(Failure::new(
             exit::NO_NODE,
             format!(
@@ -102,7 +100,10 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
         return Err(Failure::new(exit::UNCONFIRMED, what));
     }
     if args.dry_run {
-        return ctx.printer.list(past.znodes.iter().map(|(path, ..)| json!(path)).collect());
+        return ctx
+            .printer
+            .list(past.znodes.iter().map(|(path, ..)| json!(path)).collect())
+            .and(lack);
     }
     let skipped = (all - past.znodes.len()) as u64;
     let counts = past.write(ctx, &conn, counters, args.overwrite).map_err(|failure| {
@@ -110,7 +111,18 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
             "undelete {root} is not complete, and some ACLs may not be final; repeat it with --before {before}"
         ))
     })?;
-    print_counts(ctx, Counts { skipped: counts.skipped + skipped, ..counts }).and(all_compared)
+    let fields = [("written", json!(counts.written)), ("skipped", json!(counts.skipped + skipped))];
+    let fields =
+        fields.into_iter().chain(ctx.printer.json().then(|| ("warnings", json!(warnings))));
+    ctx.printer.record(Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value))))?;
+    if counts.skipped > 0 {
+        let (count, remedy) =
+            (counts.skipped, format!("--before {before} --overwrite sets the old data"));
+        let what =
+            format!("undelete {root}: created by another client meanwhile: {count}; {remedy}");
+        return Err(Failure::new(exit::EXISTS, what));
+    }
+    lack
 }
 
 /// Lets a new session commit a txn that changes nothing, and returns its id. Only the current files of
@@ -121,36 +133,6 @@ fn leave_txn(ctx: &Context<'_>) -> Result<i64> {
     conn.multi(&[Write::Check("/", -1)])?;
     let session = conn.id();
     conn.close().map(|()| session)
-}
-
-/// Finds out what these znodes need. Those above `root` are only created.
-fn compare(
-    conn: &Conn,
-    znodes: &mut [(String, Node, Need)],
-    root: &str,
-    overwrites: bool,
-) -> Result<()> {
-    let ask = |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
-    let asked = znodes.iter().map(ask).collect::<Result<Vec<_>>>()?;
-    for ((path, node, need), (acl, data)) in znodes.iter_mut().zip(asked) {
-        *need = match (acl.wait(), data.wait()) {
-            (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => Need::Create,
-            (Err(failure), _) | (_, Err(failure)) if failure.exit != exit::NO_AUTH => {
-                return Err(failure);
-            }
-            (Ok((acl, stat)), _) if stat.aversion == 0 && is_first_acl(&acl, &node.acl) => {
-                Need::FinalAcl
-            }
-            _ if !is_inside(root, path) => Need::Nothing,
-            (Ok((acl, _)), Ok((data, _))) if is_shown_as(&node.acl, &acl) && data == node.data => {
-                Need::Nothing
-            }
-            (Err(_), _) | (_, Err(_)) => Need::Unknown,
-            _ if overwrites => Need::Overwrite,
-            _ => Need::Differs,
-        };
-    }
-    Ok(())
 }
 
 impl Past {
@@ -172,7 +154,73 @@ impl Past {
                 without_chroot(&chroot, &path).map(|it| (it.to_owned(), node, Need::Nothing)),
             );
         }
-        Ok(Past { head, znodes })
+        Ok(Past { head, znodes, low_counters: Vec::new() })
+    }
+
+    /// Finds out what the znodes need. Those above `root` are only created.
+    fn compare(
+        &mut self,
+        ctx: &Context<'_>,
+        conn: &Conn,
+        root: &str,
+        overwrites: bool,
+    ) -> Result<()> {
+        let ask =
+            |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
+        // The descendants of a znode follow it directly.
+        let mut ephemeral: Option<String> = None;
+        for batch in self.znodes.chunks_mut(BATCH) {
+            ctx.go_on()?;
+            let asked = batch.iter().map(ask).collect::<Result<Vec<_>>>()?;
+            for ((path, node, need), (acl, data)) in batch.iter_mut().zip(asked) {
+                let acl = acl.wait();
+                match &acl {
+                    Ok((_, stat)) if stat.ephemeral_owner != 0 => ephemeral = Some(path.clone()),
+                    Ok((_, stat)) if counter_of(stat) < node.counter && is_inside(root, path) => {
+                        self.low_counters.push(path.clone());
+                    }
+                    _ => {}
+                }
+                *need = match (acl, data.wait()) {
+                    _ if ephemeral.as_ref().is_some_and(|it| is_inside(it, path)) => {
+                        Need::Ephemeral
+                    }
+                    (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => Need::Create,
+                    (Err(failure), _) | (_, Err(failure)) if failure.exit != exit::NO_AUTH => {
+                        return Err(failure);
+                    }
+                    (Ok((acl, stat)), _) if stat.aversion == 0 && is_first_acl(&acl, &node.acl) => {
+                        Need::FinalAcl
+                    }
+                    _ if !is_inside(root, path) => Need::Nothing,
+                    (Ok((acl, _)), Ok((data, _)))
+                        if is_shown_as(&node.acl, &acl) && data == node.data =>
+                    {
+                        Need::Nothing
+                    }
+                    (Err(_), _) | (_, Err(_)) => Need::Unknown,
+                    _ if overwrites => Need::Overwrite,
+                    _ => Need::Differs,
+                };
+            }
+        }
+        Ok(())
+    }
+
+    /// The failure to end with, if znodes that are wanted cannot be written.
+    fn lack(&self, root: &str, overwrites: bool) -> Result<()> {
+        let (code, what) = match (self.counted(Need::Unknown), self.counted(Need::Ephemeral)) {
+            (Some(count), _) if overwrites => {
+                let remedy = "log in with --auth or --user";
+                (exit::NO_AUTH, format!("not readable, so not overwritten: {count}; {remedy}"))
+            }
+            (_, Some(count)) => {
+                let remedy = "repeat this when it is gone";
+                (exit::EXISTS, format!("an ephemeral is in the way of {count}; {remedy}"))
+            }
+            _ => return Ok(()),
+        };
+        Err(Failure::new(code, format!("undelete {root}: {what}")))
     }
 
     /// How many znodes have this need, in words; `None` for none.
@@ -185,23 +233,23 @@ impl Past {
     }
 
     /// Names what the result will lack.
-    fn warn(&self) {
+    fn warnings(&self) -> Vec<String> {
         let deletions = &self.head["deletions"];
-        if deletions["may_be_older"] == true {
-            remark(
-                "the deletions may have begun before this server's history; another member may have more",
-            );
-        }
-        if let Some(count @ 1..) = deletions["writes_between"].as_u64() {
-            remark(&format!(
-                "writes between the deletions are not restored: {count}; see zkctl history -R"
-            ));
-        }
-        if let Some(count) = self.counted(Need::Differs) {
-            remark(&format!(
-                "existing with other data or another ACL: {count}; --overwrite sets the old ones"
-            ));
-        }
+        let [time, zxid] = ["earlier_time", "earlier_zxid"].map(|name| deletions[name].as_str());
+        let older = "the deletions may have begun before this server's history; another member may have more";
+        let all = [
+            (deletions["may_be_older"] == true).then(|| older.to_owned()),
+            time.zip(zxid).map(|(time, zxid)| {
+                format!("earlier deletions, from {time}, are not undone; --before {zxid} includes them")
+            }),
+            deletions["writes_between"].as_u64().filter(|count| *count > 0).map(|count| {
+                format!("writes between the deletions are not restored: {count}; see zkctl history -R")
+            }),
+            self.counted(Need::Differs).map(|count| {
+                format!("existing with other data or another ACL: {count}; --overwrite sets the old ones")
+            }),
+        ];
+        all.into_iter().flatten().collect()
     }
 
     fn summary(&self) -> String {
@@ -217,12 +265,14 @@ impl Past {
             _ if first == last => format!("deleted at {first} by {by}"),
             _ => format!("deleted from {first} to {last} by {by}"),
         };
-        printable(&parts.chain([moment]).collect::<Vec<_>>().join(", "))
+        let counters = (!self.low_counters.is_empty()).then(|| "sequence counters to raise".into());
+        printable(&parts.chain(counters).chain([moment]).collect::<Vec<_>>().join(", "))
     }
 
     fn counters(&self) -> Counters {
         let mut counters = Counters::default();
         self.znodes.iter().filter(|it| it.2 == Need::Create).for_each(|it| counters.expect(&it.0));
+        self.low_counters.iter().for_each(|path| counters.require(path));
         // An application may have created a parent again, with a counter below its old children.
         self.znodes.iter().for_each(|(path, node, _)| counters.keep(path, node.counter));
         counters

@@ -40,6 +40,14 @@ struct Parent {
     highest: Option<i32>,
     /// Its counter in the source, once it is written; 0 if the input has none.
     wanted: Option<i32>,
+    /// Its counter is raised even without numbered children.
+    is_required: bool,
+}
+
+impl Parent {
+    fn needs_counter(&self) -> bool {
+        self.is_required || self.highest.is_some()
+    }
 }
 
 /// The parents of one copy, by their paths in the target.
@@ -56,6 +64,11 @@ impl Counters {
             parent.children += 1;
             parent.highest = parent.highest.max(number.and_then(|it| it.parse().ok()));
         }
+    }
+
+    /// Notes an existing znode whose counter must be raised, whatever children it gets.
+    pub fn require(&mut self, path: &str) {
+        self.0.entry(path.to_owned()).or_default().is_required = true;
     }
 
     /// Notes the counter of a znode that may exist already, in case that it gets children.
@@ -79,8 +92,7 @@ impl Counters {
     /// whether a sequential create can fail in the copy although it cannot in the source.
     pub fn settle(&self, conn: &Conn) -> Result<bool> {
         // A parent whose children have no numbers is not one of sequential znodes.
-        let counts =
-            |it: &Parent| it.wanted.is_some() && (it.highest.is_some() || it.children == 0);
+        let counts = |it: &Parent| it.wanted.is_some() && (it.needs_counter() || it.children == 0);
         let parents: Vec<_> = self.0.iter().filter(|(_, it)| counts(it)).collect();
         let (mut raised, mut low, mut unknown, mut may_fail) =
             (Vec::new(), Vec::new(), Vec::new(), false);
@@ -97,7 +109,7 @@ impl Counters {
                 let (wanted, is_in_way) =
                     (parent.wanted.unwrap_or(0), parent.highest >= Some(found));
                 let may_raise =
-                    parent.highest.is_some() && wanted - found - parent.children <= RAISED_MAX;
+                    parent.needs_counter() && wanted - found - parent.children <= RAISED_MAX;
                 if wanted == 0 && is_in_way {
                     unknown.push(path.to_string());
                 } else if found < wanted && may_raise && raise(conn, path, wanted - found)? {

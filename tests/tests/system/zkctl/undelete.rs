@@ -1,6 +1,7 @@
 //! Goal: a subtree that was deleted and restored equals the old one in data, ACLs, versions and counters.
 //! Method: seeded subtrees on real servers, compared by their exports.
 
+use serde_json::Value;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
 use zk_tests::reconfig::{SUPER_DIGEST, open_as_super};
@@ -9,6 +10,7 @@ use zk_tests::rng::Rng;
 use zk_wire::{Acl, Op, perms};
 
 use super::history::{conf, on_files};
+use super::terminal::{Terminal, zkctl_at};
 use super::*;
 
 fn as_super(server: &Server, words: &[&str]) -> String {
@@ -160,4 +162,49 @@ fn the_files_of_another_ensemble_are_used_only_on_request() {
     assert_eq!(zkctl(other.address(), &["undelete", "--yes", "/app", &files]).exit, 0);
     undelete(&one, "/app");
     assert_eq!(good(&other, &["export", "/app"]), good(&one, &["export", "/app"]));
+}
+
+#[test]
+fn an_empty_queue_that_was_created_again_repeats_no_number_and_earlier_deletions_are_named() {
+    let server = server(Kind::Ours);
+    let mut app = Conn::open(server.address());
+    app.create("/queue", 0);
+    good(&server, &["rm", &app.create("/queue/n-", 2)]);
+    good(&server, &["rm", "/queue"]);
+    app.create("/queue", 0);
+    let result: Value = serde_json::from_str(&undelete(&server, "/queue -o json").out).unwrap();
+    assert_eq!(app.create("/queue/n-", 2), "/queue/n-0000000001");
+    let advice = result["warnings"][0].as_str().unwrap();
+    let zxid = advice.split(' ').find(|word| word.starts_with("0x")).unwrap();
+    undelete(&server, &format!("/queue --before {zxid}"));
+    assert_eq!(app.children("/queue"), ["n-0000000000", "n-0000000001"]);
+}
+
+#[test]
+fn an_ephemeral_in_the_way_is_left_alone() {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "-p", "/app/leader/child"]);
+    good(&server, &["create", "/app/other"]);
+    good(&server, &["rm", "-R", "/app"]);
+    let mut app = Conn::open(server.address());
+    app.create("/app", 0);
+    app.ok(Op::CREATE, &record::create("/app/leader", b"me", 1));
+    let ran = on_files(&server, "undelete --yes --overwrite /app");
+    assert!(ran.exit == 4 && ran.error.contains("in the way of 2 znodes"), "{ran:?}");
+    assert_eq!(app.data("/app/leader").0.unwrap(), b"me");
+    assert_eq!(app.children("/app"), ["leader", "other"]);
+}
+
+#[test]
+fn a_znode_that_another_client_creates_meanwhile_is_reported() {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "/app", "old"]);
+    good(&server, &["rm", "/app"]);
+    let line = format!("{} undelete /app {}; echo exit=$?", zkctl_at(&server), conf(&server));
+    let mut terminal = Terminal::run(&line);
+    terminal.expect("Go on?");
+    good(&server, &["create", "/app", "new"]);
+    terminal.press("y\n");
+    terminal.expect("another client");
+    terminal.expect("exit=4");
 }
