@@ -22,6 +22,7 @@ use crate::history::{History, HistoryError, Moment, Search, state};
 use crate::json::{Json, object};
 use crate::service::logging::say;
 use crate::settings::offline::Offline;
+use crate::sys::clock;
 use crate::sys::file::{is_locked, lower_thread_priority};
 
 /// Steps of `nice` below the server.
@@ -53,6 +54,7 @@ pub enum Output {
 /// Runs the command.
 pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
     let (query, out) = (&options.query, &mut BufWriter::new(stdout().lock()));
+    query.since.into_iter().chain(query.before).for_each(warn_of_future);
     if let Output::Table | Output::Json = options.output {
         let list = search(settings, |search| List::of(search, query))?;
         let written = match options.output {
@@ -95,9 +97,18 @@ pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
 
 /// The whole state before a moment, for a backup.
 pub fn state_before(settings: &Offline, moment: Moment) -> Result<Stored, HistoryError> {
+    warn_of_future(moment);
     let read = |it: &History<'_>| state::before(it, it.find(moment)?, &settings.core);
     let (recovered, txn) = search(settings, |search| search.run(read))?;
     Ok(Stored { recovered, txn, lack: None })
+}
+
+/// Such a time usually has the wrong zone.
+fn warn_of_future(moment: Moment) {
+    let now_ms = clock::now().wall_ms;
+    if matches!(moment, Moment::Time(ms) if ms > now_ms) {
+        say(&format!("warning: {moment} is in the future; it is {} now", Moment::Time(now_ms)));
+    }
 }
 
 fn folders(settings: &Offline) -> Folders {

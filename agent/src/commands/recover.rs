@@ -14,6 +14,7 @@ use super::tools::describe::utc;
 use super::tools::json::{Json, quoted};
 use super::tools::stored::{self, Stored};
 use crate::disk::apache::import::read_epoch;
+use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::names::ApacheFiles;
 use crate::disk::directory::extent::Extent;
 use crate::disk::directory::folders::Folders;
@@ -24,6 +25,7 @@ use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files;
 use crate::disk::log::scan::{SegmentFile, first_zxid};
 use crate::disk::recovery::restore;
+use crate::disk::source::MappedFile;
 use crate::sys::clock;
 
 /// Elections that the lost members may have held without this server.
@@ -165,7 +167,19 @@ fn load(own: &Folders, config: &Config, options: &Options) -> Result<Stored> {
     if !has_data(&source)? {
         return Err(nothing(&from));
     }
-    stored::of_folders(&source, None, config)
+    let mut stored = stored::of_folders(&source, None, config)?;
+    stored.txn = stored.txn.or_else(|| txn_of_backup(&source, stored.recovered.tree.last_zxid()));
+    Ok(stored)
+}
+
+/// The log of a backup holds only its newest txn, which is not replayed. It only dates the backup.
+fn txn_of_backup(backup: &Folders, zxid: Zxid) -> Option<Vec<u8>> {
+    let (_, path) = ApacheFiles::list(&backup.apache_logs).ok()?.logs.pop()?;
+    let file = MappedFile::open(&path).ok()?;
+    match LogReader::new(&file).ok()?.ok()?.next_record().ok()? {
+        Next::Record(record) if record.zxid == zxid => Some(record.txn.to_vec()),
+        _ => None,
+    }
 }
 
 /// Whether a txn or a snapshot was ever stored there.

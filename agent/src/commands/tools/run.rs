@@ -14,6 +14,7 @@ use super::lines::write_subtree;
 use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
 use super::stored;
 use super::verify::{Verdict, verify};
+use crate::disk::directory::folders::Folders;
 use crate::disk::error::DiskError;
 use crate::history::HistoryError;
 
@@ -169,7 +170,12 @@ pub fn run(
             }
         },
         Tool::Snapshot if given.export => {
-            let tree = load_snapshot(&stored::newest_backup(&place?), &config)?.tree;
+            let place = stored::newest_backup(&place?);
+            let tree = load_snapshot(&place, &config)?.tree;
+            if Folders::named(&place, None).data.join("identity").exists() {
+                let remedy = "zk-agent history PATH --before 0s --export prints the newest state";
+                say(&format!("warning: this snapshot ends at {}; {remedy}", tree.last_zxid()));
+            }
             let path = given.filter.path.as_deref().unwrap_or("/");
             let missing = || Failure::NoZnode(format!("{path} is not in this snapshot"));
             let root = tree.find(path).ok_or_else(missing)?;

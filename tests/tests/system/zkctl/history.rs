@@ -246,3 +246,25 @@ fn apaches_server_takes_txns_with_authors_from_its_log_and_from_a_leader() {
         ensemble.assert_no_mismatch();
     }
 }
+
+#[test]
+fn results_that_could_mislead_come_with_a_remark() {
+    let (server, _) = with_long_log();
+    let ran = on_files(&server, "history /n --since 2999-01-01T00:00:00Z");
+    assert!(ran.error.contains("in the future") && ran.error.contains("no changes"), "{ran:?}");
+    let data = server.home().join("data");
+    let export = Command::new(our_binary()).args(["snapshot", "--export"]).arg(data).output();
+    assert!(String::from_utf8_lossy(&export.unwrap().stderr).contains("this snapshot ends at"));
+}
+
+#[test]
+fn a_backup_has_the_time_of_its_last_txn_also_if_that_is_a_deletion() {
+    let server = server(Kind::Ours);
+    let mut conn = Conn::open(server.address());
+    conn.create("/n", 0);
+    conn.ok(Op::DELETE, &record::path_int("/n", -1));
+    tool(&server, "backup --to backups");
+    let plan = tool(&server, "recover --from backups --dry-run --json");
+    let plan: Value = serde_json::from_str(&plan).unwrap();
+    assert_eq!(plan["time_ms"].to_string(), listed(&server, "/n", &["time_ms"])[1]);
+}

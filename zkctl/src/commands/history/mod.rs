@@ -76,7 +76,7 @@ fn print_list(ctx: &mut Context<'_>, args: &History, out: &[u8]) -> Result<()> {
     let mut changes = std::mem::take(list["changes"].as_array_mut().ok_or_else(unknown_output)?);
     // The tool lists whole txns.
     let left_out = changes.drain(..changes.len().saturating_sub(args.limit)).count();
-    let chroot = chroot(ctx);
+    let (chroot, is_empty) = (chroot(ctx), changes.is_empty() && list["error"].is_null());
     changes.iter_mut().for_each(|change| strip_chroot(&chroot, change));
     if ctx.printer.json() {
         ctx.printer.value(&Value::Array(changes))?;
@@ -97,6 +97,8 @@ fn print_list(ctx: &mut Context<'_>, args: &History, out: &[u8]) -> Result<()> {
         Some(zxid) => {
             remark(&format!("there are older changes; raise -n, or give --before {zxid}"))
         }
+        None if is_empty && args.recursive => remark("no changes were found"),
+        None if is_empty => remark("no changes were found; -R includes the znodes below the path"),
         None => {}
     }
     if let Some(count @ 1..) = list["unlisted_sessions"].as_u64() {
