@@ -103,7 +103,7 @@ class Machine:
         with open(self.config, "w") as config:
             config.write(
                 f"dataDir={self.mount_point}/data\nclientPort={self.port}\n"
-                "clientPortAddress=127.0.0.1\nsnapCount=3000\n4lw.commands.whitelist=*\n"
+                "clientPortAddress=127.0.0.1\nsnapCount=3000\nagent.historyMaxMb=128\n4lw.commands.whitelist=*\n"
             )
 
     def mount(self):
@@ -218,6 +218,11 @@ def round_of(machine, number, rng, settled, totals):
         totals["acknowledged"] += writer.acknowledged
         totals["survived"] += count
         settled[writer.root] = count
+    # The limit is so low that cuts also hit purges. A search for no znode reads all that they have left.
+    search = [machine.binary, "history", "--config", machine.config, "/none"]
+    searched = subprocess.run(search, capture_output=True, text=True)
+    if searched.returncode:
+        machine.fail(f"cut {number}: the history is not whole: {searched.stderr}")
     machine.process.send_signal(signal.SIGKILL)
     machine.process.wait()
 

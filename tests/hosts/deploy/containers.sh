@@ -93,6 +93,9 @@ for n in 1 2 3; do
 done
 [ -n "$(docker port zk1 2181)" ] || fail "no port is published"
 on 1 create /count 0 > /dev/null
+on 1 rm /count
+on 2 undelete --yes /count
+[ "$(on 2 get /count)" = 0 ] || fail "undelete has not brought /count back"
 as_written packaging/oci/README.md 'docker exec zk1 zkctl top' 2
 tar -tzf "$work/zk1.tar.gz" > /dev/null
 

@@ -79,6 +79,17 @@ three='zk1 zk2 zk3'
 
 job Install
 on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
+# A restore begins a new history, which would not reach as far back as the page asks.
+on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
+job 'Who changed a znode'
+prints zk1 'runuser -u nobody -- zkctl history /app 2>&1 | grep -c sudo' 1
+job Undelete
+prints zk1 'zkctl get /app/config' old
+sleep 4
+job 'A past state'
+prints zk1 'zk-agent snapshot --export --path /app backups/past-* | cmp - app.jsonl && wc -l < app.jsonl' 2
+on zk1 'zkctl rm -R /app'
+
 on zk1 'zkctl create /a'
 job 'Back up'
 on zk1 'zkctl create /later'
@@ -113,14 +124,6 @@ hold_lock zk2
 on zk2 'zkctl sessions --all | grep ^0x'
 job 'Free a lock'
 on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
-on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
-job 'Who changed a znode'
-prints zk1 'runuser -u nobody -- zkctl history /app 2>&1 | grep -c sudo' 1
-job Undelete
-prints zk2 'zkctl sync / && zkctl get /app/config' old
-sleep 4
-job 'A past state'
-prints zk1 'zk-agent snapshot --export --path /app backups/past-* | cmp - app.jsonl && wc -l < app.jsonl' 2
 
 on zk1 'zkctl set -p /app/key value'
 job 'Back up'
