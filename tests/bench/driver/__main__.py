@@ -9,19 +9,22 @@ import tempfile
 from pathlib import Path
 from typing import TextIO
 
-from . import host, report, suites
+from . import host, report
+from .history import history
 from .servers import Servers
 from .settings import Config, Settings, parse
+from .suites import library, matrix, memory, sessions, snapshots
 from .turn import Results, Turn
 
 NICENESS = -15
+SUITE_BY_NAME = {suite.__name__: suite for suite in (matrix, memory, snapshots, sessions, library, history)}
 Plan = list[tuple[str, Config]]
 
 
 def configs_of(suite: str, configs: list[Config]) -> list[Config]:
     if suite == "matrix":
         return configs
-    if suite == "library":
+    if suite in ("library", "history"):
         return [Config("ours", 1, is_pinned=False)]
     standalone = [config for config in configs if config.size == 1 and not config.is_null]
     if not standalone:
@@ -72,7 +75,7 @@ def measure(settings: Settings, plan: Plan, results: Results) -> None:
             ):
                 turn = Turn(settings, number, servers, results)
                 try:
-                    suites.BY_NAME[suite](turn)
+                    SUITE_BY_NAME[suite](turn)
                 except host.BenchError as error:
                     turn.fail(error)
 

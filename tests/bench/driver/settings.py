@@ -8,7 +8,7 @@ from pathlib import Path
 
 from . import host
 
-SUITES = "matrix memory snapshots sessions library"
+SUITES = "matrix memory snapshots sessions library history"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
 ALL_CONFIGS = f"{CONFIGS} nullsync-1-pin zk38-1-pin ours-3-pin zk39-3-pin zk39-1-free zk39-3-free"

@@ -141,6 +141,3 @@ def library(turn: Turn) -> None:
             figures = turn.run(row, options, "zkload", LD_LIBRARY_PATH=folder)
             for name, table in LIBRARY_TABLES.items():
                 turn.record(table, row, figures[name], figures["other_cores"], column)
-
-
-BY_NAME = {suite.__name__: suite for suite in (matrix, memory, snapshots, sessions, library)}
