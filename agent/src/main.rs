@@ -122,7 +122,10 @@ fn run_history(options: &history::Options) -> ExitCode {
         |file| File::open(file).is_err_and(|it| it.kind() == ErrorKind::PermissionDenied);
     match settings.map(|settings| history::run(options, &settings)) {
         Ok(done) => done.map_or_else(|failure| fail(&failure), |()| ExitCode::SUCCESS),
-        Err(why) if source.file.is_some_and(is_denied) => end(6, &format!("{why}, or use sudo")),
+        Err(why) if source.file.clone().is_some_and(is_denied) => {
+            end(6, &format!("{why}, or use sudo"))
+        }
+        Err(why) if source.file.is_some_and(|file| !file.exists()) => end(2, &why.to_string()),
         Err(why) => end(1, &why.to_string()),
     }
 }

@@ -273,7 +273,13 @@ fn history_options(parser: &mut Parser) -> Result<history::Options, Error> {
             other => return Err(other.unexpected()),
         }
     }
+    let is_reversed = match query.since.zip(query.before) {
+        Some((Moment::Zxid(since), Moment::Zxid(before))) => since > before,
+        Some((Moment::Time(since), Moment::Time(before))) => since > before,
+        _ => false,
+    };
     match output {
+        _ if is_reversed => Err("--since is later than --before; swap them".into()),
         _ if query.path.is_empty() => Err("history needs the path of a znode".into()),
         _ if query.limit == 0 => Err("-n 0: give 1 or more".into()),
         Output::Data | Output::Export if query.before.is_none() => {

@@ -9,6 +9,7 @@ use zkclient::multi::Write;
 use super::history::source::{Source, chroot, unknown_output, without_chroot};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
+use crate::base::reasons::parent;
 use crate::output::acl_text::is_shown_as;
 use crate::output::printer::{cell, printable, remark};
 use crate::output::progress::Progress;
@@ -21,6 +22,8 @@ use crate::tree::writer::{Counts, Existing, Writer, is_first_acl};
 
 /// Znodes that are compared at once.
 const BATCH: usize = 200;
+/// Paths that a warning names.
+const NAMED_MAX: usize = 5;
 
 /// Brings deleted znodes back.
 #[derive(Clone, Debug, clap::Args)]
@@ -167,6 +170,7 @@ impl Past {
     ) -> Result<()> {
         let ask =
             |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
+        let is_numbered = root.ends_with(|last: char| last.is_ascii_digit());
         // The descendants of a znode follow it directly.
         let mut ephemeral: Option<String> = None;
         for batch in self.znodes.chunks_mut(BATCH) {
@@ -192,6 +196,7 @@ impl Past {
                     (Ok((acl, stat)), _) if stat.aversion == 0 && is_first_acl(&acl, &node.acl) => {
                         Need::FinalAcl
                     }
+                    (Err(_), _) if is_numbered && path == parent(root) => Need::Unknown,
                     _ if !is_inside(root, path) => Need::Nothing,
                     (Ok((acl, _)), Ok((data, _)))
                         if is_shown_as(&node.acl, &acl) && data == node.data =>
@@ -232,6 +237,13 @@ impl Past {
         }
     }
 
+    /// The same with their first paths.
+    fn named(&self, wanted: Need) -> Option<String> {
+        let mut paths = self.znodes.iter().filter(|it| it.2 == wanted).map(|it| printable(&it.0));
+        let first = Vec::from_iter(paths.by_ref().take(NAMED_MAX)).join(", ");
+        Some(format!("{} ({first}{})", self.counted(wanted)?, paths.next().map_or("", |_| ", ...")))
+    }
+
     /// Names what the result will lack.
     fn warnings(&self) -> Vec<String> {
         let deletions = &self.head["deletions"];
@@ -240,13 +252,16 @@ impl Past {
         let all = [
             (deletions["may_be_older"] == true).then(|| older.to_owned()),
             time.zip(zxid).map(|(time, zxid)| {
-                format!("earlier deletions, from {time}, are not undone; --before {zxid} includes them")
+                format!("there were earlier deletions, from {time}; to undo those too, run this a second time, with --before {zxid}")
             }),
             deletions["writes_between"].as_u64().filter(|count| *count > 0).map(|count| {
                 format!("writes between the deletions are not restored: {count}; see zkctl history -R")
             }),
-            self.counted(Need::Differs).map(|count| {
+            self.named(Need::Differs).map(|count| {
                 format!("existing with other data or another ACL: {count}; --overwrite sets the old ones")
+            }),
+            self.named(Need::Unknown).map(|count| {
+                format!("not readable, so their data may differ and their sequence counters be too low: {count}; repeat this with --auth or --user")
             }),
         ];
         all.into_iter().flatten().collect()

@@ -93,7 +93,10 @@ fn newest(dir: &Path) -> Result<std::path::PathBuf> {
     }
     Err(DiskError::History {
         detail: format!("{} holds no snapshot", dir.display()),
-        remedy: "name a snapshot file, a dataDir, or a version-2 directory".into(),
+        remedy:
+            "name a snapshot file, a dataDir, or a version-2 directory; if the server has taken \
+                 none yet, make one with zk-agent backup"
+                .into(),
     })
 }
 

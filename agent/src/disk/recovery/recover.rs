@@ -156,7 +156,7 @@ fn load_base(
         if !loaded.is_some_and(|base| segments.iter().any(|it| continues(it.first, base))) {
             return Err(unread.unwrap_or(gap));
         }
-        notes.push(format!("{}; the state is whole, and the history begins later", gap.cause()));
+        notes.push(format!("{}; the state is whole, but the history has a gap", gap.cause()));
     }
     let base = match loaded {
         Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },

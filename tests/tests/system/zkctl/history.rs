@@ -106,6 +106,7 @@ fn each_kind_of_change_is_listed_with_its_author() {
         ("history /app --before noon", 2, "an age"),
         ("undelete /app --before 2026-01-01T10:00:00", 2, "zone"),
         ("history /app --data", 2, "--before"),
+        ("history /app --since 1s --before 5s", 2, "swap"),
         ("history /app -n 0", 2, "1 or more"),
         ("undelete /app --before 2h", 1, "agent.historyHours and agent.historyMaxMb"),
         ("history /app --before 0x7000000", 1, "newest zxid"),
@@ -120,6 +121,7 @@ fn each_kind_of_change_is_listed_with_its_author() {
         );
     }
     assert!(bad(&server, 2, &["history", "/app"]).contains("--conf"));
+    assert!(bad(&server, 2, &["history", "/app", "--conf=/none.cfg"]).contains("/none.cfg"));
 }
 
 #[test]

@@ -208,3 +208,15 @@ fn a_znode_that_another_client_creates_meanwhile_is_reported() {
     terminal.expect("another client");
     terminal.expect("exit=4");
 }
+
+#[test]
+fn a_queue_whose_counter_cannot_be_read_is_named() {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "/queue", "", "world:anyone:cd"]);
+    let job = Conn::open(server.address()).create("/queue/n-", 2);
+    for root in ["/queue", &job] {
+        good(&server, &["rm", &job]);
+        let ran = undelete(&server, root);
+        assert!(ran.error.contains("too low: 1 znode (/queue)"), "{ran:?}");
+    }
+}

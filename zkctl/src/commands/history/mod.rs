@@ -97,8 +97,13 @@ fn print_list(ctx: &mut Context<'_>, args: &History, out: &[u8]) -> Result<()> {
         Some(zxid) => {
             remark(&format!("there are older changes; raise -n, or give --before {zxid}"))
         }
-        None if is_empty && args.recursive => remark("no changes were found"),
-        None if is_empty => remark("no changes were found; -R includes the znodes below the path"),
+        None if is_empty => {
+            let hint = if args.recursive { "" } else { "; -R includes the znodes below the path" };
+            remark(&format!(
+                "no changes match in the history since {}{hint}",
+                cell(&list["begins"])
+            ))
+        }
         None => {}
     }
     if let Some(count @ 1..) = list["unlisted_sessions"].as_u64() {
