@@ -234,7 +234,7 @@ export const TEXTS = {
   unlisted: ['The log does not name the ephemerals of {0} ended sessions.', '日志未列出 {0} 个已结束会话的临时节点。'],
   'change.create': ['create', '创建'],
   'change.set': ['set', '修改'],
-  'change.acl': ['acl', 'ACL'],
+  'change.acl': ['acl', '修改 ACL'],
   'change.delete': ['delete', '删除'],
   'change.closed': ['closed', '会话关闭'],
   'change.expired': ['expired', '会话过期'],
