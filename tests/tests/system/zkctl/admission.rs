@@ -64,6 +64,8 @@ impl Host {
         let mut command = process::command("bash");
         command.args(["-c", waits, "bash"]).args(words).envs(variables.iter().copied());
         let log = self.scratch.path().join("java.log");
+        // The line of an earlier process must not end the wait.
+        fs::write(&log, "").unwrap();
         let java = Process::spawn(command.current_dir(self.scratch.path()), &log);
         java.wait_line("ready");
         java
