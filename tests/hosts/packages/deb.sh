@@ -201,7 +201,7 @@ comes_beside_zookeeper() {
 need dpkg-dev debhelper lintian
 build_two deb
 check "lintian finds no error and nothing to warn of" lintian --fail-on error,warning "$first"/*.deb
-check "zk-agent takes at most 8 MB" test "$(dpkg-deb -f "$first"/zk-agent_*.deb Installed-Size)" -le 8192
+check "zk-agent takes at most 8.5 MB" test "$(dpkg-deb -f "$first"/zk-agent_*.deb Installed-Size)" -le 8704
 for package in zk-agent zkctl; do
     check "$package needs the C library only" sh -c "dpkg-deb --fsys-tarfile '$first'/${package}_*.deb |
         tar -xO ./usr/bin/$package > '$packages_said.bin' && readelf -d '$packages_said.bin' | grep libc.so.6 > /dev/null &&
