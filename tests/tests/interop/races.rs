@@ -15,8 +15,10 @@ use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
-/// owner of an `Arc` frees after a fence, and a thread's own record goes the same way.
-const UNSEEN: &str = "race:alloc::sync::Arc<*>::drop_slow\nrace:<alloc::sync::Arc<std::thread::*\n";
+/// owner of an `Arc` frees after a fence, and a thread's own record goes the same way. So does a
+/// channel whose sender was in an `Arc`, if its last message was never received.
+const UNSEEN: &str = "race:alloc::sync::Arc<*>::drop_slow\nrace:<alloc::sync::Arc<std::thread::*\n\
+                      race:<std::sync::mpmc::counter::Receiver<*>>::release\n";
 
 /// What is linked: the two archives, and the sanitizer's own code.
 struct Parts {
