@@ -13,7 +13,7 @@ from .turn import Turn
 TABLE = "history"
 SUBTREE_ZNODES = 10_000
 # With the million creates, these writes of 100 bytes make 1 GiB of log.
-WRITES = 4_000_000
+WRITES = 4_400_000
 # A virtual machine may stall for seconds while it returns freed pages to its host.
 SETTLE_S = 8
 
@@ -40,7 +40,8 @@ def drop_cached_log(turn: Turn) -> None:
 
 
 def history(turn: Turn) -> None:
-    turn.servers.start()
+    # Snapshots count towards the limit, so the default keeps less than 1 GiB of log for this tree.
+    turn.servers.start("agent.historyMaxMb=4096")
     conf = f"--conf={turn.servers.home}/1.cfg"
     znodes = fill(turn, MANY_ZNODES)
     turn.run(Row("set", 100, 10), f"{znodes} -w 0 -d 600 -n {turn.settings.count(WRITES)}")
