@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# setup.sh [apache|gate] - installs what the tests need: Debian's packages, and the rest below $ZKPEER (/opt/zkpeer).
+# setup.sh [apache|kafka|gate] - installs what the tests need: Debian's packages, and the rest below $ZKPEER (/opt/zkpeer).
 #   apache   Java, Maven, and the jars of pom.xml in zk39/
-#   gate     that, and what the gate needs
-#   neither  everything but the cluster, which `setup.sh kubernetes` installs
-# It installs only what is missing or has changed. Needs root; `apache` does not, given java, mvn and a writable ZKPEER.
+#   kafka    that, and Kafka
+#   gate     apache, and what the gate needs
+#   none     everything but the cluster, which `setup.sh kubernetes` installs
+# It installs only what is missing or has changed. Needs root; the first two do not, given java, mvn and a writable ZKPEER.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/lib/common.sh
@@ -161,10 +162,15 @@ apache() {
     folder zk39 jars "$here/pom.xml"
 }
 
+kafka() {
+    apache
+    folder kafka application "$here/clients/applications/kafka.xml"
+}
+
 gate() {
     apache
     packages iproute2 util-linux mount e2fsprogs systemd unzip openssl python3 python3-venv python3-pip node=nodejs \
-        npm=npm gcc g++ make binutils cmake pkg-config abigail-tools dpkg-dev \
+        npm=npm gofmt=golang-go gcc g++ make binutils cmake pkg-config abigail-tools dpkg-dev \
         zookeeper libzookeeper-java zookeeper-bin libzookeeper-mt-dev libzookeeper-st2
     folder c-source c_source
     folder site-venv venv "$here/../packaging/site/requirements.txt"
@@ -203,7 +209,7 @@ everything() {
 }
 
 case $* in
-apache | gate | kubernetes) "$1" ;;
+apache | kafka | gate | kubernetes) "$1" ;;
 '') everything ;;
-*) fail "usage: tests/setup.sh [apache|gate|kubernetes]" ;;
+*) fail "usage: tests/setup.sh [apache|kafka|gate|kubernetes]" ;;
 esac

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -9,7 +10,7 @@ import tempfile
 from pathlib import Path
 from typing import TextIO
 
-from . import host, report
+from . import host, jobs, report
 from .history import history
 from .servers import Servers
 from .settings import Config, Settings, parse
@@ -18,10 +19,13 @@ from .turn import Results, Turn
 
 NICENESS = -15
 SUITE_BY_NAME = {suite.__name__: suite for suite in (matrix, memory, snapshots, sessions, library, history)}
+JOBS_BY_NAME = {suite.__name__: suite for suite in (jobs.jobs, jobs.tls, jobs.kafka)}
 Plan = list[tuple[str, Config]]
 
 
 def configs_of(suite: str, configs: list[Config]) -> list[Config]:
+    if suite in JOBS_BY_NAME:
+        return jobs.ZOOKEEPERS
     if suite == "matrix":
         return configs
     if suite in ("library", "history"):
@@ -49,9 +53,16 @@ def install(settings: Settings, plan: Plan) -> None:
         require(host.DROPIN / "libzookeeper_mt.so.2", "run cargo xtask dropin, or set DROPIN")
         require(Path("/usr/include/zookeeper/zookeeper.h"), "install Debian's libzookeeper-mt-dev")
         programs.append("zkload")
+    if JOBS_BY_NAME.keys() & settings.suites:
+        if not shutil.which("go"):
+            raise host.BenchError("go is missing; install Go 1.21 or newer, which builds etcd and the clients")
+        subprocess.check_call(["go", "build", "-buildvcs=false", "-o", f"{host.BIN}/", "./..."], cwd=jobs.SOURCES)
     if "zk39" in servers:
-        environment = os.environ | {"ZKPEER": str(host.ZKPEER)}
-        subprocess.check_call([str(host.ROOT / "tests/setup.sh"), "apache"], env=environment, stdout=sys.stderr)
+        environment, part = (
+            os.environ | {"ZKPEER": str(host.ZKPEER)},
+            "kafka" if "kafka" in settings.suites else "apache",
+        )
+        subprocess.check_call([str(host.ROOT / "tests/setup.sh"), part], env=environment, stdout=sys.stderr)
     # The path is relative, because make splits names at spaces.
     sources = host.ROOT / "tests/bench/load"
     subprocess.check_call(["make", "-s", f"BIN={os.path.relpath(host.BIN, sources)}", *programs], cwd=sources)
@@ -66,6 +77,12 @@ def open_raw(path: Path) -> TextIO:
 
 
 def measure(settings: Settings, plan: Plan, results: Results) -> None:
+    for suite in filter(JOBS_BY_NAME.get, settings.suites):
+        try:
+            JOBS_BY_NAME[suite](settings, results)
+        except host.BenchError as error:
+            results.failures.append(f"{suite}: {error}")
+    plan = [(suite, config) for suite, config in plan if suite in SUITE_BY_NAME]
     for number in range(1, settings.rounds + 1):
         for suite, config in plan:
             print(f"round {number} of {settings.rounds}: {suite}, {config}", file=sys.stderr)

@@ -2,11 +2,13 @@
 
 from collections import defaultdict
 from collections.abc import Iterator
-from statistics import median
+from statistics import geometric_mean, median
 from typing import NamedTuple
 
 # A sample is disturbed if other processes used more cores than this.
 OTHER_CORES_MAX = 0.35
+# This table is followed by the mean of its ratios.
+JOBS_TABLE = "jobs, a second"
 
 
 class Sample(NamedTuple):
@@ -35,10 +37,26 @@ def are_compared(ours: str, other: str) -> bool:
     return ours != other and ours == "ours-" + other.partition("-")[2]
 
 
-def table(title: str, samples: list[Sample]) -> Iterator[list[str]]:
+def by_row_and_column(samples: list[Sample]) -> dict[str, dict[str, list[Sample]]]:
     rows: dict[str, dict[str, list[Sample]]] = defaultdict(lambda: defaultdict(list))
     for sample in samples:
         rows[sample.row][sample.column].append(sample)
+    return rows
+
+
+def mean_ratio(samples: list[Sample]) -> str:
+    """Returns the sentence with the geometric mean of our rates to those of the better peer."""
+    ratios = []
+    for found in by_row_and_column(samples).values():
+        rates = {column.partition("-")[0]: summarize(cell)[0] for column, cell in found.items()}
+        rates.pop("nullsync", None)
+        if (ours := rates.pop("ours", None)) and rates:
+            ratios.append(ours / max(rates.values()))
+    return f"\nGeometric mean of the ratios to the better peer: {number(geometric_mean(ratios))}\n" if ratios else ""
+
+
+def table(title: str, samples: list[Sample]) -> Iterator[list[str]]:
+    rows = by_row_and_column(samples)
     columns = list(dict.fromkeys(sample.column for sample in samples))
     pairs = [(ours, other) for ours in columns for other in columns if are_compared(ours, other)]
     yield [title, *columns, *(f"ours ÷ {other}" for _, other in pairs)]
@@ -57,8 +75,10 @@ def table(title: str, samples: list[Sample]) -> Iterator[list[str]]:
 def markdown(samples: list[Sample]) -> str:
     text = ""
     for title in dict.fromkeys(sample.table for sample in samples):
-        lines = table(title, [sample for sample in samples if sample.table == title])
-        text += "\n" + "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+        own = [sample for sample in samples if sample.table == title]
+        text += "\n" + "".join(f"| {' | '.join(cells)} |\n" for cells in table(title, own))
+        if title == JOBS_TABLE:
+            text += mean_ratio(own)
     if "†" in text:
         text += f"\n† Other processes used more than {OTHER_CORES_MAX} cores meanwhile.\n"
     return text

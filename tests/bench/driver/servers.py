@@ -21,6 +21,16 @@ clientPortAddress=127.0.0.1
 maxClientCnxns=0
 admin.enableServer=false
 """
+TLS_CFG = """\
+serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
+secureClientPort={port}
+secureClientPortAddress=127.0.0.1
+ssl.keyStore.location={folder}/host.pem
+ssl.trustStore.location={folder}/ca.pem
+sslQuorum=true
+ssl.quorum.keyStore.location={folder}/host.pem
+ssl.quorum.trustStore.location={folder}/ca.pem
+"""
 JAVA_FLAGS = (
     "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:+ParallelRefProcEnabled -XX:+ExitOnOutOfMemoryError -Dlog4j2.level=INFO"
 )
@@ -36,12 +46,18 @@ def answers(port: int) -> bool:
 
 
 class Servers:
-    """A standalone server or an ensemble, with its data below `home`."""
+    """A standalone server or an ensemble, with its data below `home`.
 
-    def __init__(self, config: Config, home: Path) -> None:
+    With `certificates`, a folder with ca.pem and host.pem, the servers use TLS among themselves and on `client_ports`.
+    """
+
+    def __init__(self, config: Config, home: Path, certificates: Path | None = None) -> None:
         self.config = config
         self.home = home
-        self.ports = zk.free_ports(config.size)
+        self.certificates = certificates
+        # A null server starts its two peers itself, and takes all clients.
+        self.ports = zk.free_ports(1 if config.is_null else config.size)
+        self.client_ports = zk.free_ports(config.size) if certificates else self.ports
         self.processes: list[subprocess.Popen[bytes]] = []
         self.zoo_cfg = ZOO_CFG
         if config.size > 1:
@@ -58,7 +74,7 @@ class Servers:
             for command in commands:
                 self.processes.append(subprocess.Popen(host.on_cores(cores, *command), stdout=output, stderr=output))
         # The pauses of zk.wait are longer than a start.
-        while not all(map(answers, self.ports)):
+        while not all(map(self._answers, self.ports)):
             if time.monotonic() - began_s > START_S_MAX or not self.are_running():
                 last_lines = (self.home / "output").read_text(errors="replace").splitlines()[-10:]
                 raise host.BenchError("\n".join(["the server did not start", *last_lines]))
@@ -90,14 +106,28 @@ class Servers:
     def snapshots(self) -> set[Path]:
         return {*self.home.rglob("snapshot-" + "[0-9a-f]" * 16), *self.home.rglob("version-2/snapshot.*")}
 
+    def addresses(self) -> list[str]:
+        """Returns the addresses for clients, that of the leader last."""
+        ports = sorted(zip(map(self._leads, self.ports), self.client_ports, strict=True))
+        return [f"127.0.0.1:{port}" for _, port in ports]
+
+    def _answers(self, port: int) -> bool:
+        return answers(port)
+
+    def _leads(self, port: int) -> bool:
+        return not self.config.is_null and zk.mode(port) == "leader"
+
     def _prepare(self, number: int, port: int, setting: str) -> list[object]:
         """Writes the files of one server, and returns its command."""
         data, zoo_cfg = self.home / str(number), self.home / f"{number}.cfg"
         data.mkdir(parents=True, exist_ok=True)
         if self.config.is_null:
             log = ["-f", data / "log"] if self.config.server == "nullsync" else []
-            return [host.BIN / "nullserver", "-s", f"127.0.0.1:{port}", *log]
+            peers = ["-m", "ensemble"] if self.config.size > 1 else []
+            return [host.BIN / "nullserver", "-s", f"127.0.0.1:{port}", *log, *peers]
         (data / "myid").write_text(f"{number}\n")
+        if self.certificates:
+            setting = TLS_CFG.format(port=self.client_ports[number - 1], folder=self.certificates) + setting
         zoo_cfg.write_text(f"{self.zoo_cfg}dataDir={data}\nclientPort={port}\n{setting}\n")
         if self.config.server == "ours":
             return [host.AGENT, "--config", zoo_cfg]

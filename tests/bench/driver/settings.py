@@ -8,7 +8,7 @@ from pathlib import Path
 
 from . import host
 
-SUITES = "matrix memory snapshots sessions library history"
+SUITES = "jobs tls kafka matrix memory snapshots sessions library history"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
 ALL_CONFIGS = f"{CONFIGS} nullsync-1-pin zk38-1-pin ours-3-pin zk39-3-pin zk39-1-free zk39-3-free"
@@ -49,6 +49,7 @@ class Row:
 @dataclass(frozen=True)
 class Settings:
     rounds: int
+    job_rounds: int
     seconds: float
     configs: list[Config]
     rows: list[Row]
@@ -87,6 +88,8 @@ def parse_configs(text: str) -> list[Config]:
     for word in text.split() or ALL_CONFIGS.split():
         remedy = "ours, zk39, zk38, null or nullsync, then 1 to 9 servers, then pin or free, as in ours-3-pin"
         server, size, cores = match("(ours|zk39|zk38|null|nullsync)(?:-([1-9])-(pin|free))?", word, remedy)
+        if server.startswith("null") and size not in ("", "1") and (server, size) != ("nullsync", "3"):
+            raise argparse.ArgumentTypeError(f"{word!r}: give 1 null server, or 1 or 3 of nullsync")
         configs.append(Config(server, int(size or 1), cores != "free"))
     return configs
 
@@ -115,7 +118,8 @@ def parse() -> Settings:
     )
     add = parser.add_argument
     add("--rounds", type=parse_rounds, default=1, help="rounds of all configurations, interleaved")
-    add("--seconds", type=parse_seconds, default=3, help="seconds of each row of matrix and library")
+    add("--job-rounds", type=parse_rounds, default=5, help="the same for jobs, tls and kafka")
+    add("--seconds", type=parse_seconds, default=2, help="seconds of each row of jobs, tls, matrix and library")
     add("--configs", type=parse_configs, default=CONFIGS, help="servers to measure; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
     add("--suites", type=parse_suites, default="matrix", help=f"some of '{SUITES}'")

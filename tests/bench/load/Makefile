@@ -7,6 +7,7 @@ all: $(BIN)/rawload $(BIN)/nullserver
 zkload: $(BIN)/zkload
 
 $(BIN)/rawload: client.c measure.c replies.c requests.c
+$(BIN)/nullserver: nulllog.c
 $(BIN)/zkload: measure.c
 $(BIN)/zkload: LDLIBS = -lzookeeper_mt -pthread
 

@@ -1,60 +1,28 @@
-/* A server without state, for rawload only: the limit that sockets set for one thread. With -f it
+/* A server without state, for benchmarks: the limit that sockets set for one thread. With -f it
  * syncs the writes of each turn before it replies, as an ideal group commit would. */
 #include <err.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/param.h>
-#include <unistd.h>
 
 #include "dataset.h"
+#include "nulllog.h"
 #include "options.h"
 #include "wire.h"
 
-enum { EVENTS_MAX = 1024, BLOCK_BYTES = 4096, BATCH_BYTES_MAX = 16 << 20, LOG_BYTES = 256 << 20 };
+enum { EVENTS_MAX = 1024 };
 
 typedef struct {
   stream_t stream; /* It is first, because the events of epoll point to it. */
   bool has_session, is_lost;
 } connection_t;
 
-static int log_file;
-static _Alignas(BLOCK_BYTES) char batch[BATCH_BYTES_MAX];
-static size_t batch_bytes;
-
-static void log_sync(void) {
-  static off_t offset;
-  ssize_t bytes = roundup(batch_bytes, BLOCK_BYTES);
-  if (offset + bytes > LOG_BYTES) offset = 0;
-  if (pwrite(log_file, batch, bytes, offset) != bytes || fdatasync(log_file))
-    err(1, "%s", options.log_file);
-  offset += bytes;
-  batch_bytes = 0;
-}
-
-/* Writes the whole file once, so that later syncs change no metadata. */
-static void log_open(void) {
-  log_file = open(options.log_file, O_WRONLY | O_CREAT | O_DIRECT, 0644);
-  if (log_file < 0) err(1, "%s", options.log_file);
-  for (int i = 0; i < LOG_BYTES / BATCH_BYTES_MAX; i++) {
-    batch_bytes = BATCH_BYTES_MAX;
-    log_sync();
-  }
-}
-
-static void log_append(slice_t request) {
-  if (batch_bytes + request.bytes > BATCH_BYTES_MAX) errx(1, "too many writes in one turn");
-  memcpy(batch + batch_bytes, request.data, request.bytes);
-  batch_bytes += request.bytes;
-}
-
 static void answer_get(slice_t *in, buffer_t *out) {
   slice_t path = take_field(in);
-  take(&path, path.bytes - KEY_DIGITS);
+  if (path.bytes > KEY_DIGITS) take(&path, path.bytes - KEY_DIGITS);
   uint32_t key = 0;
-  for (int i = 0; i < KEY_DIGITS; i++) key = key * 10 + (path.data[i] - '0');
+  for (size_t i = 0; i < path.bytes; i++) key = key * 10 + (path.data[i] - '0');
   put_int(out, options.value_bytes);
   value_fill(put(out, options.value_bytes), key);
   put_zeros(out, STAT_BYTES);
@@ -85,6 +53,7 @@ static void answer_multi(slice_t *in, buffer_t *out) {
   for (int op; (op = take_multi_header(in)) != OP_NONE;) {
     put_multi_header(out, op, 0);
     if (op == OP_SET) answer_set(in, out);
+    else if (op == OP_CHECK) take(in, take_int(in) + sizeof(int32_t)); /* path, version */
     else answer_create(in, out);
   }
   put_multi_header(out, OP_NONE, -1);
@@ -101,14 +70,20 @@ static void answer_request(slice_t *in, buffer_t *out) {
   case OP_SET: answer_set(in, out); break;
   case OP_CREATE: answer_create(in, out); break;
   case OP_MULTI: answer_multi(in, out); break;
+  case OP_SYNC:
+    ask_leader();
+    memcpy(put(out, in->bytes), in->data, in->bytes);
+    break;
   case OP_EXISTS: put_zeros(out, STAT_BYTES); break;
   }
 }
 
-/* The reply is the request without its zxid. */
+/* The reply is the request without its zxid, and with a session. */
 static void answer_handshake(slice_t *in, buffer_t *out) {
   put_int(out, take_int(in));
   take(in, ZXID_BYTES);
+  put_int(out, take_int(in));     /* timeout */
+  put_int(out, take_int(in) | 1); /* the first half of the session's id */
   memcpy(put(out, in->bytes), in->data, in->bytes);
 }
 
@@ -154,7 +129,7 @@ int main(int argc, char **argv) {
       if (events[i].data.ptr) receive(events[i].data.ptr);
       else accept_all(listener, epoll);
     }
-    if (batch_bytes) log_sync();
+    log_commit();
     for (int i = 0; i < count; i++)
       if (events[i].data.ptr) reply(events[i].data.ptr);
   }
