@@ -181,15 +181,20 @@ impl Members {
 
     /// Whether these servers, as far as they have a vote, are a quorum.
     pub fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
+        self.has_quorum(|sid| sids.contains(&sid))
+    }
+
+    fn has_quorum(&self, agrees: impl Fn(Sid) -> bool) -> bool {
         if self.groups.is_empty() {
-            let count = sids.iter().filter(|sid| self.counts(**sid)).count();
+            let count =
+                self.servers.keys().filter(|sid| self.counts(**sid) && agrees(**sid)).count();
             return is_majority(count, self.voters().count());
         }
         let mut weights: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
         for (sid, group) in self.groups.iter().filter(|(sid, _)| self.is_voter(**sid)) {
             let (have, all) = weights.entry(*group).or_default();
             *all += self.weight(*sid);
-            *have += if sids.contains(sid) { self.weight(*sid) } else { 0 };
+            *have += if agrees(*sid) { self.weight(*sid) } else { 0 };
         }
         let counted = weights.values().filter(|(_, all)| *all > 0);
         let won = counted.clone().filter(|(have, all)| *have > *all / 2).count();
@@ -290,7 +295,13 @@ impl Electorate<'_> {
 
     /// Whether these servers are a quorum of each configuration.
     pub fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
-        self.committed.is_quorum(sids) && self.proposed.is_none_or(|next| next.is_quorum(sids))
+        self.has_quorum(|sid| sids.contains(&sid))
+    }
+
+    /// The same for the servers that agree.
+    pub fn has_quorum(&self, agrees: impl Fn(Sid) -> bool) -> bool {
+        self.committed.has_quorum(&agrees)
+            && self.proposed.is_none_or(|next| next.has_quorum(&agrees))
     }
 }
 

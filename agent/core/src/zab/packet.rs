@@ -108,7 +108,7 @@ impl<'a> Packet<'a> {
         for _ in 0..count {
             let scheme = reader.string("Id.scheme")?.into_owned();
             let id = reader.string("Id.id")?.into_owned();
-            auth.push(Id::new(&scheme, &id));
+            auth.push(Id { scheme: Some(scheme), id: Some(id) });
         }
         Ok(Packet { kind, zxid, data, auth })
     }

@@ -1,6 +1,5 @@
 //! An established leader proposes txns, counts acknowledgements and commits.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use zk_wire::Zxid;
@@ -44,20 +43,19 @@ impl Leader {
     }
 
     /// The largest value that a quorum has reached: the leader `own`, each follower `of` it.
-    pub(super) fn reached_by_quorum<T: Ord>(
+    pub(super) fn reached_by_quorum<T: Ord + Copy>(
         &self,
         electorate: &Electorate<'_>,
         own: T,
         of: impl Fn(&Follower) -> T,
     ) -> Option<T> {
         let followers = self.learners.values().filter(|f| f.acknowledges());
-        let mut values: Vec<(T, Sid)> =
-            followers.map(|f| (of(f), f.sid)).chain([(own, self.me)]).collect();
-        values.sort_unstable();
-        let mut sids = BTreeSet::new();
-        values.into_iter().rev().find_map(|(value, sid)| {
-            sids.insert(sid);
-            electorate.is_quorum(&sids).then_some(value)
+        let all = followers.map(|f| (f.sid, of(f))).chain([(self.me, own)]);
+        let has_reached = |sid, value| all.clone().any(|it| it.0 == sid && it.1 >= value);
+        all.clone().fold(None, |best, (_, value)| {
+            let is_better =
+                Some(value) > best && electorate.has_quorum(|sid| has_reached(sid, value));
+            if is_better { Some(value) } else { best }
         })
     }
 
