@@ -40,6 +40,7 @@ const FOUND: &[(&str, &str)] = &[
     ("tail-kept", "i12_durability"),
     ("sync-local", "i26_client_promises"),
     ("sync-unconfirmed", "i26_client_promises"),
+    ("sync-of-minority", "i26_client_promises"),
     ("commit-out-of-order", "i16_commits_follow_proposals"),
     ("session-reused", "i26_client_promises"),
     ("watch-lost", "i26_client_promises"),
@@ -98,6 +99,10 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
         }
         "deposed-admits" => Plan::deposed_leaders(),
+        "sync-of-minority" => {
+            let faults = vec![Fault::Halves, Fault::Mend];
+            Plan { voters: 5, clients: 5, faults, fault_every_ms: 2000, ..Plan::deposed_leaders() }
+        }
         "empty-disk-votes" => {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];
             Plan { wipes: true, ..faulty(&faults) }

@@ -17,4 +17,5 @@ mod read_only;
 mod reconfig;
 mod returning;
 mod rollover;
+mod syncs;
 mod throttle;

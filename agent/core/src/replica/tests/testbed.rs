@@ -398,6 +398,7 @@ impl Testbed {
             Effect::ClosePeer { peer } => self.part((sid, peer)),
             Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembersInForce { .. } => {}
             Effect::Refused { .. } => {}
+            Effect::SetAside | Effect::Repaired => {}
             other => panic!("server {sid} wants {other:?}"),
         }
     }

@@ -1,6 +1,6 @@
 //! What learners ask of the leader for their clients: writes, syncs, and whether a session is alive.
 //!
-//! A sync is answered when a quorum has confirmed, after the sync arrived, that this server leads.
+//! A sync is answered when a quorum has confirmed, after the sync was sent, that this server leads.
 
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
@@ -31,7 +31,7 @@ pub(super) struct Sync {
     pub from: SyncFrom,
     /// The newest proposal when it arrived.
     after: Zxid,
-    /// The round of pings that confirms it.
+    /// The round of pings that confirms it; 0 if it needs none.
     round: u64,
 }
 
@@ -51,8 +51,7 @@ impl Leader {
         let (session, xid) = (body.long("REQUEST.session")?, body.int("REQUEST.cxid")?);
         let op = Op(body.int("REQUEST.type")?);
         if op == Op::SYNC {
-            self.begin_sync(&mut host.cx, host.pipeline, SyncFrom::Learner(peer));
-            self.answer_syncs(host);
+            self.on_sync(host, peer);
             return Ok(());
         }
         let Host { cx, peers, pipeline, clients } = host;
@@ -81,6 +80,21 @@ impl Leader {
         };
         pipeline.write(cx, up, write, body, refused).expect("a forwarded write becomes a txn");
         Ok(())
+    }
+
+    /// A follower takes the answer only while it still follows, which confirms the leader as its reply to
+    /// a ping would. So if the two are a quorum, no round of pings is needed.
+    fn on_sync(&mut self, host: &mut Host, peer: PeerId) {
+        let (from, follower) = (SyncFrom::Learner(peer), &self.learners[&peer]);
+        // One that repairs itself needs a ping to end that.
+        let counts = follower.acknowledges() && follower.is_settled();
+        let confirms = |sid| sid == self.me || (counts && sid == follower.sid);
+        if host.peers.electorate().has_quorum(confirms) || bugs::on(Bug::SyncOfMinority) {
+            self.syncs.push_back(Sync { from, after: host.pipeline.logged(), round: 0 });
+        } else {
+            self.begin_sync(&mut host.cx, host.pipeline, from);
+        }
+        self.answer_syncs(host);
     }
 
     /// A client has returned to its session at a learner.
