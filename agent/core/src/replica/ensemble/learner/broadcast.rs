@@ -70,10 +70,10 @@ impl Learner {
         host.pipeline.log_proposal(&mut host.cx, zxid, proposal.txn.header.op, proposal.bytes);
         if self.observer {
             host.pipeline.commit(zxid);
+            self.apply(host);
         } else {
             self.to_ack.push_back(zxid);
         }
-        self.apply(host);
         Ok(Learner::activate(host, zxid, proposal.leader)?)
     }
 
@@ -90,17 +90,32 @@ impl Learner {
                 return refuse(format!("COMMIT of {zxid}, expected {expected:?}"));
             }
             host.pipeline.commit(zxid);
-            self.apply(host);
+            self.has_new_commits = true;
+            if leader.is_some() {
+                self.apply_new_commits(host);
+            }
         }
         Ok(Learner::activate(host, zxid, leader)?)
     }
 
-    /// Acknowledges each proposal that is on disk now.
+    /// Commits that arrive in a row are applied together, so that their cache misses overlap.
+    pub(super) fn apply_new_commits(&mut self, host: &mut Host) {
+        if std::mem::take(&mut self.has_new_commits) {
+            self.apply(host);
+        }
+    }
+
+    /// Acknowledges the proposals that are on disk now. Apache's leader needs an ACK for each; ours takes
+    /// the last for all.
     pub(super) fn on_durable(&mut self, host: &mut Host) {
         let count = self.to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
         if count > 0 {
+            let implied = if self.terms.is_some() { count - 1 } else { 0 };
             host.cx.send_peer(self.peer, |out| {
-                self.to_ack.drain(..count).for_each(|zxid| packet::put(kind::ACK, zxid, None, out));
+                self.to_ack
+                    .drain(..count)
+                    .skip(implied)
+                    .for_each(|zxid| packet::put(kind::ACK, zxid, None, out));
             });
         }
         self.enter_if_flushed(host);

@@ -69,6 +69,7 @@ impl Learner {
             extended: false,
             confirmed_ms: now_ms,
             is_draining: false,
+            has_new_commits: false,
             catch_up: CatchUp::new(),
             to_ack: VecDeque::new(),
             requests: Requests::default(),

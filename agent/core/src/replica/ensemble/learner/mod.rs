@@ -110,6 +110,8 @@ pub struct Learner {
     catch_up: catch_up::CatchUp,
     /// Logged proposals that are acknowledged when they are durable, oldest first.
     to_ack: VecDeque<Zxid>,
+    /// Commits have arrived since txns were last applied. False between steps.
+    has_new_commits: bool,
     requests: requests::Requests,
 }
 
@@ -229,7 +231,8 @@ impl Learner {
         };
         let mut used = 0;
         while used < bytes.len() && !self.phase.waits_for_disk() {
-            match self.take_next(host, &bytes[used..]) {
+            match self.take_next(host, &bytes[used..]).inspect_err(|_| self.apply_new_commits(host))
+            {
                 Ok(Some(length)) => used += length,
                 Ok(None) => break,
                 Err(Stop::Close(why)) => {
@@ -239,6 +242,7 @@ impl Learner {
                 Err(Stop::Leave(leave)) => return Err(leave),
             }
         }
+        self.apply_new_commits(host);
         host.peers.keep_rest(self.peer, bytes, used);
         Ok(())
     }
@@ -252,6 +256,9 @@ impl Learner {
         let Some((packet, length)) = Packet::cut(bytes)? else { return Ok(None) };
         self.restart_timeout(host);
         self.extended = false;
+        if packet.kind != kind::COMMIT {
+            self.apply_new_commits(host);
+        }
         self.on_packet(host, &packet).map(|()| Some(length))
     }
 
