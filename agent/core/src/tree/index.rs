@@ -127,7 +127,9 @@ impl PathIndex {
     #[inline]
     pub fn touch(&self, hash: u64) -> u64 {
         let slots = &self.shards[PathIndex::shard(hash)].slots;
-        slots.get(home(hash << 32, slots.len())).copied().unwrap_or(0)
+        let at = home(hash << 32, slots.len());
+        // A search often goes on into the next cache line.
+        slots.get(at).unwrap_or(&0) ^ slots.get(at + 4).unwrap_or(&0)
     }
 
     /// The first number under this hash, which need not be the right one.

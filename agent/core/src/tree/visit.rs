@@ -107,7 +107,6 @@ pub struct Warmer<'t> {
     tree: &'t DataTree,
     hashes: [u64; SIDE_BY_SIDE],
     count: usize,
-    sum: u64,
 }
 
 /// Look-ups at once; a processor has no more loads in flight.
@@ -116,15 +115,13 @@ const SIDE_BY_SIDE: usize = 32;
 impl<'t> Warmer<'t> {
     /// Warms this tree. Nothing is done for the last paths before `finish`.
     pub fn new(tree: &'t DataTree) -> Warmer<'t> {
-        Warmer { tree, hashes: [0; SIDE_BY_SIDE], count: 0, sum: 0 }
+        Warmer { tree, hashes: [0; SIDE_BY_SIDE], count: 0 }
     }
 
     /// Adds a path, which need not exist.
     #[inline]
     pub fn add(&mut self, path: &[u8]) {
-        let hash = hash(self.tree.seed, path);
-        self.sum ^= self.tree.index.touch(hash);
-        self.hashes[self.count] = hash;
+        self.hashes[self.count] = hash(self.tree.seed, path);
         self.count += 1;
         if self.count == SIDE_BY_SIDE {
             self.touch();
@@ -133,23 +130,30 @@ impl<'t> Warmer<'t> {
 
     /// Touches what was added since the last time.
     pub fn finish(mut self) {
-        self.touch();
-        std::hint::black_box(self.sum);
+        // A lone look-up has nothing to overlap with.
+        if self.count > 1 {
+            self.touch();
+        }
     }
 
+    /// The loads that miss have short loops of their own. A processor runs only a few hundred instructions
+    /// ahead, and not beyond a branch that it has guessed wrong.
     fn touch(&mut self) {
-        let tree = self.tree;
-        let mut found = [ROOT; SIDE_BY_SIDE];
-        for (place, hash) in found.iter_mut().zip(&self.hashes[..self.count]) {
-            *place = tree.index.guess(*hash).unwrap_or(ROOT);
-            self.sum ^= tree.nodes.slot(*place).touch();
+        let (tree, hashes) = (self.tree, &self.hashes[..std::mem::take(&mut self.count)]);
+        let mut sum = hashes.iter().fold(0, |sum, hash| sum ^ tree.index.touch(*hash));
+        let numbers = &mut [ROOT; SIDE_BY_SIDE][..hashes.len()];
+        for (number, hash) in numbers.iter_mut().zip(hashes) {
+            *number = tree.index.guess(*hash).unwrap_or(ROOT);
         }
-        for number in &found[..self.count] {
-            let content = tree.content(*number);
-            self.sum ^= u64::from(*content.first().unwrap_or(&0));
-            self.sum ^= u64::from(*content.get(64).unwrap_or(&0));
+        sum = numbers.iter().fold(sum, |sum, number| sum ^ tree.nodes.slot(*number).touch());
+        let contents = &mut [&[][..]; SIDE_BY_SIDE][..hashes.len()];
+        for (content, number) in contents.iter_mut().zip(numbers) {
+            *content = tree.content(*number);
         }
-        self.count = 0;
+        for content in contents.iter().filter(|content| !content.is_empty()) {
+            sum ^= u64::from(content[0] ^ content[content.len() / 2] ^ content[content.len() - 1]);
+        }
+        std::hint::black_box(sum);
     }
 }
 
