@@ -15,6 +15,8 @@ use crate::txn::TxnHeader;
 /// Entries whose memory an empty queue keeps.
 pub(crate) const ENTRIES_KEPT: usize = 4096;
 
+/// Bytes of txns whose znodes are prefetched together. Many more would push the first out of the cache.
+const WARMED_BYTES: usize = 6 << 10;
 /// Txns up to this size do not count as large.
 const SMALL_BYTES_MAX: usize = 1024;
 
@@ -194,18 +196,23 @@ impl PendingQueue {
         Some(entry)
     }
 
-    /// Prefetches the existing znodes that the txns through this zxid change.
-    pub fn warm(&self, zxid: Zxid, warmer: &mut Warmer<'_>) {
-        for entry in self.entries.iter().take_while(|entry| entry.zxid <= zxid) {
-            let Some(body) = self.bytes[entry.bytes.clone()].get(TxnHeader::BYTES..) else {
+    /// Prefetches the znodes of the oldest txns, at most through this zxid, and returns the number of those
+    /// txns. `bytes` are those of [`PendingQueue::take_bytes`].
+    pub fn warm(&self, zxid: Zxid, bytes: &[u8], warmer: &mut Warmer<'_>) -> usize {
+        let is_next = |it: &&Pending| it.zxid <= zxid && it.bytes.start <= self.head + WARMED_BYTES;
+        let mut count = 0;
+        for entry in self.entries.iter().take_while(is_next) {
+            count += 1;
+            let Some(body) = bytes[entry.bytes.clone()].get(TxnHeader::BYTES..) else {
                 continue;
             };
             match entry.request.op {
-                Op::SET_DATA | Op::DELETE => warm_path(body, warmer),
+                Op::SET_DATA | Op::DELETE | Op::CREATE | Op::CREATE2 => warm_path(body, warmer),
                 Op::MULTI => warm_multi(body, warmer),
                 _ => {}
             }
         }
+        count
     }
 
     /// Takes the bytes out while entries are applied; `put_bytes` returns them.

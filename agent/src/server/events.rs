@@ -17,6 +17,8 @@ use crate::net::{Item, PeerEvent};
 
 /// Bytes of effects after which they are carried out within a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
+/// Bytes of requests whose znodes are prefetched together. Many more would push the first out of the cache.
+const WARMED_BYTES: usize = 2 << 10;
 /// Bytes of a snapshot that are asked for in one turn.
 const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
 /// How often in a turn the core may refill a drained connection.
@@ -156,11 +158,13 @@ impl Server {
         };
         while ready > 0 && share > 0 && self.may_serve() {
             // Read several clients first, so that the core can prefetch their znodes together.
-            let count = ready.min(BATCHES_MAX);
-            ready -= count;
-            for _ in 0..count {
+            let mut bytes = 0;
+            while ready > 0 && batches.len() < BATCHES_MAX && bytes < WARMED_BYTES {
+                ready -= 1;
                 let Some(slot) = self.clients.table.pop_ready() else { break };
-                batches.extend(self.clients.table.receive(slot).map(|batch| (slot, batch)));
+                let Some(batch) = self.clients.table.receive(slot) else { continue };
+                bytes += batch.requests().map_or(0, <[u8]>::len);
+                batches.push((slot, batch));
             }
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             for (slot, batch) in batches.drain(..) {

@@ -23,7 +23,7 @@ impl Clients {
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
     ) -> bool {
-        let Some(batch) = pipeline.begin_batch() else { return false };
+        let Some(mut batch) = pipeline.begin_batch() else { return false };
         let (mut duty, mut body) = (up.duty(), std::mem::take(&mut self.scratch));
         let is_held = self.are_held();
         if is_held && duty == Duty::CatchesUp {
@@ -31,7 +31,7 @@ impl Clients {
         }
         // The requests that these clients have sent meanwhile may make txns, so they wait for the end.
         let mut created = Vec::new();
-        while let Some(pending) = pipeline.next_of(&batch) {
+        while let Some(pending) = pipeline.next_of(&mut batch) {
             let (bytes, mut request) = (&batch.bytes[pending.bytes], pending.request);
             let txn = Txn::decode(bytes).expect("a txn is checked before it is logged");
             let (session, zxid) = (txn.header.session, pending.zxid);

@@ -52,6 +52,8 @@ pub trait Watchers {
 pub struct Batch {
     pub bytes: Vec<u8>,
     through: Zxid,
+    /// The znodes of this many of its next txns are prefetched.
+    warmed: usize,
 }
 
 impl Pipeline {
@@ -60,11 +62,7 @@ impl Pipeline {
         if self.pending.is_empty() {
             return None;
         }
-        let through = self.applicable();
-        let mut warmer = Warmer::new(&self.tree);
-        self.pending.warm(through, &mut warmer);
-        warmer.finish();
-        Some(Batch { bytes: self.pending.take_bytes(), through })
+        Some(Batch { bytes: self.pending.take_bytes(), through: self.applicable(), warmed: 0 })
     }
 
     fn applicable(&self) -> Zxid {
@@ -72,7 +70,13 @@ impl Pipeline {
     }
 
     /// The batch's next txn, which must be applied now.
-    pub fn next_of(&mut self, batch: &Batch) -> Option<Pending> {
+    pub fn next_of(&mut self, batch: &mut Batch) -> Option<Pending> {
+        if batch.warmed == 0 {
+            let mut warmer = Warmer::new(&self.tree);
+            batch.warmed = self.pending.warm(batch.through, &batch.bytes, &mut warmer);
+            warmer.finish();
+        }
+        batch.warmed = batch.warmed.saturating_sub(1);
         self.pending.pop_through(batch.through)
     }
 
