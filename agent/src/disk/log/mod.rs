@@ -6,6 +6,7 @@ pub mod log_file;
 pub mod segment;
 pub mod scan;
 pub mod reader;
+pub mod zeros;
 pub mod allocator;
 pub mod busy;
 pub mod writer;
