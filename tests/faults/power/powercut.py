@@ -33,8 +33,12 @@ CONNECTIONS = 4
 
 
 def payload(index):
-    """The data of the znode that write `index` makes: its number, then up to 4 KiB."""
-    return struct.pack(">q", index) + bytes([index & 0xFF]) * ((index * 2654435761) % 4096)
+    """The data of the znode that write `index` makes: its number, then up to 4 KiB, or for a while much more.
+
+    Large writes make the log go on in segments that were not filled with zeros.
+    """
+    size_max = 600_000 if index % 2000 > 1000 and index % 50 == 0 else 4096
+    return struct.pack(">q", index) + bytes([index & 0xFF]) * ((index * 2654435761) % size_max)
 
 
 def write_of(root, index):

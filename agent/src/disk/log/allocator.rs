@@ -17,7 +17,7 @@ use zk_wire::Zxid;
 use super::log_file::LogFile;
 use super::scan::{SegmentFile, part_above};
 use super::segment::{Header, RECORDS_START, SEGMENT_BYTES_MAX, SegmentInfo};
-use super::zeros::fill;
+use super::zeros::{Pace, fill};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::Context;
 use crate::disk::files::remove;
@@ -26,8 +26,6 @@ use crate::worker::{Task, Wake, Worker};
 
 /// Time between two attempts to write on a full disk.
 pub const RETRY: Duration = Duration::from_secs(1);
-/// Pause after each `ZEROS_BYTES`, so that the log's syncs are not delayed.
-const PAUSE: Duration = Duration::from_millis(3);
 /// Used-up segments that are kept for the next ones, beside [`Release::spare_bytes`].
 const SPARES_MAX: usize = 2;
 
@@ -66,16 +64,17 @@ pub struct SegmentDir {
 }
 
 impl SegmentDir {
-    /// Makes a segment of at least `size` bytes. `pause` runs between portions of the work.
+    /// Makes a segment of at least `size` bytes.
     ///
     /// # Errors
     /// An error of the operating system. Nothing is left behind.
-    pub fn make(&self, serial: u64, size: u64, pause: &dyn Fn()) -> io::Result<EmptySegment> {
+    pub fn make(&self, serial: u64, size: u64, pace: &Pace) -> io::Result<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
-        let made = fill(&temporary, &header, pause).and_then(|()| {
-            let file = LogFile::open(&temporary, self.force_sync)?;
+        let made = fill(&temporary, &header, pace).and_then(|zeros_end| {
+            let mut file = LogFile::open(&temporary, self.force_sync)?;
+            file.unwritten_from = zeros_end;
             fs::rename(&temporary, &path)?;
             sync_dir(&self.dir)?;
             Ok(file)
@@ -100,7 +99,7 @@ impl SegmentDir {
         size: u64,
         spares: &mut Vec<PathBuf>,
     ) -> io::Result<EmptySegment> {
-        self.or_used_up(self.make(serial, size, &|| ()), serial, spares)
+        self.or_used_up(self.make(serial, size, &Pace::default()), serial, spares)
     }
 
     fn or_used_up(
@@ -158,7 +157,7 @@ pub struct SegmentAllocator {
 struct Flags {
     full: AtomicBool,
     wants_room: AtomicBool,
-    hurry: AtomicBool,
+    pace: Pace,
 }
 
 enum Order {
@@ -211,22 +210,22 @@ impl SegmentAllocator {
         self.worker.order(Order::Make(serial, size));
     }
 
-    /// Lets the thread make the next segment without pauses.
-    pub fn hurry(&self) {
-        self.flags.hurry.store(true, Ordering::Relaxed);
+    /// When the thread writes its zeros.
+    pub fn pace(&self) -> &Pace {
+        &self.flags.pace
     }
 
     /// Waits for segment `serial` with at least `size` bytes; `None` when the log is being closed
     /// and the disk is full.
     pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
-        self.hurry();
+        self.pace().set_needed(true);
         loop {
             let ready = self.worker.wait_for_report()?;
             assert_eq!(ready.header.serial, serial, "segments are made in order");
             if ready.header.size >= size {
                 let (size, path) = (ready.header.size, ready.path.clone());
                 self.worker.order(Order::Used(SegmentInfo { serial, first: None, size, path }));
-                self.flags.hurry.store(false, Ordering::Relaxed);
+                self.pace().set_needed(false);
                 return Some(ready);
             }
             // A larger segment replaces the one that is too small, under the same name.
@@ -246,7 +245,7 @@ impl SegmentAllocator {
 
     /// From now on [`SegmentAllocator::take`] does not wait for free space.
     pub fn close(&self) {
-        self.hurry();
+        self.pace().hurry();
         self.worker.order(Order::Close);
     }
 }
@@ -360,11 +359,7 @@ impl Allocation {
                 }
             }
         }
-        self.site.make(serial, size, &|| {
-            if !self.flags.hurry.load(Ordering::Relaxed) {
-                std::thread::sleep(PAUSE);
-            }
-        })
+        self.site.make(serial, size, &self.flags.pace)
     }
 }
 
@@ -414,7 +409,7 @@ mod tests {
     fn a_segment_is_made_grown_and_recycled() {
         let dir = tempfile::tempdir().unwrap();
         let site = site(&dir);
-        let first = site.make(1, 1 << 20, &|| ()).unwrap();
+        let first = site.make(1, 1 << 20, &Pace::default()).unwrap();
         assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, first: Some(Zxid(1)), size: 1 << 20, path: first.path };
         let allocator =
@@ -442,7 +437,7 @@ mod tests {
     fn a_segment_that_is_left_in_its_place_is_the_next_one() {
         let dir = tempfile::tempdir().unwrap();
         let site = site(&dir);
-        let made = site.make(2, 1 << 20, &|| ()).unwrap();
+        let made = site.make(2, 1 << 20, &Pace::default()).unwrap();
         let allocator =
             SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
         allocator.request(2, 1 << 20);
@@ -459,7 +454,7 @@ mod tests {
     fn a_history_begins_on_a_full_disk_in_a_segment_that_was_used_up() {
         let dir = tempfile::tempdir().unwrap();
         let site = site(&dir);
-        let used = site.make(3, 1 << 20, &|| ()).unwrap();
+        let used = site.make(3, 1 << 20, &Pace::default()).unwrap();
         let spare = spare_path(&site.dir, 3);
         fs::rename(&used.path, &spare).unwrap();
         let failed = |code| Err(io::Error::from_raw_os_error(code));
@@ -477,7 +472,7 @@ mod tests {
     fn a_segment_that_does_not_fit_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let site = site(&dir);
-        assert!(site.make(1, 1 << 60, &|| ()).is_err());
+        assert!(site.make(1, 1 << 60, &Pace::default()).is_err());
         assert_eq!(fs::read_dir(&site.dir).unwrap().count(), 0);
     }
 
@@ -486,7 +481,7 @@ mod tests {
         for (is_scarce, spares) in [(false, 2), (true, 1)] {
             let dir = tempfile::tempdir().unwrap();
             let segments = (1..=5).map(|serial| {
-                let path = site(&dir).make(serial, 1 << 16, &|| ()).unwrap().path;
+                let path = site(&dir).make(serial, 1 << 16, &Pace::default()).unwrap().path;
                 SegmentInfo { serial, first: Some(Zxid(serial as i64)), size: 1 << 16, path }
             });
             let allocator =

@@ -24,31 +24,34 @@ pub struct LogFile {
     file: File,
     direct: bool,
     force_sync: bool,
+    /// The blocks from this offset on are known to be allocated and never written.
+    pub(super) unwritten_from: u64,
 }
 
 impl LogFile {
-    /// Opens a file whose blocks are allocated, written and synced.
+    /// Opens a file whose blocks are allocated.
     ///
     /// - `force_sync`: false leaves what is written in the page cache until [`LogFile::sync`].
     ///
     /// # Errors
     /// An error of `open`, unless it only refuses direct writes.
     pub fn open(path: &Path, force_sync: bool) -> io::Result<LogFile> {
+        let new = |file, direct| LogFile { file, direct, force_sync, unwritten_from: u64::MAX };
         let mut options = File::options();
         options.read(true).write(true);
         if !force_sync {
-            return Ok(LogFile { file: options.open(path)?, direct: false, force_sync });
+            return Ok(new(options.open(path)?, false));
         }
         match options.custom_flags(libc::O_DSYNC | libc::O_DIRECT).open(path) {
             Ok(file) => {
                 // Otherwise the writes would have to drop the cached pages one by one.
                 drop_cache(&file, 0, 0);
-                Ok(LogFile { file, direct: true, force_sync })
+                Ok(new(file, true))
             }
             Err(error) if is_refusal(&error) => {
                 log_refusal(&error);
                 let file = options.custom_flags(libc::O_DSYNC).open(path)?;
-                Ok(LogFile { file, direct: false, force_sync })
+                Ok(new(file, false))
             }
             Err(error) => Err(error),
         }
@@ -72,7 +75,14 @@ impl LogFile {
             // Write all of it again: how far the refused write got is unknown.
             result = self.file.write_all_at(bytes, offset);
         }
-        result.inspect_err(|_| self.forget())
+        result.inspect_err(|_| self.forget())?;
+        self.unwritten_from = self.unwritten_from.max(offset + bytes.len() as u64);
+        Ok(())
+    }
+
+    /// Whether its writes bypass the page cache.
+    pub fn is_direct(&self) -> bool {
+        self.direct
     }
 
     /// Makes all writes durable; does nothing with `force_sync`, where they already are.

@@ -34,6 +34,8 @@ pub const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 /// Size up to which segments grow.
 pub const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 
+/// From this size on, zeros ahead of a write cost more than the change of metadata that they save.
+pub const LARGE_WRITE_BYTES: usize = 256 << 10;
 /// How the error about a header of another format ends. That is no damage.
 pub const UNKNOWN_FORMAT: &str = "is not known to this version";
 
@@ -129,7 +131,7 @@ pub struct Segment {
     pub header: Header,
     /// Where it is.
     pub path: PathBuf,
-    file: LogFile,
+    pub(super) file: LogFile,
     buffer: Vec<u8>,
     /// Where in `buffer` the first aligned byte is.
     aligned: usize,
@@ -200,7 +202,11 @@ impl Segment {
             return Ok(());
         }
         let left = usize::try_from(self.header.size - self.start).unwrap_or(usize::MAX);
-        let end = self.filled.next_multiple_of(BLOCK_BYTES).min(left);
+        let mut end = self.filled.next_multiple_of(BLOCK_BYTES).min(left);
+        if end < LARGE_WRITE_BYTES && self.start + end as u64 > self.file.unwritten_from {
+            // The segment has no zeros from here on. This write brings those for the next ones.
+            end = BUFFER_BYTES.min(left);
+        }
         let blocks = &mut self.buffer[self.aligned..];
         blocks[self.filled..end].fill(0);
         self.file.write(&blocks[..end], self.start)?;
@@ -245,7 +251,7 @@ mod tests {
         for force_sync in [true, false] {
             let test = tempfile::tempdir().unwrap();
             let site = SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync };
-            let made = site.make(1, SIZE as u64, &|| ()).unwrap();
+            let made = site.make(1, SIZE as u64, &Default::default()).unwrap();
             let old = vec![0xee; SIZE - RECORDS_START as usize];
             let former = File::options().write(true).open(&made.path).unwrap();
             former.write_all_at(&old, RECORDS_START).unwrap();
@@ -297,5 +303,25 @@ mod tests {
         image.truncate(4096);
         assert!(Header::read(&image).unwrap().unwrap_err().contains("8192"));
         assert!(Header::read(&Vec::new()).unwrap().is_err());
+    }
+
+    #[test]
+    fn a_small_write_into_unwritten_blocks_brings_zeros_and_a_large_one_does_not() {
+        const KIB: u64 = 1024;
+        let test = tempfile::tempdir().unwrap();
+        let site = SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync: true };
+        let mut made = site.make(1, 2048 * KIB, &Default::default()).unwrap();
+        made.file.unwritten_from = RECORDS_START;
+        let mut segment = Segment::open(made.path, made.file, made.header, RECORDS_START).unwrap();
+        let mut expected = Vec::new();
+        for (kib, end_kib) in [(301, 308), (1, 308), (10, 1328), (1000, 1328), (20, 2048)] {
+            let records = vec![kib as u8; (kib * KIB) as usize];
+            append(&mut segment, &records);
+            segment.sync().unwrap();
+            assert_eq!(segment.file.unwritten_from, end_kib * KIB, "after {kib} KiB");
+            expected.extend(records);
+        }
+        expected.resize((2048 * KIB - RECORDS_START) as usize, 0);
+        assert!(std::fs::read(&segment.path).unwrap()[RECORDS_START as usize..] == expected);
     }
 }

@@ -392,6 +392,7 @@ impl LogThread {
             let mut bytes = 0;
             for mut batch in batches.drain(..) {
                 bytes += batch.len() as u64;
+                self.allocator.pace().on_write(bytes as usize, self.segment.file.is_direct());
                 self.copy(&mut batch)?;
                 used.push(batch);
             }
@@ -401,7 +402,7 @@ impl LogThread {
                 self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
                 (self.wake)();
                 if self.segment.free_bytes() < self.segment.header.size / 2 {
-                    self.allocator.hurry();
+                    self.allocator.pace().hurry();
                 }
             } else {
                 self.leave_mark()?;

@@ -33,14 +33,14 @@ type Txns = Vec<(i64, Vec<u8>)>;
 /// Runs the writer over a new segment of `size` bytes; the file after each batch, and at the end.
 fn write(size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
-    let made = site(&test).make(1, size, &|| ()).unwrap();
+    let made = site(&test).make(1, size, &Default::default()).unwrap();
     live(&test, (made.path, made.header), batches)
 }
 
 /// As [`write`], in a recycled segment that is full of old records.
 fn write_again(size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
-    let made = site(&test).make(1, size, &|| ()).unwrap();
+    let made = site(&test).make(1, size, &Default::default()).unwrap();
     let count = ((size - RECORDS_START) / 160) as i64;
     live(&test, (made.path.clone(), made.header), &[(1, count, |_| 120)]);
     let header = Header { salt: made.header.salt ^ 0x5_0000_0006, ..made.header };

@@ -297,7 +297,7 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
 fn log_in(test: &TempDir, file: &str) -> Log {
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut position = recovery.log;
-    let made = position.site.make(1, 1 << 20, &|| ()).unwrap();
+    let made = position.site.make(1, 1 << 20, &Default::default()).unwrap();
     let path = test.path().join("other");
     std::os::unix::fs::symlink(file, &path).unwrap();
     position.current = Some((path, made.header, crate::disk::log::segment::RECORDS_START));
