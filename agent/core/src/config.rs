@@ -169,7 +169,7 @@ impl Default for Config {
             snapshot_log_bytes: 4 << 30,
             epoch_txns_max: 0xff00_0000,
             history_txns_min: 500,
-            history_bytes_max: 32 << 20,
+            history_bytes_max: 8 << 20,
             history_few_bytes_max: 64 << 20,
             history_pinned_bytes_max: 128 << 20,
             tree_bytes_max: u64::MAX,

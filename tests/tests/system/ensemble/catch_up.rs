@@ -18,12 +18,12 @@ const WRITES: usize = 1_000;
 const AT_ONCE: usize = 20;
 
 /// Overwrites a few znodes many times.
-fn write_much(conn: &mut Conn) {
+fn write_much(conn: &mut Conn, data_bytes: usize) {
     for number in 0..AT_ONCE {
         conn.create(&format!("/big{number}"), 0);
     }
     for round in 0..WRITES / AT_ONCE {
-        let data = vec![round as u8; DATA_BYTES];
+        let data = vec![round as u8; data_bytes];
         let set = |number| record::set_data(&format!("/big{number}"), Some(&data), -1);
         let sent: Vec<i32> =
             (0..AT_ONCE).map(|number| conn.send(Op::SET_DATA, &set(number))).collect();
@@ -35,7 +35,7 @@ fn write_much(conn: &mut Conn) {
 }
 
 /// Members of these kinds; the last is away for long. Returns the leader's log of its return.
-fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> String {
+fn away_and_back(kinds: [Kind; 3], lines: &[&str], data_bytes: usize) -> String {
     let voters = kinds.map(|kind| (kind, "participant"));
     let mut ensemble = Ensemble::start(&voters, lines);
     ensemble.wait_serving(3);
@@ -45,7 +45,7 @@ fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> String {
     compare::assert_equal_trees(&places);
     ensemble.servers[2].kill();
     let leader = ensemble.wait_serving(2);
-    write_much(&mut Conn::open(ensemble.address(leader)));
+    write_much(&mut Conn::open(ensemble.address(leader)), data_bytes);
     let from = ensemble.servers[leader].output().len();
     ensemble.respawn(2);
     ensemble.wait_serving(3);
@@ -59,15 +59,21 @@ fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> String {
 #[test]
 fn who_was_away_for_long_is_sent_the_log() {
     let ours = [Kind::Ours; 3];
-    let said = away_and_back(ours, &["snapshotSizeFactor=0"]);
+    let said = away_and_back(ours, &["snapshotSizeFactor=0"], DATA_BYTES);
     assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
     assert!(!said.contains("by=SNAP"), "{said}");
+}
+
+#[test]
+fn a_short_log_is_sent_also_for_a_small_database() {
+    let said = away_and_back([Kind::Ours; 3], &[], DATA_BYTES / 2);
+    assert!(said.contains("log=disk") && !said.contains("by=SNAP"), "{said}");
 }
 
 /// The log is sixty times as large as the database.
 #[test]
 fn a_long_log_is_not_sent_for_a_small_database() {
-    let said = away_and_back([Kind::Ours; 3], &[]);
+    let said = away_and_back([Kind::Ours; 3], &[], DATA_BYTES);
     assert!(said.contains("by=SNAP") && !said.contains("log=disk"), "{said}");
 }
 
@@ -76,7 +82,7 @@ fn a_long_log_is_not_sent_for_a_small_database() {
 fn learners_of_apache_take_the_log() {
     for release in [Release::Debian38, Release::Apache39] {
         let kinds = [Kind::Ours, Kind::Ours, Kind::Apache(release)];
-        let said = away_and_back(kinds, &["snapshotSizeFactor=0"]);
+        let said = away_and_back(kinds, &["snapshotSizeFactor=0"], DATA_BYTES);
         assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
         assert!(!said.contains("by=SNAP"), "{said}");
     }

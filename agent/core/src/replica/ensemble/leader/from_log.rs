@@ -18,6 +18,9 @@ use crate::zab::packet::{self, kind};
 const PIECE_BYTES: usize = 256 << 10;
 /// Bytes of a znode in a database that is sent, without its path and its data.
 const ZNODE_BYTES: u64 = 76;
+/// A log of this many times the txns in memory is sent however small the database is, because a learner
+/// that gets the database cannot keep its clients.
+const SHORT_LOG_FACTOR: u64 = 5;
 
 impl Leader {
     /// Asks for the piece after a learner's position.
@@ -89,13 +92,14 @@ impl Leader {
     }
 }
 
-/// Whether the rest of the log is short enough beside the database (`snapshotSizeFactor`).
+/// Whether the rest of the log is short, or short enough beside the database (`snapshotSizeFactor`).
 fn is_worth_sending(host: &Host, piece: &LogPiece) -> bool {
     let tree = host.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
     let permille = host.cx.config.log_sync_permille.map(u64::from);
+    let is_short = piece.bytes_above < SHORT_LOG_FACTOR * host.cx.config.history_bytes_max as u64;
     permille.is_some_and(|permille| {
-        permille == 0 || piece.bytes_above <= database_bytes / 1000 * permille
+        is_short || permille == 0 || piece.bytes_above <= database_bytes / 1000 * permille
     })
 }
 
