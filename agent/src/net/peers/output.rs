@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, IoSlice, Write};
 
 /// Size of a chunk in bytes; a larger piece is a chunk of its own.
 const CHUNK_BYTES: usize = 64 << 10;
+/// The largest chunk that an empty queue keeps. New memory for each large txn would cost page faults.
+const KEPT_BYTES_MAX: usize = 2 << 20;
 /// Chunks that are handed to the kernel at once.
 const SLICES_MAX: usize = 32;
 
@@ -89,7 +91,7 @@ impl Output {
             written -= rest;
             self.start = 0;
             // The last chunk is kept for what comes next, unless it is a huge one.
-            if count == 1 && first.capacity() <= CHUNK_BYTES {
+            if count == 1 && first.capacity() <= KEPT_BYTES_MAX {
                 return first.clear();
             }
             self.chunks.pop_front();
@@ -155,14 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn an_emptied_queue_keeps_one_small_chunk() {
+    fn an_emptied_queue_keeps_one_chunk_unless_it_is_huge() {
         let mut output = Output::default();
         output.push(&[1; 10]);
-        output.push(&vec![2; CHUNK_BYTES * 3]);
+        output.push(&vec![2; KEPT_BYTES_MAX + 1]);
         let mut socket = Narrow { taken: Vec::new(), room: usize::MAX };
         assert!(output.flush(&mut socket).unwrap());
         assert_eq!(output.chunks.len(), 0);
-        output.push(&[3; 10]);
+        output.push(&vec![3; KEPT_BYTES_MAX]);
         assert!(output.flush(&mut socket).unwrap());
         assert_eq!((output.chunks.len(), output.start), (1, 0));
         assert_eq!(output.chunks[0].len(), 0);
