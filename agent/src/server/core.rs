@@ -106,6 +106,13 @@ impl Core {
         }
     }
 
+    /// Frees the memory that many clients have needed.
+    pub(super) fn shrink(&mut self) {
+        self.replica.shrink();
+        self.effects.list.shrink_to_fit();
+        self.effects.bytes.shrink_to_fit();
+    }
+
     /// Goes on from another state, with the same settings and metrics.
     pub(super) fn replace(&mut self, state: Recovered, now: Now) {
         let measures = std::mem::take(self.replica.measures());

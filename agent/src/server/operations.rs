@@ -134,6 +134,7 @@ impl Server {
         self.memory.look(now_ms);
         if self.memory.peak.has_left(self.clients.table.count(), now_ms) {
             self.clients.table.shrink();
+            self.core.shrink();
             heap::trim();
         }
         let stuck_ms = || Some(self.disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS);

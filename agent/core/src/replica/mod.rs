@@ -179,6 +179,11 @@ impl Replica {
         ensemble.map_or(own_ms, |ensemble| own_ms.min(ensemble.deadline_ms(&self.pipeline)))
     }
 
+    /// Frees memory after many clients have left. No later effect depends on it.
+    pub fn shrink(&mut self) {
+        self.pipeline.shrink();
+    }
+
     /// Whether no client of this server or of its learners waits for a write or a sync.
     pub fn is_idle(&self) -> bool {
         match &self.ensemble {

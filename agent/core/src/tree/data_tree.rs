@@ -122,6 +122,11 @@ impl DataTree {
         self.content_bytes
     }
 
+    /// Frees memory that deleted ephemerals have needed.
+    pub fn shrink(&mut self) {
+        self.nodes.shrink();
+    }
+
     /// Number of ephemeral znodes.
     pub fn ephemeral_count(&self) -> usize {
         self.ephemeral_count

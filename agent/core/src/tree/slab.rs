@@ -16,6 +16,8 @@ pub(super) const CHUNK: usize = 1024;
 const FORM_NULL_DATA: u16 = u16::MAX - 2;
 const FORM_WIDE: u16 = u16::MAX - 1;
 const FORM_FREE: u16 = u16::MAX;
+/// `Wide::acl` of a free entry.
+const FREE_WIDE: u32 = u32::MAX;
 /// `Slot::name_length` of a name with this many bytes or more.
 const LONG_NAME: u8 = u8::MAX;
 /// Bits that a slot has for the upper half of a time: enough from 1970 to 2109.
@@ -387,13 +389,32 @@ impl Slab {
         }
     }
 
+    /// Frees the memory of the unused wide entries at the end, if they are most of the table. The slots stay,
+    /// because other tables may hold their numbers.
+    pub fn shrink(&mut self) {
+        let last = (0..self.wides.len).rfind(|at| self.wides.get(*at).acl != FREE_WIDE);
+        let end = last.map_or(0, |last| last + 1);
+        if end >= self.wides.len / 2 {
+            return;
+        }
+        self.wides.chunks.truncate((end as usize).div_ceil(CHUNK));
+        (self.wides.len, self.free_wide) = (end, NIL);
+        for at in (0..end).rev() {
+            let wide = self.wides.get_mut(at);
+            if wide.acl == FREE_WIDE {
+                wide.first_child = std::mem::replace(&mut self.free_wide, at);
+            }
+        }
+    }
+
     /// Frees a slot.
     pub fn remove(&mut self, number: u32) {
         let slot = self.slots.get_mut(number);
         assert!(slot.is_live(), "znode {number} is freed twice");
         if slot.form == FORM_WIDE {
             let next = std::mem::replace(&mut self.free_wide, slot.rest);
-            self.wides.get_mut(slot.rest).first_child = next;
+            *self.wides.get_mut(slot.rest) =
+                Wide { acl: FREE_WIDE, first_child: next, ..Wide::default() };
         }
         *slot = Slot { next: std::mem::replace(&mut self.free, number), ..Slot::FREE };
         self.live -= 1;
@@ -488,5 +509,28 @@ mod tests {
         assert!(!slab.insert_at(3, &usual()));
         slab.link_free();
         assert_eq!([(); 3].map(|()| slab.insert(&usual())), [0, 2, 4]);
+    }
+
+    #[test]
+    fn shrinking_keeps_the_live_znodes_and_reuses_the_gaps() {
+        let (mut slab, mut live, mut rng) = (Slab::default(), Vec::new(), crate::hash::Rng::new(7));
+        let mut owners = 1..;
+        for kept in [2000, 1024, 1, 0, 700] {
+            for ephemeral_owner in owners.by_ref().take(5000 - live.len()) {
+                let stat = StatPersisted { ephemeral_owner, ..StatPersisted::default() };
+                live.push((slab.insert(&Znode::alone(&stat, 0, 0)), stat));
+            }
+            assert_eq!(slab.wide_count(), 5000);
+            assert!(live.iter().all(|(number, stat)| slab.get(*number).stat == *stat));
+            live.retain(|(number, _)| {
+                let stays = slab.slot(*number).rest < kept && rng.below(3) > 0;
+                if !stays {
+                    slab.remove(*number);
+                }
+                stays
+            });
+            slab.shrink();
+            assert!(slab.wides.chunks.len() <= (kept as usize).div_ceil(CHUNK));
+        }
     }
 }

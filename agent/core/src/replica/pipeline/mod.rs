@@ -273,6 +273,10 @@ impl Pipeline {
         shown.expect("the loader creates this znode");
     }
 
+    pub fn shrink(&mut self) {
+        self.tree.shrink();
+    }
+
     /// Frees the ACL lists that no znode uses, unless a pending txn or a snapshot may need them.
     pub fn sweep_acls(&mut self) {
         if self.pending.is_empty() && self.tree.acls.len() > 1 && !self.tree.snapshot_runs() {
