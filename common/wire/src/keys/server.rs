@@ -177,8 +177,8 @@ pub const ENSEMBLE: &[Key] = &[
          `initialize` in `dataLogDir` marks a new ensemble: the member votes at once and removes \
          the file"),
     decimal("snapshotSizeFactor").default("0.33").does(
-        "a learner catches up from the log if that is at most this share of the database's size; \
-         0 for any size, below 0 for never, above 1 means 0.33"),
+        "a learner catches up from the log if that is at most this share of the database's size, \
+         or below 40 MiB; 0 for any size, below 0 for never, above 1 means 0.33"),
     flag("agent.repair").default("true").usual().ours().does(
         "a member with damaged files or a wrong tree keeps its files and fetches the data from \
          the leader, once in 24 hours"),
