@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The failover drill of docs/PERFORMANCE.md, with measured times: a member is restarted, the leader is stopped
+# A failover drill with measured times: a member is restarted, the leader is stopped
 # in order, the leader is killed.
 #
 # Goal: after each of them the ensemble answers writes again without waiting for a timeout, has lost nothing, and
