@@ -4,6 +4,8 @@
  * FAIL=CALL:ERRNO:FIRST:TIMES   counts from 1, over all threads
  * FAIL_MARK=FILE                is made when the first call fails, so that a sweep knows its end
  * FAIL_WHILE=FILE               calls are counted, and fail, only while this file is there
+ *
+ * The CALL `direct` gives no error: open ignores O_DIRECT, as some filesystems do.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -74,6 +76,7 @@ static int fails(const char *call) {
             mode = va_arg(rest, mode_t);                                                \
             va_end(rest);                                                               \
         }                                                                               \
+        if (fails("direct")) flags &= ~O_DIRECT;                                        \
         if (fails("open")) return -1;                                                   \
         return real arguments;                                                          \
     }

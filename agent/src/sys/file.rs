@@ -48,6 +48,15 @@ pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
+/// The offset of the first block that was never written and is not in the page cache, or else the length.
+/// It moves the file's position.
+///
+/// # Errors
+/// An error of `lseek`.
+pub fn first_hole(file: &File) -> io::Result<u64> {
+    Ok(nix::unistd::lseek(file, 0, nix::unistd::Whence::SeekHole)? as u64)
+}
+
 /// Asks a filesystem that copies on write (btrfs) to write this file in place, so that a write into
 /// allocated blocks needs no free space. The file must be empty. Other filesystems ignore or refuse
 /// it, so errors do not matter.

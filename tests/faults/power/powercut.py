@@ -5,12 +5,14 @@ An ext4 filesystem in a file on a loop device holds the data of our server ($ZK_
 connections write; at a random moment the filesystem is shut down without flushing its journal
 (FS_IOC_SHUTDOWN), which loses everything that was not synced, as a power cut does. Then it is
 mounted again and the server started on it. What is there must be what some prefix of each
-connection's writes leaves, and that prefix must hold every acknowledged write.
+connection's writes leaves, and that prefix must hold every acknowledged write. In every second round
+the log has holes for its zeros, as after a sparse copy, and direct writes go through the page cache.
 
-Needs root, a loop device, mkfs.ext4, unshare. Everything that it makes is removed again.
+Needs root, a loop device, gcc, mkfs.ext4, unshare. Everything that it makes is removed again.
 """
 import argparse
 import fcntl
+import glob
 import os
 import random
 import shutil
@@ -18,11 +20,13 @@ import signal
 import struct
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from server import FOREVER
+from sweep import build
 from zk import GET_CHILDREN, SEED, Client, create, delete, free_ports, mode, read_data, set_data, text, wait
 
 FS_IOC_SHUTDOWN = 0x8004587D
@@ -91,7 +95,7 @@ class Machine:
     """The filesystem and the server on it."""
 
     def __init__(self, binary):
-        self.home = tempfile.mkdtemp(prefix="zk-power-")
+        self.home, self.library = build()
         self.image = os.path.join(self.home, "image")
         self.mount_point = os.path.join(self.home, "disk")
         self.binary, self.loop, self.process, self.mounted = binary, None, None, False
@@ -114,10 +118,11 @@ class Machine:
         run("mount", self.loop, self.mount_point)
         self.mounted = True
 
-    def start(self):
+    def start(self, is_cached=False):
+        cached = {"LD_PRELOAD": self.library, "FAIL": f"direct:0:1:{FOREVER}"} if is_cached else {}
         self.log = open(os.path.join(self.home, "log"), "ab")
         self.process = subprocess.Popen(
-            [self.binary, "--config", self.config], stdout=self.log, stderr=self.log
+            [self.binary, "--config", self.config], stdout=self.log, stderr=self.log, env=os.environ | cached
         )
         try:
             wait("the server", lambda: self.process.poll() is not None or mode(self.port))
@@ -196,7 +201,11 @@ def check(client, writer):
 
 
 def round_of(machine, number, rng, settled, totals):
-    machine.start()
+    is_cached = number % 2 == 1
+    if is_cached:
+        for segment in glob.glob(f"{machine.mount_point}/data/zk-agent/log-*"):
+            run("fallocate", "--dig-holes", segment)
+    machine.start(is_cached)
     writers = [Writer(machine.port, b"/r%d-%d" % (number, c)) for c in range(CONNECTIONS)]
     for writer in writers:
         writer.start()

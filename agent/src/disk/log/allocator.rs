@@ -74,6 +74,7 @@ impl SegmentDir {
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
         let made = fill(&temporary, &header, pace).and_then(|zeros_end| {
             let mut file = LogFile::open(&temporary, self.force_sync)?;
+            // A filesystem that compresses reports zeros as holes.
             file.unwritten_from = zeros_end;
             fs::rename(&temporary, &path)?;
             sync_dir(&self.dir)?;

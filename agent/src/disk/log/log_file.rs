@@ -12,7 +12,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Once;
 
-use crate::sys::file::{drop_cache, leave_direct};
+use crate::sys::file::{drop_cache, first_hole, leave_direct};
 
 /// The alignment of direct writes, in memory and in the file: a page, which is a multiple of all
 /// usual logical block sizes. A device with larger blocks refuses them.
@@ -24,7 +24,7 @@ pub struct LogFile {
     file: File,
     direct: bool,
     force_sync: bool,
-    /// The blocks from this offset on are known to be allocated and never written.
+    /// The blocks from this offset on may never have been written.
     pub(super) unwritten_from: u64,
 }
 
@@ -36,33 +36,31 @@ impl LogFile {
     /// # Errors
     /// An error of `open`, unless it only refuses direct writes.
     pub fn open(path: &Path, force_sync: bool) -> io::Result<LogFile> {
-        let new = |file, direct| LogFile { file, direct, force_sync, unwritten_from: u64::MAX };
         let mut options = File::options();
         options.read(true).write(true);
         if !force_sync {
-            return Ok(new(options.open(path)?, false));
+            let file = options.open(path)?;
+            return Ok(LogFile { file, direct: false, force_sync, unwritten_from: u64::MAX });
         }
-        match options.custom_flags(libc::O_DSYNC | libc::O_DIRECT).open(path) {
-            Ok(file) => {
-                // Otherwise the writes would have to drop the cached pages one by one.
-                drop_cache(&file, 0, 0);
-                Ok(new(file, true))
-            }
+        let (file, direct) = match options.custom_flags(libc::O_DSYNC | libc::O_DIRECT).open(path) {
             Err(error) if is_refusal(&error) => {
                 log_refusal(&error);
-                let file = options.custom_flags(libc::O_DSYNC).open(path)?;
-                Ok(new(file, false))
+                (options.custom_flags(libc::O_DSYNC).open(path)?, false)
             }
-            Err(error) => Err(error),
-        }
+            opened => (opened?, true),
+        };
+        // Cached pages hide unwritten blocks, and direct writes would have to drop them one by one.
+        drop_cache(&file, 0, 0);
+        let unwritten_from = first_hole(&file).unwrap_or(0);
+        Ok(LogFile { file, direct, force_sync, unwritten_from })
     }
 
     /// Writes all of the bytes; they are durable when it returns, unless syncs are not forced.
     /// Offset, length and address must be multiples of [`BLOCK_BYTES`].
     ///
     /// # Errors
-    /// An error of `pwrite`. It is fatal: the contents of the disk are unknown, and the page cache
-    /// cannot be trusted.
+    /// An error of `pwrite` or `fdatasync`. It is fatal: the contents of the disk are unknown, and the
+    /// page cache cannot be trusted.
     pub fn write(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut result = self.file.write_all_at(bytes, offset);
         if let Err(error) = &result
@@ -76,7 +74,14 @@ impl LogFile {
             result = self.file.write_all_at(bytes, offset);
         }
         result.inspect_err(|_| self.forget())?;
-        self.unwritten_from = self.unwritten_from.max(offset + bytes.len() as u64);
+        let end = offset + bytes.len() as u64;
+        if end > self.unwritten_from {
+            // A filesystem that goes down may report success without having marked the blocks as
+            // written. The next call fails then. Direct writes are no exception, because a
+            // filesystem may pass them through the page cache without saying so.
+            self.file.sync_data().inspect_err(|_| self.forget())?;
+            self.unwritten_from = end;
+        }
         Ok(())
     }
 
@@ -195,5 +200,30 @@ mod tests {
         let from = aligned(&mut buffer, 1);
         let error = file.write(&buffer[from..from + BLOCK_BYTES], 0).unwrap_err();
         assert_eq!(error.raw_os_error(), Some(libc::ENOSPC));
+    }
+
+    /// Goal: a restarted server knows where the zeros end, also after recovery has read the file.
+    #[test]
+    fn unwritten_blocks_are_found_when_the_file_is_opened() {
+        const WRITTEN: u64 = 2 << 20;
+        let test = tempfile::tempdir().unwrap();
+        let path = test.path().join("file");
+        let file = File::create(&path).unwrap();
+        file.set_len(2 * WRITTEN).unwrap();
+        crate::sys::file::allocate(&file, 2 * WRITTEN).unwrap();
+        file.write_all_at(&vec![1; WRITTEN as usize], 0).unwrap();
+        file.sync_all().unwrap();
+        std::fs::read(&path).unwrap();
+        assert_eq!(LogFile::open(&path, true).unwrap().unwritten_from, WRITTEN);
+    }
+
+    /// Method: `/dev/null` takes every write, and refuses every sync.
+    #[test]
+    fn only_a_write_into_unwritten_blocks_needs_a_sync_to_succeed() {
+        let mut file = LogFile::open(Path::new("/dev/null"), true).unwrap();
+        file.unwritten_from = BLOCK_BYTES as u64;
+        file.write(&[1; BLOCK_BYTES], 0).unwrap();
+        file.write(&[1; 2 * BLOCK_BYTES], 0).unwrap_err();
+        assert_eq!(file.unwritten_from, BLOCK_BYTES as u64);
     }
 }

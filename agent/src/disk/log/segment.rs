@@ -203,7 +203,8 @@ impl Segment {
         }
         let left = usize::try_from(self.header.size - self.start).unwrap_or(usize::MAX);
         let mut end = self.filled.next_multiple_of(BLOCK_BYTES).min(left);
-        if end < LARGE_WRITE_BYTES && self.start + end as u64 > self.file.unwritten_from {
+        let lacks_zeros = self.start + end as u64 > self.file.unwritten_from;
+        if lacks_zeros && end < LARGE_WRITE_BYTES && self.file.is_direct() {
             // The segment has no zeros from here on. This write brings those for the next ones.
             end = BUFFER_BYTES.min(left);
         }

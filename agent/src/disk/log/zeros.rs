@@ -1,9 +1,8 @@
 //! Fills a new segment with zeros, so that the log's writes change no metadata.
 //!
 //! Zeros double what the disk must write. For a large write that costs more than the metadata, so they wait
-//! while the log's writes are large. A segment that is needed too soon goes without the rest. That is safe
-//! only with direct writes: through the page cache, a filesystem that goes down may report success for blocks
-//! that it has not marked as written.
+//! while the log's writes are large. A segment that is needed too soon goes without the rest. That pays
+//! only with direct writes, which can bring zeros along later.
 
 use std::fs::File;
 use std::io;
