@@ -1,6 +1,7 @@
 //! Tests of the replica as a whole, driven by hand. The simulator in `tests/` drives it by chance.
 
 mod standalone;
+mod guest;
 mod testbed;
 mod auth;
 mod bad_peers;

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
-use zk_wire::connect::{ConnectRequest, ConnectResponse};
+use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::jute::Reader;
 use zk_wire::request::{ReconfigRequest, encode_create};
 use zk_wire::{Acl, Code, Op, Zxid, frame};
 
+use super::guest::Guest;
 use crate::config::{Config, EmptyDisk, EnsembleConfig};
 use crate::effect::{Effect, Effects};
 use crate::event::Event;
@@ -111,30 +112,6 @@ impl Node {
             self.base = Some((zxid, pieces));
         }
         zxid
-    }
-}
-
-/// A client beside the one that every server has.
-#[derive(Debug, Default)]
-pub(super) struct Guest {
-    /// The answer to its handshake.
-    pub greeted: Option<ConnectResponse>,
-    /// The answers to its requests.
-    pub replies: Vec<ReplyHeader>,
-    /// The server has closed its connection.
-    pub closed: bool,
-}
-
-impl Guest {
-    fn hear(&mut self, mut frames: &[u8]) {
-        while let frame::Cut::Frame { length } = frame::cut(frames, usize::MAX) {
-            let mut reader = Reader::new(&frames[4..4 + length]);
-            match self.greeted {
-                None => self.greeted = Some(ConnectResponse::decode(&mut reader).unwrap()),
-                Some(_) => self.replies.push(ReplyHeader::decode(&mut reader).unwrap()),
-            }
-            frames = &frames[4 + length..];
-        }
     }
 }
 
