@@ -193,6 +193,8 @@ everything() {
     local hosts=(docker.io docker-compose debootstrap systemd-container ansible cloud-init prometheus)
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
+    # Debian 12's Go is too old for the benchmark's etcd.
+    folder go conda_forge go-nocgo=1.26.3
     folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -54,9 +53,7 @@ def install(settings: Settings, plan: Plan) -> None:
         require(Path("/usr/include/zookeeper/zookeeper.h"), "install Debian's libzookeeper-mt-dev")
         programs.append("zkload")
     if JOBS_BY_NAME.keys() & settings.suites:
-        if not shutil.which("go"):
-            raise host.BenchError("go is missing; install Go 1.21 or newer, which builds etcd and the clients")
-        subprocess.check_call(["go", "build", "-buildvcs=false", "-o", f"{host.BIN}/", "./..."], cwd=jobs.SOURCES)
+        jobs.build()
     if "zk39" in servers:
         environment, part = (
             os.environ | {"ZKPEER": str(host.ZKPEER)},

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -29,6 +30,15 @@ WARMUP_ROUNDS = 2
 # Seconds of a job in those rounds. A JVM compiles meanwhile.
 WARMUP_S = {"ours": 1, "etcd": 1, "zk39": 6, "nullsync": 0}
 RUN_S_MAX = 3600
+
+
+def build() -> None:
+    """Builds etcd and the clients."""
+    go = shutil.which(host.ZKPEER / "go/env/bin/go") or shutil.which("go")
+    # Since 1.21 Go has this setting, and fetches the version that a module needs.
+    if not go or not subprocess.check_output([go, "env", "GOTOOLCHAIN"]).strip():
+        raise host.BenchError("etcd and the clients need Go 1.21 or newer; install it, or run tests/setup.sh")
+    subprocess.check_call([go, "build", "-buildvcs=false", "-o", f"{host.BIN}/", "./..."], cwd=SOURCES)
 
 
 def start(stack: contextlib.ExitStack, config: Config, certificates: Path | None = None) -> Servers:
