@@ -3,6 +3,7 @@
 import contextlib
 import os
 import statistics
+import subprocess
 import tempfile
 import time
 from pathlib import Path
@@ -44,6 +45,26 @@ def resident_bytes(pid: int) -> int:
 
 def busy_s() -> float:
     return sum(map(int, Path("/proc/stat").read_text().split()[1:4])) / os.sysconf("SC_CLK_TCK")
+
+
+def process_s(pid: int) -> float:
+    """Returns the processor time of a process, with that of its children that have ended."""
+    ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
+    return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+
+
+class OtherLoad:
+    """The load from now on of all processes but these, the driver, and the programs that it waits for."""
+
+    def __init__(self, processes: list[subprocess.Popen[bytes]]) -> None:
+        self.pids = [os.getpid(), *(process.pid for process in processes if process.returncode is None)]
+        self.began_s, self.before_s = time.monotonic(), self.used_s()
+
+    def used_s(self) -> float:
+        return busy_s() - sum(map(process_s, self.pids))
+
+    def cores(self) -> float:
+        return round((self.used_s() - self.before_s) / (time.monotonic() - self.began_s), 2)
 
 
 def pause(seconds_max: int) -> None:

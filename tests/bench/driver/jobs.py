@@ -69,7 +69,9 @@ def run_jobs(turn: Turn, only: str = "") -> None:
     options += [f"-time={seconds:f}s", f"-services={settings.count(SERVICES)}"]
     options += [f"-tls={servers.certificates or ''}", f"-only={only}"]
     command = host.on_cores(host.GENERATOR_CORE, host.BIN / "jobs", *options)
+    others = host.OtherLoad(servers.processes)
     done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_S_MAX, check=False)
+    other_cores = others.cores()
     if done.returncode:
         turn.fail(host.BenchError(done.stderr.strip()))
     for job, *figures in (line.split("\t") for line in done.stdout.splitlines() if turn.round > 0):
@@ -77,7 +79,7 @@ def run_jobs(turn: Turn, only: str = "") -> None:
         for table, figure in zip(
             (rates, "jobs, p50, µs", "jobs, p99, µs", "jobs, load of the clients' core"), figures, strict=True
         ):
-            turn.record(table, f"TLS: {job}" if servers.certificates else job, float(figure))
+            turn.record(table, f"TLS: {job}" if servers.certificates else job, float(figure), other_cores)
 
 
 def jobs(settings: Settings, results: Results) -> None:
@@ -133,6 +135,7 @@ def kafka(settings: Settings, results: Results) -> None:
             run_jobs(Turn(settings, 0, servers, results), "Kafka|lone")
         brokers = {servers: Kafka(stack, servers, partitions) for servers in ensembles}
         for turn in turns("kafka", settings, results, ensembles):
-            took_ms = brokers[turn.servers].take_over_ms()
+            others = host.OtherLoad([*turn.servers.processes, brokers[turn.servers].process])
+            rate = partitions * 1e3 / brokers[turn.servers].take_over_ms()
             if turn.round > 0:
-                turn.record(OTHER_TABLE, "partitions that Kafka's controller takes over", partitions * 1e3 / took_ms)
+                turn.record(OTHER_TABLE, "partitions that Kafka's controller takes over", rate, others.cores())
