@@ -17,6 +17,7 @@ from .suites import library, matrix, memory, sessions, snapshots
 from .turn import Results, Turn
 
 NICENESS = -15
+ENDINGS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 SUITE_BY_NAME = {suite.__name__: suite for suite in (matrix, memory, snapshots, sessions, library, history)}
 JOBS_BY_NAME = {suite.__name__: suite for suite in (jobs.jobs, jobs.tls, jobs.kafka)}
 Plan = list[tuple[str, Config]]
@@ -120,9 +121,18 @@ def main() -> None:
         raise host.BenchError("\n".join(["these measurements failed:", *results.failures]))
 
 
+def interrupt(number: int, _: object) -> None:
+    # A second signal must not stop the removal of the servers' data.
+    for ending in ENDINGS:
+        signal.signal(ending, signal.SIG_IGN)
+    sys.exit(128 + number)
+
+
 if __name__ == "__main__":
-    for ending in signal.SIGINT, signal.SIGTERM:
-        signal.signal(ending, lambda number, _: sys.exit(128 + number))
+    for ending in ENDINGS:
+        # Under nohup the run goes on.
+        if (ending, signal.getsignal(ending)) != (signal.SIGHUP, signal.SIG_IGN):
+            signal.signal(ending, interrupt)
     try:
         main()
     except (host.BenchError, OSError, subprocess.SubprocessError) as failure:
