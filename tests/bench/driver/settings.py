@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import re
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -126,4 +127,9 @@ def parse() -> Settings:
     add("--out", type=Path, default=host.WORK / "matrix.txt", help="file for the raw results, overwritten")
     add("--smoke", action="store_true", help=f"divide sizes and times by {SMOKE_DIVISOR}, to test the benchmark")
     add("--check", action="store_true", help="only check the options")
-    return Settings(**vars(parser.parse_args()))
+    settings = Settings(**vars(parser.parse_args()))
+    unused = {"--rounds", "--configs", "--rows"} & {word.partition("=")[0] for word in sys.argv}
+    if unused and set(settings.suites) <= {"jobs", "tls", "kafka"}:
+        reason = "these suites have fixed servers and rows, and --job-rounds sets their rounds"
+        print(f"bench: ignoring {', '.join(sorted(unused))}: {reason}", file=sys.stderr)
+    return settings
