@@ -1,6 +1,6 @@
 //! What is sent next: requests of every operation, well formed and not, and handshakes.
 
-use zk_wire::multi::{encode_end, encode_header};
+use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_header};
 use zk_wire::request::{CreateRequest, SetDataRequest};
 use zk_wire::{Op, Reader, Writer};
 
@@ -156,14 +156,30 @@ pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<
                 *next_xid
             }
         };
+        let is_last = ends_batch(op, &record);
         requests.push(Request { xid, op, record });
-        if op == Op::SET_ACL {
-            // An Apache server checks requests sent after a setACL against the old or the new list,
-            // depending on whether it was applied yet. Ours always uses the new one.
+        if is_last {
             break;
         }
     }
     requests
+}
+
+/// Whether Apache's answers to later requests depend on how soon it applies this one.
+fn ends_batch(op: Op, record: &[u8]) -> bool {
+    match op {
+        // They are checked against the old or the new list. Ours always uses the new one.
+        Op::SET_ACL => true,
+        // A null in an ACL can throw, and the operations before it are not rolled back at once.
+        Op::MULTI => {
+            let mut subs = SubRequests::new(Reader::new(record));
+            std::iter::from_fn(|| subs.read_next().ok()?).skip(1).any(|sub| {
+                let SubRequest::Create(_, create) = sub else { return false };
+                create.acl.decode().iter().any(|acl| acl.id.scheme.is_none() || acl.id.id.is_none())
+            })
+        }
+        _ => false,
+    }
 }
 
 /// Cuts, lengthens or spoils a record now and then.

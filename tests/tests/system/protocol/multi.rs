@@ -1,9 +1,11 @@
 //! Group H: multi and multiRead.
 
 use zk_tests::fixture::{Conn, multi_results};
+use zk_tests::raw::{framed, request};
 use zk_tests::record::{self, multi};
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::{fixture, wait};
-use zk_wire::acl::perms;
+use zk_wire::acl::{Id, perms};
 use zk_wire::multi::encode_header;
 use zk_wire::{Acl, Code, Op, Reader, Writer};
 
@@ -209,4 +211,23 @@ fn multi_reads_leave_no_watches() {
     conn.create("/a/b", 0);
     conn.ok(Op::SET_DATA, &record::set_data("/a", Some(b"x"), -1));
     assert_eq!(conn.events(), []);
+}
+
+/// Only ours: Apache's server shows the first create to a request that follows soon enough.
+#[test]
+fn a_malformed_multi_leaves_nothing_for_the_next_request() {
+    let server = Server::start(Options::new(Kind::Ours));
+    let mut conn = Conn::open(server.address());
+    conn.create("/a", 0);
+    let null_id = Acl { perms: perms::ALL, id: Id { scheme: Some("ip".into()), id: None } };
+    let subs = [
+        (Op::CREATE, record::create("/a/first", b"", 0)),
+        (Op::CREATE, record::create_acl("/a/second", None, &[null_id], 0)),
+    ];
+    let sequential = record::create("/a/n", b"", 2);
+    let both = [request(8, Op::MULTI, &multi(&subs)), request(9, Op::CREATE, &sequential)];
+    conn.raw.send(&both.map(|body| framed(&body)).concat());
+    assert_eq!(conn.receive().header.code, Code::MARSHALLING_ERROR);
+    assert_eq!(conn.receive().header.code, Code::OK);
+    assert_eq!(conn.children("/a"), ["n0000000000"]);
 }
