@@ -121,7 +121,15 @@ fn the_history_is_given_up_before_a_write_is_refused() {
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     let write = record::set_data("/a", Some(&vec![7; 500_000]), -1);
-    let mut write_mb = |mb| (0..2 * mb).for_each(|_| drop(conn.ok(Op::SET_DATA, &write)));
+    // On a busy machine the snapshots fall behind, and the log that a recovery needs would fill the disk.
+    let snapshots = || server.output().matches("snapshot: taken").count();
+    let mut write_mb = |mb| {
+        for _ in 0..mb / 25 {
+            let before = snapshots();
+            (0..50).for_each(|_| drop(conn.ok(Op::SET_DATA, &write)));
+            wait::until("a snapshot in each 25 MB", || snapshots() > before);
+        }
+    };
     write_mb(300);
     let first = mounted.0.join("data/zk-agent/log-0000000000000001");
     assert!(first.exists(), "{}", server.output());
