@@ -160,3 +160,9 @@ pub fn assert_txns(state: &Collect, zxids: std::ops::RangeInclusive<i64>, txn_by
     let (got, want) = (state.txns.len(), expected.len());
     assert!(state.txns == expected, "{got} txns instead of {want}");
 }
+
+/// A folder beside the build, for tests of direct writes. The temporary directory may be a tmpfs, which
+/// takes none of them or all, depending on the kernel.
+pub fn dir_on_disk() -> tempfile::TempDir {
+    tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap()
+}

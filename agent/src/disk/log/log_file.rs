@@ -169,9 +169,7 @@ mod tests {
     /// Method: bytes at an odd address and offset, which a disk refuses in a direct write.
     #[test]
     fn a_refused_write_goes_through_the_page_cache_and_is_synced_still() {
-        // The temporary directory may be a tmpfs, which takes such a write.
-        let test =
-            tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
+        let test = crate::disk::testing::dir_on_disk();
         let path = zeros(&test);
         let mut file = LogFile::open(&path, true).unwrap();
         let could = file.direct;

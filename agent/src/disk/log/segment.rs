@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn a_small_write_into_unwritten_blocks_brings_zeros_and_a_large_one_does_not() {
         const KIB: u64 = 1024;
-        let test = tempfile::tempdir().unwrap();
+        let test = crate::disk::testing::dir_on_disk();
         let site = SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync: true };
         let mut made = site.make(1, 2048 * KIB, &Default::default()).unwrap();
         made.file.unwritten_from = RECORDS_START;
