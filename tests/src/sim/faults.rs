@@ -81,6 +81,10 @@ impl World {
             Fault::Cut | Fault::CutOneWay | Fault::Isolate | Fault::Halves | Fault::Mend => {
                 self.cut_network(fault, server);
             }
+            Fault::Firewall => {
+                let port = *self.rng.pick(&[Port::Quorum, Port::Election]);
+                self.firewall(server, port);
+            }
             Fault::Reset | Fault::HalfOpen | Fault::Flap => return self.break_link(fault),
             Fault::Pause if up => self.stand_still(server),
             Fault::Hangup => {
@@ -211,8 +215,7 @@ impl World {
         let cut = &mut self.net.cut;
         match fault {
             Fault::Mend => {
-                cut.clear();
-                self.apart.clear();
+                self.end_partitions();
             }
             Fault::Halves => return self.halve(side),
             Fault::Isolate => {
@@ -236,6 +239,20 @@ impl World {
         }
         let cut = self.net.cut.len();
         self.note(|| format!("{}: {cut} directions are cut", fault.name()));
+    }
+
+    /// A server's port silently drops new connections until the network heals.
+    pub fn firewall(&mut self, server: usize, port: Port) {
+        self.net.firewalled.push((server, port));
+        self.note(|| format!("S{} is unreachable on its {port:?} port", server + 1));
+    }
+
+    /// Heals the network. Connections survive, and their blocked packets arrive.
+    pub fn end_partitions(&mut self) {
+        self.net.cut.clear();
+        self.net.firewalled.clear();
+        self.apart.clear();
+        self.retransmit();
     }
 
     fn break_link(&mut self, fault: Fault) {

@@ -6,15 +6,20 @@ use zk_core::{ConnId, Effect, Effects, Event, PeerId, Port, Replica};
 use zk_wire::Zxid;
 
 use super::disk::{Done, Loss, Refused, Work};
-use super::net::{End, Packet};
+use super::net::{DialAttempt, End, Packet};
 use super::{Fault, Server, World, list_of_joiner, planted};
 
 /// Bytes of a snapshot that are asked for at once.
 const SLICE_BYTES: usize = 2_000;
+/// How long each connection request waits for an answer, in ms. The sum is the default `cnxTimeout`.
+const DIAL_WAITS_MS: [i64; 3] = [1_000, 2_000, 2_000];
 
 impl World {
     /// The process starts.
     pub fn start(&mut self, server: usize) {
+        if self.net.powered_off.remove(&server) {
+            self.retransmit();
+        }
         let mut now = self.now_of(server);
         let state = &mut self.servers[server];
         (state.boots, state.started_ms) = (state.boots + 1, self.now_ms);
@@ -71,7 +76,12 @@ impl World {
         let boot = state.boots;
         for (end, other) in self.net.links_of(server, boot) {
             self.net.forget(end);
-            self.net.send(&mut self.rng, self.now_ms, true, other, Packet::Closed);
+            if loss == Loss::Process {
+                self.net.send(&mut self.rng, self.now_ms, true, other, Packet::RemoteClosed);
+            }
+        }
+        if loss == Loss::Power {
+            self.net.powered_off.insert(server);
         }
         if let Err(text) = lost {
             self.fail(super::invariants::broken("recovery_keeps_what_is_durable", text));
@@ -266,6 +276,10 @@ impl World {
                     self.counts.count(Fault::CrashInSnap.name());
                     self.servers[server].dies_behind = Some(self.rng.below(3));
                 }
+                // The remote host resets a connection that it no longer knows.
+                if !self.net.links.contains_key(&other) && self.net.hears(server, other.server) {
+                    self.net.send(&mut self.rng, self.now_ms, true, from, Packet::RemoteClosed);
+                }
                 // Only the accepting side sends databases, and only those need this event.
                 if port == Port::Quorum && peer.0 >= PeerId::ACCEPTED {
                     self.net.drained(self.now_ms, from);
@@ -273,9 +287,10 @@ impl World {
             }
             Effect::ClosePeer { peer } => {
                 let from = end(*peer);
+                self.net.dialing.remove(&from);
                 if let Some(other) = self.net.links.get(&from).copied() {
                     self.net.forget(from);
-                    self.net.send(&mut self.rng, self.now_ms, true, other, Packet::Closed);
+                    self.net.send(&mut self.rng, self.now_ms, true, other, Packet::RemoteClosed);
                 }
             }
             other => unreachable!("{other:?} is not the network's"),
@@ -342,18 +357,42 @@ impl World {
         let host = addresses.first().map_or("", |(host, _)| host);
         let number: Option<usize> = host.strip_prefix("host").and_then(|n| n.parse().ok());
         let to = number.filter(|number| (1..=self.servers.len()).contains(number));
-        let now_ms = self.now_ms;
-        let up = to.map(|number| number - 1).filter(|to| {
-            let whole = self.net.hears(from.server, *to) && self.net.hears(*to, from.server);
-            whole && self.servers[*to].replica.is_some() && !self.servers[*to].is_standalone
-        });
-        let Some(to) = up else {
-            return self.net.send(&mut self.rng, now_ms, false, from, Packet::Closed);
+        let Some(number) = to else {
+            return self.net.send(&mut self.rng, self.now_ms, false, from, Packet::Closed);
         };
+        self.net.dialing.insert(from);
+        self.try_dial(from, DialAttempt { server: number - 1, port, retries: 0 });
+    }
+
+    fn try_dial(&mut self, from: End, attempt: DialAttempt) {
+        let DialAttempt { server: to, port, retries } = attempt;
+        let now_ms = self.now_ms;
+        if !self.net.dialing.remove(&from) {
+            return;
+        }
+        let Some(wait_ms) = DIAL_WAITS_MS.get(retries) else {
+            return self.net.put(now_ms, from, Packet::Closed);
+        };
+        if !self.net.answers_dial(from.server, to, port) {
+            self.net.dialing.insert(from);
+            let retry = Packet::Redial(DialAttempt { retries: retries + 1, ..attempt });
+            return self.net.put(now_ms + wait_ms, from, retry);
+        }
+        if self.servers[to].replica.is_none() || self.servers[to].is_standalone {
+            return self.net.send(&mut self.rng, now_ms, false, from, Packet::Closed);
+        }
         let other = self.net.connect(from, to, self.servers[to].boots, port);
         self.monitor.on_dial(from, other, port);
         self.net.send(&mut self.rng, now_ms, true, other, Packet::Accepted(port));
         self.net.send(&mut self.rng, now_ms, true, from, Packet::Connected);
+    }
+
+    /// Makes the blocked packets arrive, as far as the network allows now. They are older than the
+    /// packets that a paused server has not read yet.
+    pub(super) fn retransmit(&mut self) {
+        for (to, packet) in self.net.take_blocked().into_iter().rev() {
+            self.servers[to.server].held.push_front((to, packet));
+        }
     }
 
     /// Something arrives.
@@ -379,10 +418,12 @@ impl World {
         if let Some(conn) = conn {
             return self.deliver_from_client(to.server, ConnId(conn), packet);
         }
+        let Some(packet) = self.net.pass_or_block(to, packet) else { return };
         let peer = to.peer;
         let linked = self.net.links.get(&to).copied();
         match packet {
-            Packet::Closed => {
+            Packet::Redial(attempt) => self.try_dial(to, attempt),
+            Packet::Closed | Packet::RemoteClosed => {
                 self.net.forget(to);
                 self.step(to.server, Event::PeerClosed { peer });
             }
@@ -395,16 +436,7 @@ impl World {
                 };
                 self.step(to.server, event);
             }
-            Packet::Bytes(bytes) => {
-                let from = linked.map_or(0, |other| other.server);
-                // A stream has no holes: once bytes are lost nothing more comes through.
-                if !self.net.hears(from, to.server) {
-                    self.net.deaf.insert(to);
-                }
-                if !self.net.deaf.contains(&to) {
-                    self.step(to.server, Event::PeerBytes { peer, bytes: &bytes });
-                }
-            }
+            Packet::Bytes(bytes) => self.step(to.server, Event::PeerBytes { peer, bytes: &bytes }),
             Packet::Drained => self.step(to.server, Event::PeerDrained { peer }),
             _ => unreachable!("handled above"),
         }

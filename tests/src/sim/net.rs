@@ -1,7 +1,8 @@
 //! The network: connections, packets in flight, and partitions.
 //!
-//! A connection keeps its order; nothing is ordered between two of them. Bytes that are lost make
-//! the rest of that direction unreadable, as a stream has no holes.
+//! A connection keeps its order; nothing is ordered between two of them. Partitions are silent: no
+//! data, close or refusal crosses them. As with TCP, blocked packets arrive late if the partition
+//! heals while the connection still exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,13 +25,27 @@ pub enum Packet {
     Connected,
     Bytes(Vec<u8>),
     Drained,
+    /// The local kernel reports that the connection has failed.
     Closed,
+    /// The remote host closes or resets the connection. A partition blocks this packet.
+    RemoteClosed,
+    /// The kernel repeats a connection request that got no answer.
+    Redial(DialAttempt),
     ToServer(u32, Vec<u8>),
     Gone(u32),
     /// A server holds back the requests of a client's connection.
     Unread(u32),
     ToClient(usize, u32, Vec<u8>),
     ClientClosed(usize, u32),
+}
+
+/// A connection request in progress.
+#[derive(Clone, Copy, Debug)]
+pub struct DialAttempt {
+    pub server: usize,
+    pub port: Port,
+    /// The number of earlier requests that got no answer.
+    pub retries: usize,
 }
 
 /// The network.
@@ -46,6 +61,14 @@ pub struct Net {
     last: BTreeMap<End, i64>,
     /// Blocked directions: (sender, receiver).
     pub cut: BTreeSet<(usize, usize)>,
+    /// Ports behind a firewall that drops connection requests. Established connections keep working.
+    pub firewalled: Vec<(usize, Port)>,
+    /// Hosts without power. They do not even refuse connections.
+    pub powered_off: BTreeSet<usize>,
+    /// Packets that wait for a partition to heal or for a host to boot, by receiver.
+    blocked: BTreeMap<End, Vec<Packet>>,
+    /// Ends whose connection request has no answer yet.
+    pub dialing: BTreeSet<End>,
     /// Ends that lost bytes.
     pub deaf: BTreeSet<End>,
     /// Ends that will be notified that all their output is sent.
@@ -64,6 +87,10 @@ impl Net {
             ports: BTreeMap::new(),
             last: BTreeMap::new(),
             cut: BTreeSet::new(),
+            firewalled: Vec::new(),
+            powered_off: BTreeSet::new(),
+            blocked: BTreeMap::new(),
+            dialing: BTreeSet::new(),
             deaf: BTreeSet::new(),
             draining: BTreeSet::new(),
             next_accepted: PeerId::ACCEPTED,
@@ -125,6 +152,37 @@ impl Net {
         !self.cut.contains(&(from, to))
     }
 
+    /// Whether a connection request from `from` gets an answer, which may be a refusal.
+    pub fn answers_dial(&self, from: usize, to: usize, port: Port) -> bool {
+        self.hears(from, to)
+            && self.hears(to, from)
+            && !self.powered_off.contains(&to)
+            && !self.firewalled.contains(&(to, port))
+    }
+
+    /// Returns a packet for a server's connection if it arrives now, and otherwise keeps it for later.
+    pub fn pass_or_block(&mut self, to: End, packet: Packet) -> Option<Packet> {
+        if !matches!(packet, Packet::Bytes(_) | Packet::RemoteClosed) {
+            return Some(packet);
+        }
+        let from = self.links.get(&to)?.server;
+        if self.deaf.contains(&to) {
+            return None;
+        }
+        let needs_host = matches!(packet, Packet::RemoteClosed) && self.powered_off.contains(&from);
+        if self.hears(from, to.server) && !needs_host && !self.blocked.contains_key(&to) {
+            return Some(packet);
+        }
+        self.blocked.entry(to).or_default().push(packet);
+        None
+    }
+
+    /// Removes the blocked packets for retransmission, in their original order.
+    pub fn take_blocked(&mut self) -> Vec<(End, Packet)> {
+        let blocked = std::mem::take(&mut self.blocked).into_iter();
+        blocked.flat_map(|(to, packets)| packets.into_iter().map(move |it| (to, it))).collect()
+    }
+
     /// Makes a connection; returns its other end.
     pub fn connect(&mut self, from: End, to: usize, boot: u64, port: Port) -> End {
         self.next_accepted += 1;
@@ -148,6 +206,7 @@ impl Net {
         self.links.remove(&end);
         self.ports.remove(&end);
         self.deaf.remove(&end);
+        self.blocked.remove(&end);
         self.last.remove(&end);
     }
 }

@@ -92,6 +92,8 @@ pub enum Fault {
     Abandon,
     /// While another list is proposed, one of its voters gets a file in which it has no vote.
     EditInOrder,
+    /// One peer port of a server silently drops new connections.
+    Firewall,
 }
 
 /// What the operator does in a run.
@@ -109,7 +111,7 @@ pub enum Story {
 
 impl Fault {
     /// Every kind.
-    pub const ALL: [Fault; 42] = [
+    pub const ALL: [Fault; 43] = [
         Fault::Crash,
         Fault::CrashMidStep,
         Fault::Power,
@@ -152,6 +154,7 @@ impl Fault {
         Fault::Flap,
         Fault::Abandon,
         Fault::EditInOrder,
+        Fault::Firewall,
     ];
 
     /// The kinds that a [`Story`] is made of.
@@ -211,6 +214,7 @@ impl Fault {
             Fault::Flap => "reset of a learner",
             Fault::Abandon => "abandoned connection",
             Fault::EditInOrder => "edit during an order",
+            Fault::Firewall => "unreachable port",
         }
     }
 }
@@ -287,10 +291,13 @@ const KINDS_WITHOUT_HOLDS: usize = 37;
 impl Plan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> Plan {
-        let plan = match Rng::new(seed ^ 0x4e1d).one_in(8) {
+        let mut plan = match Rng::new(seed ^ 0x4e1d).one_in(8) {
             true => Plan::held_clients(seed),
             false => Plan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed),
         };
+        if Rng::new(seed ^ 0xf17e).one_in(4) {
+            plan.faults.push(Fault::Firewall);
+        }
         Plan { logs_authors: seed % 5 == 3, ..plan }
     }
 

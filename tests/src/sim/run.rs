@@ -110,7 +110,6 @@ impl World {
 
     pub(super) fn heal_network(&mut self) {
         // Connections that were cut off have lost bytes and are unusable.
-        self.apart.clear();
         let cut = std::mem::take(&mut self.net.cut);
         let broken = self.net.links.iter().filter(|(end, other)| {
             let (a, b) = (end.server, other.server);
@@ -119,8 +118,10 @@ impl World {
         });
         let broken: Vec<_> = broken.map(|(end, _)| *end).collect();
         for end in broken {
+            self.net.deaf.insert(end);
             self.net.send(&mut self.rng, self.now_ms, false, end, Packet::Closed);
         }
+        self.end_partitions();
     }
 
     /// 27: a healthy ensemble serves, and every client gets answers.
