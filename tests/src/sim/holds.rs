@@ -5,8 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::replica::ServerRole;
-use zk_core::session::table::ENDING_TIMEOUT_MS;
-use zk_core::txn::{Body, Txn};
 use zk_core::{ConnId, Effect};
 
 use super::World;
@@ -44,8 +42,6 @@ pub(super) struct Holds {
     closed: BTreeSet<(usize, u32)>,
     /// Each epoch's leader, and when it was established.
     epochs: BTreeMap<i64, (usize, i64)>,
-    /// Until when the client of a released connection relies on its session.
-    trusted: BTreeMap<i64, i64>,
     /// The handshakes of each session.
     opened: BTreeMap<i64, Vec<Opened>>,
 }
@@ -124,10 +120,7 @@ impl World {
             |conn: &u32| state.conns.contains_key(conn) && !holds.closed.contains(&(server, *conn));
         pause.conns.retain(|conn, _| is_open(conn));
         if state.serving {
-            for (session, timeout_ms) in pause.conns.values() {
-                self.counts.count(HOLD_EVENTS[0]);
-                holds.trusted.insert(*session, self.now_ms + timeout_ms * 2 / 3);
-            }
+            pause.conns.keys().for_each(|_| self.counts.count(HOLD_EVENTS[0]));
             let pause = holds.pauses.remove(&server).expect("it was found just now");
             let again = std::mem::take(&mut replica.measures().counts.writes_sent_again);
             (0..again).for_each(|_| self.counts.count(HOLD_EVENTS[1]));
@@ -164,26 +157,6 @@ impl World {
                     let text = format!("S{} holds connection {conn} after {due_ms}", server + 1);
                     return Err(broken("i38_holds_end_in_time", text));
                 }
-            }
-        }
-        Ok(())
-    }
-
-    /// 39: a client that is released relies on its session for two thirds of its timeout, so the session has
-    /// not expired, and does not until then.
-    pub(super) fn i39_released_sessions_live(&self) -> Held {
-        let mut ending = BTreeSet::new();
-        for proposed in self.monitor.chain.iter().map(|zxid| &self.monitor.proposed[zxid]) {
-            let Txn { header, body, .. } = Txn::decode(&proposed.txn).expect("it was served");
-            let ends =
-                matches!(body, Body::CloseSession(_) | Body::CreateSession(ENDING_TIMEOUT_MS));
-            // No client uses the xid 0.
-            let expires = ends && ending.insert(header.session) && header.cxid == 0;
-            let trusted_ms = self.holds.trusted.get(&header.session).copied().unwrap_or(0);
-            if expires && proposed.at_ms < trusted_ms {
-                let (session, at_ms) = (header.session, proposed.at_ms);
-                let text = format!("{session:#x} expires at {at_ms}, trusted until {trusted_ms}");
-                return Err(broken("i39_released_sessions_live", text));
             }
         }
         Ok(())

@@ -6,6 +6,7 @@ use zk_core::{ConnId, Effect, Effects, Event, PeerId, Port, Replica};
 use zk_wire::Zxid;
 
 use super::disk::{Done, Loss, Refused, Work};
+use super::invariants::{Held, broken};
 use super::net::{DialAttempt, End, Packet};
 use super::{Fault, Server, World, list_of_joiner, planted};
 
@@ -84,7 +85,7 @@ impl World {
             self.net.powered_off.insert(server);
         }
         if let Err(text) = lost {
-            self.fail(super::invariants::broken("recovery_keeps_what_is_durable", text));
+            self.fail(broken("recovery_keeps_what_is_durable", text));
         }
         let held = self.monitor.on_stop(server, &self.servers[server].disk);
         self.hold(held);
@@ -127,6 +128,17 @@ impl World {
         self.hold(held);
     }
 
+    /// 42: a server may apply transactions ahead of its disk, but no file claims them until the log
+    /// has them.
+    fn i42_files_stay_behind_the_log(&self, server: usize, file: &str, zxid: Zxid) -> Held {
+        let disk = &self.servers[server].disk;
+        if disk.durable_last() < zxid && zxid <= self.logged(server) && zxid.counter() != 0 {
+            let text = format!("S{}: {file} at {zxid} is ahead of the log", server + 1);
+            return Err(broken("i42_files_stay_behind_the_log", text));
+        }
+        Ok(())
+    }
+
     pub(super) fn disk_ms(&mut self, server: usize) -> i64 {
         let slow = self.rng.one_in(30);
         let state = &self.servers[server];
@@ -163,6 +175,7 @@ impl World {
                 Effect::Send { conn, frames } => {
                     self.hold(self.i37_held_clients_get_nothing(server, &effects.list[at..]));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
+                    self.observe_output(server, *conn, &bytes, &effects.list[at..]);
                     self.tell_client(server, *conn, |client| {
                         Packet::ToClient(client, conn.0, bytes)
                     });
@@ -215,6 +228,9 @@ impl World {
 
     /// Writes one of the small files. It is durable at once: the contract is "before later effects".
     fn store(&mut self, server: usize, effect: &Effect) {
+        if let Effect::SaveProvenance { provenance, lazily: true } = effect {
+            self.hold(self.i42_files_stay_behind_the_log(server, "the floor", provenance.floor));
+        }
         let Server { config, disk, .. } = &mut self.servers[server];
         let member = config.ensemble.as_mut().expect("it is in an ensemble");
         match effect.clone() {
@@ -320,6 +336,9 @@ impl World {
                 self.servers[server].disk.push(at, Work::Read(*peer, *after, *through));
             }
             Effect::SnapshotBegin { zxid, replaces } => {
+                if !replaces {
+                    self.hold(self.i42_files_stay_behind_the_log(server, "a snapshot", *zxid));
+                }
                 self.flush(server);
                 self.servers[server].disk.begin_snapshot(*zxid, *replaces);
                 self.refuse_begun_snapshot(server);
@@ -443,6 +462,9 @@ impl World {
     }
 
     fn deliver_from_client(&mut self, server: usize, conn: ConnId, packet: Packet) {
+        if !matches!(packet, Packet::Gone(_)) {
+            self.observe_request(server, conn);
+        }
         match packet {
             Packet::ToServer(_, mut frame) => {
                 planted::in_request(&mut frame);

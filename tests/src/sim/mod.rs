@@ -15,6 +15,7 @@ mod net;
 pub mod invariants;
 mod planted;
 mod holds;
+mod leases;
 mod restarts;
 mod host;
 mod clients;
@@ -133,6 +134,7 @@ pub struct World {
     pub record: Recorder,
     operator: operator::Operator,
     holds: holds::Holds,
+    sessions: leases::SessionObserver,
     next_fault_ms: i64,
     faults_end_ms: i64,
     /// The last fault has ended.
@@ -299,6 +301,7 @@ impl World {
             record: Recorder::default(),
             operator: Default::default(),
             holds: Default::default(),
+            sessions: Default::default(),
             next_fault_ms: i64::MAX,
             faults_end_ms: 0,
             healed: false,
@@ -410,6 +413,8 @@ impl World {
         self.witness_if_due();
         let ends = self.i29_every_request_ends();
         self.hold(ends);
+        let expire = self.i41_silent_sessions_expire();
+        self.hold(expire);
         if self.verbose {
             self.print_record();
         }

@@ -69,7 +69,7 @@ impl World {
         if self.plan.is_witnessed() {
             return Summary::default();
         }
-        self.hold(self.i39_released_sessions_live());
+        self.hold(self.i39_answered_sessions_live());
         let gone = self.what_goes_by_itself();
         self.hold(gone);
         let told = self.i26_client_promises();

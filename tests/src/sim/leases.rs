@@ -1,0 +1,153 @@
+//! The invariants of session expiry: it comes neither too early nor too late, whatever the fault.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zk_core::replica::SessionStatus;
+use zk_core::session::table::ENDING_TIMEOUT_MS;
+use zk_core::txn::{Body, Txn};
+use zk_core::{ConnId, Effect, Replica};
+use zk_wire::header::xid;
+
+use super::World;
+use super::invariants::{Held, broken};
+
+/// The interval between two checks of the leader's session deadlines, in ms.
+const CHECK_MS: i64 = 100;
+/// How long a sign of life may take to reach the leader when no client is held, in ms.
+const REPORT_MS: i64 = 1_500;
+
+#[derive(Debug, Default)]
+pub(super) struct SessionObserver {
+    /// Until when each session's client relies on it, and the server that made it do so.
+    trusted: BTreeMap<i64, (i64, usize)>,
+    /// When a server last received a frame of each session.
+    heard_ms: BTreeMap<i64, i64>,
+    /// When each session's client last showed a sign of life or waited for a response.
+    active_ms: BTreeMap<i64, i64>,
+    /// The last time that the leader changed, or that a fault could delay a report to it.
+    disturbed_ms: i64,
+    epoch: Option<i64>,
+    next_check_ms: i64,
+}
+
+/// Whether the frames contain anything other than watch events.
+fn has_response(mut frames: &[u8]) -> bool {
+    while let Some((length, rest)) = frames.split_first_chunk() {
+        if !rest.starts_with(&xid::NOTIFICATION.to_be_bytes()) {
+            return true;
+        }
+        frames = &rest[u32::from_be_bytes(*length) as usize..];
+    }
+    false
+}
+
+impl World {
+    /// The session of a connection and its timeout, if the whole ensemble knows that session.
+    fn global_session(&self, server: usize, conn: ConnId) -> Option<(i64, i64)> {
+        let replica = self.servers[server].replica.as_ref()?;
+        let status = replica.conn_status(conn)?;
+        replica.knows_session(status.session).then_some((status.session, status.timeout_ms.into()))
+    }
+
+    pub(super) fn observe_request(&mut self, server: usize, conn: ConnId) {
+        if let Some((session, _)) = self.global_session(server, conn) {
+            self.sessions.heard_ms.insert(session, self.now_ms);
+            self.sessions.active_ms.insert(session, self.now_ms);
+        }
+    }
+
+    /// A server sends `frames` to a client. `later` holds the remaining effects of the step.
+    pub(super) fn observe_output(
+        &mut self,
+        server: usize,
+        conn: ConnId,
+        frames: &[u8],
+        later: &[Effect],
+    ) {
+        let Some((session, timeout_ms)) = self.global_session(server, conn) else { return };
+        let is_response = has_response(frames);
+        if is_response {
+            self.sessions.active_ms.insert(session, self.now_ms);
+        }
+        let is_connected = self.clients.iter().any(|client| client.at == Some((server, conn.0)))
+            && !later.contains(&Effect::Close { conn });
+        // A watch event promises nothing to a client that has stopped sending pings.
+        let heard_ms = self.sessions.heard_ms.get(&session);
+        let pings = heard_ms.is_some_and(|heard_ms| self.now_ms - heard_ms <= timeout_ms / 3);
+        if is_connected && self.servers[server].serving && (is_response || pings) {
+            self.sessions.trusted.insert(session, (self.now_ms + timeout_ms * 2 / 3, server));
+        }
+    }
+
+    /// 39: a session lives for two thirds of its timeout after the last response from any read-write
+    /// server. Only then does a client library report that the connection is lost.
+    pub(super) fn i39_answered_sessions_live(&self) -> Held {
+        let mut ending = BTreeSet::new();
+        for proposed in self.monitor.chain.iter().map(|zxid| &self.monitor.proposed[zxid]) {
+            let Txn { header, body, .. } = Txn::decode(&proposed.txn).expect("it was served");
+            let ends =
+                matches!(body, Body::CloseSession(_) | Body::CreateSession(ENDING_TIMEOUT_MS));
+            // No client uses the xid 0.
+            let expires = ends && ending.insert(header.session) && header.cxid == 0;
+            if let Some((trusted_ms, server)) = self.sessions.trusted.get(&header.session)
+                && expires
+                && proposed.at_ms < *trusted_ms
+            {
+                let text = format!(
+                    "{:#x} expires at {}, and S{} made its client trust it until {trusted_ms}",
+                    header.session,
+                    proposed.at_ms,
+                    server + 1
+                );
+                return Err(broken("i39_answered_sessions_live", text));
+            }
+        }
+        Ok(())
+    }
+
+    /// 41: while the leader stays the same, nothing renews the session of a silent client.
+    pub(super) fn i41_silent_sessions_expire(&mut self) -> Held {
+        let now_ms = self.now_ms;
+        for client in self.clients.iter().filter(|client| client.waits() > 0) {
+            self.sessions.active_ms.insert(client.session, now_ms);
+        }
+        if now_ms < self.sessions.next_check_ms || self.plan.is_witnessed() {
+            return Ok(());
+        }
+        self.sessions.next_check_ms = now_ms + CHECK_MS;
+        let leader = self.newest_leader().and_then(|at| self.servers[at].replica.as_ref());
+        let epoch = leader.and_then(Replica::leads);
+        if std::mem::replace(&mut self.sessions.epoch, epoch) != epoch || self.delays_reports() {
+            self.sessions.disturbed_ms = now_ms;
+        }
+        let Some(leader) = leader else { return Ok(()) };
+        for SessionStatus { id, timeout_ms, expires_in_ms, .. } in
+            leader.sessions_from(false, i64::MIN)
+        {
+            let active_ms = *self.sessions.active_ms.entry(id).or_insert(now_ms);
+            let silent_ms = now_ms - active_ms.max(self.sessions.disturbed_ms);
+            let timeout_ms = i64::from(timeout_ms);
+            // A hold may postpone the report by a third of the timeout.
+            let slack_ms = timeout_ms / 3 + REPORT_MS + i64::from(leader.config().tick_ms);
+            if timeout_ms > 0 && silent_ms + expires_in_ms > timeout_ms + slack_ms {
+                let text = format!("{id:#x}: silent for {silent_ms} ms, {expires_in_ms} ms left");
+                return Err(broken("i41_silent_sessions_expire", text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a fault may keep requests or reports waiting at this time.
+    fn delays_reports(&self) -> bool {
+        let is_slow = |server: &super::Server| {
+            let ends_ms = [
+                server.paused_until_ms,
+                server.disk_slow_until_ms,
+                server.disk_hangs_until_ms,
+                server.disk_full_until_ms,
+            ];
+            server.replica.is_none() || ends_ms.iter().any(|end_ms| *end_ms > self.now_ms)
+        };
+        !self.net.cut.is_empty() || self.servers.iter().any(is_slow)
+    }
+}
