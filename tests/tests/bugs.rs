@@ -72,7 +72,9 @@ const FOUND: &[(&str, &str)] = &[
     ("resume-unlogged", "i40_moved_clients_are_not_released"),
     ("held-answered", "i37_held_clients_get_nothing"),
     ("held-from-loss", "i38_holds_end_in_time"),
-    ("held-untouched", "i39_released_sessions_live"),
+    ("held-renewed", "i41_silent_sessions_expire"),
+    ("answers-without-lease", "i39_answered_sessions_live"),
+    ("answers-unreported", "i39_answered_sessions_live"),
     ("adopted-above", "i26_client_promises"),
     ("watch-not-kept", "i26_client_promises"),
     ("observer-keeps-leader", "i29_every_request_ends"),
@@ -116,7 +118,7 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
             let fits = |plan: &Plan| plan.voters == 1 && plan.faults.contains(&Fault::Standalone);
             (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have one voter")
         }
-        "released-unsynced" | "released-unapplied" | "resume-unlogged" | "held-untouched"
+        "released-unsynced" | "released-unapplied" | "resume-unlogged" | "held-renewed"
         | "adopted-above" => Plan::held_clients(seed),
         _ => Plan::of(seed),
     }

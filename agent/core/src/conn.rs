@@ -35,6 +35,44 @@ pub enum Phase {
     Closing,
 }
 
+/// The progress of a connection's handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Handshake {
+    /// The session is not known to exist yet.
+    Pending,
+    /// The client has resumed its session, and the response waits for earlier writes.
+    Accepted,
+    /// The response has been sent.
+    Answered,
+}
+
+/// What a member knows about the leader's timer for a connection's session, on the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub struct SessionLease {
+    /// When the client last sent a frame.
+    pub heard_ms: i64,
+    /// The leader has renewed the session at this time or later.
+    renewed_ms: i64,
+    /// The leader does not expire the session before this time.
+    pub expires_ms: i64,
+}
+
+impl SessionLease {
+    const UNKNOWN: SessionLease =
+        SessionLease { heard_ms: i64::MIN, renewed_ms: i64::MIN, expires_ms: i64::MIN };
+
+    /// Records a renewal that happened at `at_ms` or later.
+    pub fn renew(&mut self, at_ms: i64, timeout_ms: i32) {
+        self.renewed_ms = self.renewed_ms.max(at_ms);
+        self.expires_ms = self.expires_ms.max(at_ms + i64::from(timeout_ms));
+    }
+
+    /// Whether the client has shown a sign of life that the leader may not know of.
+    pub fn has_unconfirmed_activity(&self) -> bool {
+        self.heard_ms > self.renewed_ms
+    }
+}
+
 /// Which servers know a connection's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionScope {
@@ -141,6 +179,10 @@ pub struct Conn {
     pub ids: Vec<Id>,
     /// How far it has come.
     pub phase: Phase,
+    /// In a stall, the handshake is answered while the phase is still `Opening`.
+    pub handshake: Handshake,
+    /// For how long its session is safe from expiry.
+    pub lease: SessionLease,
     /// Its session, 0 before there is one.
     pub session: i64,
     /// Which servers know the session.
@@ -187,6 +229,8 @@ impl Conn {
             peer,
             ids: vec![Id::new("ip", &peer.to_string())],
             phase: Phase::Fresh,
+            handshake: Handshake::Pending,
+            lease: SessionLease::UNKNOWN,
             session: 0,
             scope: SessionScope::Global,
             slot: 0,

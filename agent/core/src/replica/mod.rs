@@ -120,18 +120,24 @@ impl Replica {
                 ensemble.with_role(|up| clients.release_throttled(cx, pipeline, up));
             }
         }
-        if self.clients.has_hold() {
-            self.continue_hold(now, first_effect, effects);
-        }
-        self.pipeline.check();
-        self.clients.check(&self.pipeline);
+        self.end_step(now, first_effect, effects);
     }
 
-    #[cold]
-    fn continue_hold(&mut self, now: Now, first_effect: usize, effects: &mut Effects) {
+    /// Withholds the output that clients must not get yet, and checks the invariants.
+    #[inline(always)]
+    fn end_step(&mut self, now: Now, first_effect: usize, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
-        with_role(ensemble, |up| clients.continue_hold(cx, pipeline, up, first_effect));
+        if clients.has_hold() {
+            with_role(ensemble, |up| clients.continue_hold(cx, pipeline, up, first_effect));
+        }
+        if let Some(ensemble) = ensemble
+            && clients.must_enforce_leases(now.mono_ms, &cx.effects.list[first_effect..])
+        {
+            ensemble.with_role(|up| clients.enforce_leases(cx, pipeline, up, first_effect));
+        }
+        pipeline.check();
+        clients.check(pipeline);
     }
 
     fn on_durable(&mut self, now: Now, zxid: Zxid, effects: &mut Effects) {
@@ -152,8 +158,10 @@ impl Replica {
     }
 
     fn on_tick(&mut self, now: Now, effects: &mut Effects) {
+        let is_busy = self.has_requests_in_progress();
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
+        clients.check_for_stall(cx, pipeline, is_busy);
         with_role(ensemble, |up| clients.continue_listing(cx, pipeline, up));
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Tick);
@@ -176,7 +184,12 @@ impl Replica {
         let ensemble = self.ensemble.as_deref();
         let makes_txns = ensemble.is_none_or(|ensemble| ensemble.leads().is_some());
         let own_ms = self.pipeline.deadline_ms(now, makes_txns).min(self.clients.deadline_ms(now));
+        let own_ms = own_ms.min(self.clients.stall_deadline_ms(self.has_requests_in_progress()));
         ensemble.map_or(own_ms, |ensemble| own_ms.min(ensemble.deadline_ms(&self.pipeline)))
+    }
+
+    fn has_requests_in_progress(&self) -> bool {
+        self.clients.are_served() && !(self.pipeline.pending().is_empty() && self.is_idle())
     }
 
     /// Frees memory after many clients have left. No later effect depends on it.

@@ -1,6 +1,6 @@
 //! The handshake: a ConnectRequest creates a session, resumes one, or ends the connection.
 //!
-//! A returning client is let in when its earlier connection is closed, and this server has applied all
+//! A returning client is served when its earlier connection is closed, and this server has applied all
 //! that was proposed until then. So a session has requests in flight on one connection at most: no read
 //! overtakes an earlier write, and no txn of an earlier connection is taken for the reply to a new one.
 
@@ -14,7 +14,7 @@ use zk_wire::{Op, Writer, Zxid, frame};
 use super::Clients;
 use super::upstream::Upstream;
 use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase};
+use crate::conn::{Conn, Handshake, Phase};
 use crate::effect::Effect;
 use crate::ids::{Client, ConnId};
 use crate::pending::Request;
@@ -73,6 +73,8 @@ impl Clients {
             .max(cx.config.session_timeout_min_ms)
             .min(cx.config.session_timeout_max_ms)
             .max(ENDING_TIMEOUT_MS + 1);
+        // The handshake succeeds only after the leader has started or renewed the session's timeout.
+        conn.lease.renew(cx.now.mono_ms, conn.timeout_ms);
         if request.session_id != 0 {
             cx.measures.counts.resumes += 1;
             self.resume(cx, pipeline, up, id, &request);
@@ -237,6 +239,7 @@ impl Clients {
         id: ConnId,
     ) {
         let Conn { client, session, .. } = self.conns[id];
+        self.conns[id].handshake = Handshake::Accepted;
         // For a new session the reply is counted with its txn.
         self.stats.sent += 1;
         if self.are_read_only() || is_let_in_early(up.duty()) {
@@ -267,13 +270,15 @@ impl Clients {
         id: ConnId,
     ) {
         if !self.touch(pipeline, id) {
-            // The disk hung for longer than the session's timeout.
+            // The session has ended meanwhile.
             return self.close(cx, id);
         }
         let conn = &mut self.conns[id];
         (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
         let early = std::mem::take(&mut conn.waiting);
-        self.answer_connect(cx, id, true);
+        if conn.handshake != Handshake::Answered {
+            self.answer_connect(cx, id, true);
+        }
         self.take_parked(cx, pipeline, up, id, early);
     }
 
@@ -317,6 +322,7 @@ impl Clients {
             password: password.to_vec(),
             read_only: conn.says_read_only.then_some(read_only),
         };
+        conn.handshake = Handshake::Answered;
         conn.stats.sent += 1;
         conn.stats.last_response_ms = cx.now.mono_ms;
         let start = frame::begin(&mut cx.effects.bytes);

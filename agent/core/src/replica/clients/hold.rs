@@ -32,6 +32,9 @@ const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// Bytes of the requests that wait, and of the replies that they are expected to get. The release executes
 /// them in one step, so they must fit into the queue of a link.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
+/// The time that a session has left when its hold ends, in ms. The Java client sleeps for up to a
+/// second before it connects again.
+const RECONNECT_MS: i64 = 1_200;
 const TOO_MANY_REQUESTS: &str = "too many requests wait";
 const TIME_IS_OVER: &str = "agent.holdMs, or a third of the session timeout, has passed since the \
                             last contact with a leader";
@@ -50,7 +53,7 @@ enum Stage {
     /// This server follows no established leader.
     Waiting,
     Syncing,
-    /// The leader has touched the held sessions. A write without a txn through this zxid will get none.
+    /// The leader has renewed the active sessions. A write without a txn through this zxid will get none.
     Confirmed(Zxid),
 }
 
@@ -84,7 +87,8 @@ pub(super) struct Hold {
 
 /// When a connection's hold ends. Clients ping after a third of their timeout, and give up after two.
 pub(super) fn due_ms(contact: Contact, hold_ms: i64, conn: &Conn) -> i64 {
-    contact.confirmed_ms.saturating_add(hold_ms.min(i64::from(conn.timeout_ms) / 3))
+    let third_ms = i64::from(conn.timeout_ms) / 3;
+    contact.confirmed_ms.saturating_add(hold_ms.min(third_ms).min(2 * third_ms - RECONNECT_MS))
 }
 
 impl Hold {
@@ -274,7 +278,7 @@ impl Clients {
     }
 
     /// This server follows the established leader of `epoch`. Returns true if its clients are held. Then it
-    /// must report their sessions and send a sync.
+    /// must report the active sessions and send a sync.
     pub fn on_joined(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, epoch: i64) -> bool {
         let Some(hold) = &mut self.hold else {
             self.begin_serving(cx);
@@ -283,8 +287,10 @@ impl Clients {
         hold.contact.epoch = epoch;
         let is_early = bugs::on(Bug::ReleasedUnsynced);
         hold.stage = if is_early { Stage::Confirmed(Zxid::ZERO) } else { Stage::Syncing };
-        for id in self.held_ids().into_iter().filter(|_| !bugs::on(Bug::HeldUntouched)) {
-            self.touch(pipeline, id);
+        for id in self.held_ids() {
+            if self.conns[id].lease.has_unconfirmed_activity() || bugs::on(Bug::HeldRenewed) {
+                self.touch(pipeline, id);
+            }
         }
         self.are_held()
     }

@@ -15,7 +15,7 @@ use super::Clients;
 use super::forwarded::Forwarded;
 use super::hold::{Contact, Held, due_ms};
 use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase, Waiting};
+use crate::conn::{Conn, Handshake, Phase, Waiting};
 use crate::effect::Effect;
 use crate::ids::ConnId;
 use crate::replica::cx::Cx;
@@ -74,7 +74,7 @@ impl Clients {
             out.put_string(path);
             out.put_int(marks as i32);
         }
-        out.put_buffer(Some(&held.output));
+        out.put_buffer(Some(&[self.delayed.frames_of(id), &held.output].concat()));
         out.put_int(held.parked.len() as i32);
         for waiting in &held.parked {
             let Waiting::Frame(frame, _) = waiting else { unreachable!("{waiting:?} is parked") };
@@ -140,6 +140,7 @@ impl Clients {
         (conn.session, conn.slot) = (session, sessions.renew(session, timeout_ms));
         sessions.find_mut(session).expect("it was renewed just now").owner = Some(id);
         (conn.phase, conn.timeout_ms, conn.ids) = (Phase::Open, timeout_ms, ids);
+        conn.handshake = Handshake::Answered;
         conn.says_read_only = says_read_only;
         (conn.stats.received, conn.stats.sent) = (received.max(0) as u64, sent.max(0) as u64);
         watches.iter().for_each(|(path, marks)| self.watches.add(id, path, *marks as u32));

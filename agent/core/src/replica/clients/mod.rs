@@ -16,6 +16,9 @@ mod write;
 mod commit;
 mod local;
 mod throttle;
+mod lease;
+mod delay;
+mod stalls;
 mod hold;
 mod kept;
 
@@ -62,6 +65,9 @@ pub struct Clients {
     service: Service,
     /// Only while the service is off.
     hold: Option<Box<hold::Hold>>,
+    lease: lease::ServerLease,
+    delayed: delay::DelayedConnections,
+    stall: stalls::StallDetector,
     conns: Conns,
     watches: WatchTable,
     /// Empty while the service is off.
@@ -85,6 +91,9 @@ impl Clients {
         Clients {
             service: if config.ensemble.is_none() { Service::Full } else { OFF },
             hold: None,
+            lease: lease::ServerLease::new(false, now.mono_ms),
+            delayed: delay::DelayedConnections::default(),
+            stall: stalls::StallDetector::default(),
             conns: Conns::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessions::new(config.tick_ms, now),
@@ -181,6 +190,7 @@ impl Clients {
         self.read_only_at_ms()
             .min(expiry_ms)
             .min(hold_ms)
+            .min(self.delayed.deadline_ms())
             .min(locals.reading_due_ms().unwrap_or(i64::MAX))
     }
 
@@ -215,6 +225,7 @@ impl Clients {
     ) {
         let Some(conn) = self.conns.remove(id) else { return };
         self.watches.drop_conn(id);
+        self.delayed.take_frames(id);
         self.hold.iter_mut().for_each(|hold| hold.forget(id));
         if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
             session.was_here |= session.owner.take_if(|owner| *owner == id).is_some();

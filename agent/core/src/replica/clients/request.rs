@@ -10,7 +10,7 @@ use zk_wire::{Code, Op, Zxid, frame};
 use super::Clients;
 use super::upstream::Upstream;
 use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase, SessionScope, Waiting, letters};
+use crate::conn::{Conn, Handshake, Phase, SessionScope, Waiting, letters};
 use crate::effect::Effect;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
@@ -119,6 +119,7 @@ impl Clients {
             return self.reject(cx, id, Cause::Malformed, "it does not wait for its SASL token");
         }
         conn.stats.received += 1;
+        conn.lease.heard_ms = cx.now.mono_ms;
         if self.hold.is_some() {
             return self.on_frame_in_hold(cx, pipeline, up, id, bytes);
         }
@@ -413,8 +414,12 @@ impl Clients {
 
     /// The shell holds back a client's requests, so its silence means nothing.
     pub fn on_unread(&mut self, pipeline: &mut Pipeline, id: ConnId) {
-        if self.conns.get(id).is_some_and(|conn| matches!(conn.phase, Phase::Open | Phase::Listing))
-        {
+        let has_session = |conn: &Conn| match conn.phase {
+            Phase::Open | Phase::Listing => true,
+            Phase::Opening => conn.handshake != Handshake::Pending,
+            Phase::Fresh | Phase::Ending | Phase::Closing => false,
+        };
+        if self.conns.get(id).is_some_and(has_session) {
             self.touch(pipeline, id);
         }
     }

@@ -21,6 +21,17 @@ pub trait Upstream: Sequencer {
     /// On a learner: asks the leader whether the session of a returning client is alive.
     fn revalidate(&mut self, _: &mut Cx, _: Client, _session: i64, _timeout_ms: i32) {}
 
+    /// On a learner: reports active sessions with their timeouts, and sends a sync to confirm that.
+    fn report_and_sync(&mut self, _: &mut Cx, _active: Vec<(i64, i32)>) {}
+
+    /// On a leader: the last time at which a quorum is known to have followed it.
+    fn quorum_confirmed_ms(&self, _now_ms: i64) -> Option<i64> {
+        None
+    }
+
+    /// On a leader: pings the followers to advance that time, unless it already waits for answers.
+    fn ping_quorum(&mut self, _: &mut Cx, _: &Pipeline) {}
+
     /// On a learner: the next forwarded write that the leader has refused without a txn of its own.
     fn next_refused(&mut self, _applied: Zxid) -> Option<(Request, Zxid, Code)> {
         None

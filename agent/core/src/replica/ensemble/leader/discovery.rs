@@ -369,6 +369,7 @@ impl Leader {
         if !host.cx.config.leader_serves {
             host.clients.close_held(&mut host.cx, "this server leads, and leaderServes is off");
         }
+        host.clients.begin_lease(&host.cx, true);
         host.clients.on_confirmed(&mut host.cx, history_end);
         Ok(())
     }

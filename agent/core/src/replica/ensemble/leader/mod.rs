@@ -199,11 +199,11 @@ impl Leader {
         self.learners.insert(peer, Follower::new(self.clock.tick() + ticks, now_ms));
     }
 
-    /// Gives a learner `syncLimit` ticks from now, if it has less.
+    /// Gives a learner `syncLimit` ticks from now. Until it serves, it keeps the rest of `initLimit`.
     fn extend_time(&mut self, limits: Limits, peer: PeerId) {
         let due = self.clock.tick() + limits.sync_ms / limits.tick_ms;
         let follower = self.follower(peer);
-        follower.tick_due = follower.tick_due.max(due);
+        follower.tick_due = if follower.serves() { due } else { follower.tick_due.max(due) };
     }
 
     fn drop_learner(&mut self, host: &mut Host, peer: PeerId, why: &str) {

@@ -96,6 +96,7 @@ impl Leader {
                 self.check_disk(host)?;
                 self.ping(&mut host.cx, host.pipeline, |f| f.supports(extension::PINGS));
                 self.send_confirmations(host);
+                self.renew_revalidating_sessions(host);
                 self.agree_on_id(host);
                 self.warn_of_empty_quorum(host);
                 self.follow_edits(host);

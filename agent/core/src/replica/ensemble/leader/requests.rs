@@ -185,7 +185,7 @@ impl Leader {
     }
 
     /// The newest round of pings that a quorum has answered.
-    fn confirmed_round(&self, peers: &Peers) -> u64 {
+    pub(super) fn confirmed_round(&self, peers: &Peers) -> u64 {
         if bugs::on(Bug::SyncUnconfirmed) {
             return self.round + 1;
         }

@@ -32,7 +32,7 @@ impl Leader {
     }
 
     /// When the newest ping was sent that a quorum has answered. No other leader has served before that.
-    fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
+    pub(super) fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
         let newest = self.reached_by_quorum(&peers.electorate(), now_ms, |f| f.answered_ms);
         newest.map_or(self.last_confirmed_ms, |ms| ms.max(self.last_confirmed_ms))
     }
@@ -41,7 +41,8 @@ impl Leader {
     /// that learner's report of active sessions.
     pub(super) fn send_confirmations(&mut self, host: &mut Host) {
         self.last_confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
-        let holds = |f: &Follower| self.logs_resumes && f.serves() && f.supports(extension::HOLDS);
+        host.clients.on_leader_confirmed(&host.cx, self.last_confirmed_ms);
+        let holds = |f: &Follower| f.serves() && f.supports(extension::HOLDS);
         for (peer, follower) in self.learners.iter().filter(|(_, f)| holds(f)) {
             let at_ms = follower.reported.map_or(i64::MIN, |(their_ms, arrived_ms)| {
                 their_ms.saturating_sub((arrived_ms - self.last_confirmed_ms).max(0))
@@ -92,6 +93,15 @@ impl Leader {
         } else {
             self.answer_revalidate(&mut host.cx, peer, session, false);
         }
+    }
+
+    /// A client cannot ping while its handshake waits for a commit, so that time does not count.
+    pub(super) fn renew_revalidating_sessions(&self, host: &mut Host) {
+        let sessions = host.pipeline.sessions_mut();
+        let waiting =
+            self.revalidations.iter().filter_map(|waiting| sessions.find(waiting.session));
+        let waiting = waiting.map(|session| (session.id, session.timeout_ms)).collect();
+        sessions.touch_reported(waiting);
     }
 
     pub(super) fn answer_revalidations(&mut self, host: &mut Host) {

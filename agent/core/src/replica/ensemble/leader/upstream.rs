@@ -80,6 +80,16 @@ impl Upstream for Leading<'_> {
         self.leader.begin_sync(cx, pipeline, SyncFrom::Client(client));
     }
 
+    fn quorum_confirmed_ms(&self, now_ms: i64) -> Option<i64> {
+        self.leader.serves().then(|| self.leader.confirmed_ms(self.peers, now_ms))
+    }
+
+    fn ping_quorum(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
+        if self.leader.confirmed_round(self.peers) >= self.leader.round {
+            self.leader.begin_round(cx, pipeline);
+        }
+    }
+
     fn next_synced(&mut self, cx: &mut Cx, pipeline: &Pipeline) -> Option<Client> {
         self.leader.next_synced(cx, pipeline, self.peers)
     }

@@ -131,7 +131,7 @@ impl Learner {
             host.peers.save_id(&mut host.cx, id);
         }
         let mut active = Vec::new();
-        for (session, timeout_ms) in host.pipeline.sessions_mut().take_touches() {
+        for (session, timeout_ms) in host.clients.take_active_sessions(&host.cx, host.pipeline) {
             active.put_long(session);
             active.put_int(timeout_ms);
         }

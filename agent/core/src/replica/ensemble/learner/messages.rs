@@ -36,7 +36,9 @@ impl Learner {
                 host.clients.on_session_moved(&mut host.cx, host.pipeline, session);
             }
             Message::Confirmed(at_ms) => {
-                self.confirmed_ms = at_ms.min(host.now_ms()).max(self.confirmed_ms);
+                let at_ms = at_ms.min(host.now_ms());
+                self.confirmed_ms = self.confirmed_ms.max(at_ms);
+                host.clients.on_leader_confirmed(&host.cx, at_ms);
                 self.report_active(host);
             }
             Message::Compare => self.send_comparison(host),

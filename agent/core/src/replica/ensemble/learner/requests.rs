@@ -27,7 +27,7 @@ pub(super) struct Requests {
     writes: Forwarded,
     /// An Apache leader's errors without a zxid of their own, for the clients of all servers.
     refusals: VecDeque<(TxnHeader, Code)>,
-    /// `None` is the sync that ends a hold.
+    /// `None` confirms a report of active sessions, and ends a hold.
     syncs: VecDeque<Option<Client>>,
     revalidations: VecDeque<(i64, Client)>,
 }
@@ -69,6 +69,14 @@ impl Upstream for Following<'_> {
             requests.writes.push(session, request, ids.len(), body)
         };
         cx.send_peer(*peer, |out| packet::put_for(kind::REQUEST, Zxid::NONE, data, ids, out));
+    }
+
+    fn report_and_sync(&mut self, cx: &mut Cx, active: Vec<(i64, i32)>) {
+        cx.send_message(self.learner.peer, &Message::Active(cx.now.mono_ms, active));
+        let request = Request::new(None, RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
+        let mut path = Vec::new();
+        path.put_string("/");
+        self.forward(cx, request, 0, &[], &path);
     }
 
     fn leader_has_operations(&self) -> bool {
@@ -140,19 +148,16 @@ impl Learner {
     /// answered a sync.
     pub(super) fn serve_clients(&mut self, host: &mut Host) {
         self.confirmed_ms = host.now_ms();
+        host.clients.begin_lease(&host.cx, self.extensions & extension::HOLDS != 0);
         if host.clients.on_joined(&mut host.cx, host.pipeline, self.epoch) {
-            self.report_active(host);
-            let header = RequestHeader { xid: 0, op: Op::SYNC };
-            let (request, mut path) = (Request::new(None, header, host.cx.now), Vec::new());
-            path.put_string("/");
-            let mut up = Following { learner: self, peers: host.peers };
-            up.forward(&mut host.cx, request, 0, &[], &path);
+            let active = host.clients.begin_synced_report(&host.cx, host.pipeline);
+            Following { learner: self, peers: host.peers }.report_and_sync(&mut host.cx, active);
         }
     }
 
     pub(super) fn report_active(&self, host: &mut Host) {
-        let active = Message::Active(host.now_ms(), host.pipeline.sessions_mut().take_touches());
-        host.cx.send_message(self.peer, &active);
+        let active = host.clients.take_active_sessions(&host.cx, host.pipeline);
+        host.cx.send_message(self.peer, &Message::Active(host.now_ms(), active));
     }
 
     pub(super) fn on_synced(&mut self, host: &mut Host) {
@@ -161,7 +166,10 @@ impl Learner {
                 let up = &mut Following { learner: self, peers: host.peers };
                 host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, up, client);
             }
-            Some(None) => host.clients.on_confirmed(&mut host.cx, host.pipeline.committed()),
+            Some(None) => {
+                host.clients.on_report_synced(host.pipeline.committed());
+                host.clients.on_confirmed(&mut host.cx, host.pipeline.committed());
+            }
             None => {}
         }
     }

@@ -1,0 +1,239 @@
+//! Delays the output of connections whose lease is too short, and asks the leader to confirm it.
+//!
+//! Every step of a member ends here, so no kind of response can bypass the lease. A delayed
+//! connection is not read. It continues when its lease is renewed, or is closed in time for its
+//! client to find another server.
+
+use std::collections::BTreeMap;
+
+use zk_wire::header::xid;
+
+use super::Clients;
+use super::lease::trust_ms;
+use super::upstream::Upstream;
+use crate::bugs::{self, Bug};
+use crate::conn::{Conn, Phase, SessionScope};
+use crate::effect::Effect;
+use crate::ids::ConnId;
+use crate::refusal::Cause;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::{Duty, Pipeline};
+use crate::zab::extension::HUNG_MS;
+
+/// The delayed bytes of all connections together. A connection that needs more is closed.
+const DELAYED_BYTES_MAX: usize = 64 << 20;
+/// The interval at which delayed connections are checked when no confirmation arrives, in ms.
+const CHECK_MS: i64 = 50;
+/// The shortest wait for a confirmation, in ms. After a stall of this process the last one is old.
+const WAIT_MS_MIN: i64 = 300;
+const NO_CONTACT: &str = "this server has lost contact with a quorum; check the network between the \
+                          servers";
+const TOO_MANY_BYTES: &str = "too many responses are waiting for contact with a quorum";
+
+#[derive(Debug)]
+struct DelayedOutput {
+    frames: Vec<u8>,
+    /// False while the frames are only watch events.
+    has_response: bool,
+    close_at_ms: i64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct DelayedConnections {
+    outputs: BTreeMap<ConnId, DelayedOutput>,
+    bytes: usize,
+    next_check_ms: i64,
+}
+
+impl DelayedConnections {
+    #[inline]
+    pub fn contains(&self, id: ConnId) -> bool {
+        self.outputs.contains_key(&id)
+    }
+
+    pub fn frames_of(&self, id: ConnId) -> &[u8] {
+        self.outputs.get(&id).map_or(&[], |output| &output.frames)
+    }
+
+    pub fn take_frames(&mut self, id: ConnId) -> Vec<u8> {
+        let frames = self.outputs.remove(&id).map(|output| output.frames).unwrap_or_default();
+        self.bytes -= frames.len();
+        frames
+    }
+
+    pub fn deadline_ms(&self) -> i64 {
+        if self.outputs.is_empty() { i64::MAX } else { self.next_check_ms }
+    }
+}
+
+/// Whether the frames contain anything other than watch events.
+fn has_response(mut frames: &[u8]) -> bool {
+    while let Some((length, rest)) = frames.split_first_chunk() {
+        if !rest.starts_with(&xid::NOTIFICATION.to_be_bytes()) {
+            return true;
+        }
+        frames = &rest[u32::from_be_bytes(*length) as usize..];
+    }
+    false
+}
+
+/// Whether the current leader keeps the session for as long as a response would make it trusted.
+#[inline]
+fn is_renewed(conn: &Conn, now_ms: i64) -> bool {
+    now_ms + trust_ms(conn) <= conn.lease.expires_ms || bugs::on(Bug::AnswersUnreported)
+}
+
+impl Clients {
+    /// Whether [`Clients::enforce_leases`] has work at the end of a step with these effects.
+    #[inline]
+    pub fn must_enforce_leases(&self, now_ms: i64, effects: &[Effect]) -> bool {
+        let lacks_lease = |effect: &Effect| {
+            let Effect::Send { conn, .. } = effect else { return false };
+            self.conns.get(*conn).is_some_and(|conn| {
+                conn.scope == SessionScope::Global
+                    && !(self.lease.covers(conn, now_ms) && is_renewed(conn, now_ms))
+            })
+        };
+        !self.delayed.outputs.is_empty()
+            || self.lease.is_required
+                && (self.lease.awaits_sync() || effects.iter().any(lacks_lease))
+    }
+
+    /// Delays the step's output where necessary, and sends the output that need no longer wait.
+    /// `first` is the index of the step's first effect.
+    #[cold]
+    pub fn enforce_leases(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        first: usize,
+    ) {
+        let now_ms = cx.now.mono_ms;
+        if let Some(confirmed_ms) = up.quorum_confirmed_ms(now_ms) {
+            self.lease.advance(confirmed_ms, now_ms);
+        }
+        self.finish_synced_report(cx, pipeline);
+        let delayed_before = self.delayed.outputs.len();
+        for effect in cx.effects.list.split_off(first) {
+            self.pass_or_delay(cx, pipeline, up.duty(), effect);
+        }
+        let has_new_delay = self.delayed.outputs.len() > delayed_before;
+        let is_check_due =
+            std::mem::take(&mut self.lease.has_advanced) || now_ms >= self.delayed.next_check_ms;
+        if is_check_due {
+            self.delayed.next_check_ms = now_ms + CHECK_MS;
+            self.check_delayed(cx, pipeline, up.duty());
+        }
+        if !(has_new_delay || is_check_due) || self.delayed.outputs.is_empty() || !self.are_served()
+        {
+            return;
+        }
+        if up.duty() == Duty::Leads {
+            up.ping_quorum(cx, pipeline);
+        } else if !self.lease.awaits_sync() {
+            let active = self.begin_synced_report(cx, pipeline);
+            up.report_and_sync(cx, active);
+        }
+    }
+
+    fn pass_or_delay(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, duty: Duty, effect: Effect) {
+        let (id, frames) = match &effect {
+            Effect::Send { conn, frames } => (*conn, &cx.effects.bytes[frames.clone()]),
+            Effect::Resume { conn } if self.delayed.contains(*conn) => {
+                self.conns[*conn].paused = true;
+                return;
+            }
+            _ => return cx.push(effect),
+        };
+        let is_response = has_response(frames);
+        let is_delayed = self.delayed.contains(id);
+        if self.conns[id].phase == Phase::Closing {
+            // A final response, such as the one to closeSession, makes no client trust its session.
+            let is_final = self.delayed.outputs.get(&id).is_none_or(|it| !it.frames.is_empty());
+            if is_final {
+                self.send_delayed(cx, id);
+                cx.push(effect);
+            }
+            return;
+        }
+        if !is_delayed && self.try_lease(cx, pipeline, duty, id, is_response) {
+            return cx.push(effect);
+        }
+        if self.delayed.bytes + frames.len() > DELAYED_BYTES_MAX {
+            // The empty entry drops the connection's later frames, which would follow a gap.
+            self.delayed.take_frames(id);
+            self.delayed_output(cx, id);
+            return self.reject(cx, id, Cause::Overflow, TOO_MANY_BYTES);
+        }
+        self.delayed.bytes += frames.len();
+        let output = self.delayed_output(cx, id);
+        output.frames.extend_from_slice(frames);
+        output.has_response |= is_response;
+        if !is_delayed {
+            self.conns[id].paused = true;
+            cx.push(Effect::Pause { conn: id });
+        }
+    }
+
+    fn delayed_output(&mut self, cx: &Cx, id: ConnId) -> &mut DelayedOutput {
+        // That leaves the client about a third of its timeout to reach the next leader.
+        let give_up_ms = self.lease.advanced_ms + trust_ms(&self.conns[id]).max(HUNG_MS);
+        self.delayed.outputs.entry(id).or_insert(DelayedOutput {
+            frames: Vec::new(),
+            has_response: false,
+            close_at_ms: give_up_ms.max(cx.now.mono_ms + WAIT_MS_MIN),
+        })
+    }
+
+    /// Returns whether a connection may be sent its output now. Renews its session if that is needed.
+    fn try_lease(
+        &mut self,
+        cx: &Cx,
+        pipeline: &mut Pipeline,
+        duty: Duty,
+        id: ConnId,
+        is_response: bool,
+    ) -> bool {
+        let now_ms = cx.now.mono_ms;
+        let conn = &self.conns[id];
+        if conn.scope != SessionScope::Global || !self.lease.is_required {
+            return true;
+        }
+        // A watch event alone must not keep the session of a silent client alive.
+        let needs_renewal = is_response || conn.lease.has_unconfirmed_activity();
+        if needs_renewal && !is_renewed(conn, now_ms) {
+            let is_alive = self.touch(pipeline, id);
+            if !is_alive || duty != Duty::Leads {
+                return false;
+            }
+            let conn = &mut self.conns[id];
+            conn.lease.renew(now_ms, conn.timeout_ms);
+        }
+        self.lease.covers(&self.conns[id], now_ms)
+    }
+
+    fn check_delayed(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, duty: Duty) {
+        let ids: Vec<ConnId> = self.delayed.outputs.keys().copied().collect();
+        for id in ids {
+            let DelayedOutput { has_response, close_at_ms, .. } = self.delayed.outputs[&id];
+            if self.conns[id].phase == Phase::Closing {
+                self.delayed.take_frames(id);
+            } else if self.are_served() && self.try_lease(cx, pipeline, duty, id, has_response) {
+                self.send_delayed(cx, id);
+                self.resume_if_possible(cx, pipeline, id);
+            } else if cx.now.mono_ms >= close_at_ms {
+                self.delayed.take_frames(id);
+                self.reject(cx, id, Cause::Unavailable, NO_CONTACT);
+            }
+        }
+    }
+
+    fn send_delayed(&mut self, cx: &mut Cx, id: ConnId) {
+        let frames = self.delayed.take_frames(id);
+        if !frames.is_empty() {
+            let frames = cx.encode(|out| out.extend_from_slice(&frames));
+            cx.push(Effect::Send { conn: id, frames });
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Keeps the sessions of waiting clients alive while no transaction is applied, as when a disk stalls.
+//!
+//! The time that a client waits for this server does not count against its session. A client that has
+//! no request waiting gets no such credit.
+
+use zk_wire::Zxid;
+
+use super::Clients;
+use crate::bugs::{self, Bug};
+use crate::conn::{Handshake, Phase};
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+
+/// Requests that wait through two checks at this interval count as stalled, in ms.
+const CHECK_MS: i64 = 250;
+
+#[derive(Debug, Default)]
+pub(super) struct StallDetector {
+    next_check_ms: i64,
+    /// The applied zxid at the last check, if requests were waiting then.
+    waiting_at: Option<Zxid>,
+}
+
+impl Clients {
+    /// When [`Clients::check_for_stall`] has work. `is_busy`: writes or syncs are in progress.
+    pub fn stall_deadline_ms(&self, is_busy: bool) -> i64 {
+        if is_busy || self.stall.waiting_at.is_some() { self.stall.next_check_ms } else { i64::MAX }
+    }
+
+    pub fn check_for_stall(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, is_busy: bool) {
+        if cx.now.mono_ms < self.stall.next_check_ms {
+            return;
+        }
+        self.stall.next_check_ms = cx.now.mono_ms + CHECK_MS;
+        let waiting_at = is_busy.then_some(pipeline.applied());
+        let before = std::mem::replace(&mut self.stall.waiting_at, waiting_at);
+        if !is_busy || before != waiting_at || bugs::on(Bug::WaitCounted) {
+            return;
+        }
+        for id in self.conns.ids() {
+            let Some(conn) = self.conns.get(id) else { continue };
+            if conn.phase == Phase::Opening && conn.handshake == Handshake::Accepted {
+                // A client cannot ping before this response, and its library would give the session up.
+                // Its requests still wait for the writes of its earlier connections.
+                if self.touch(pipeline, id) {
+                    self.answer_connect(cx, id, true);
+                }
+            } else if !conn.waiting.is_empty() || conn.throttled > 0 {
+                self.on_unread(pipeline, id);
+            }
+        }
+    }
+}
