@@ -139,8 +139,12 @@ impl PendingQueue {
 
     /// The txns after this zxid, oldest first. The earlier ones are not walked over.
     pub fn txns_after(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, &[u8])> + Clone {
-        let later = self.entries.range(self.entries.partition_point(|entry| entry.zxid <= zxid)..);
-        later.map(|entry| (entry.zxid, &self.bytes[entry.bytes.clone()]))
+        self.entries_after(zxid).map(|entry| (entry.zxid, &self.bytes[entry.bytes.clone()]))
+    }
+
+    /// The queue entries after this zxid, oldest first.
+    pub fn entries_after(&self, zxid: Zxid) -> impl Iterator<Item = &Pending> + Clone {
+        self.entries.range(self.entries.partition_point(|entry| entry.zxid <= zxid)..)
     }
 
     /// Whether a pending txn creates the session, and no later one closes it.

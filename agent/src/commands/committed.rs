@@ -7,6 +7,8 @@ use std::time::Duration;
 use zk_secure::tls::Client;
 use zk_wire::Zxid;
 
+use crate::disk::directory::extent::wait_until_logged;
+use crate::disk::directory::folders::Folders;
 use crate::settings::SecureSettings;
 use crate::settings::offline::Offline;
 
@@ -16,8 +18,14 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
 /// The newest txn that the server of these settings has applied, and so committed; `None` when it does
-/// not run or does not serve.
+/// not run or does not serve. Waits until that txn is in the server's log.
 pub fn committed(settings: &Offline) -> Option<Zxid> {
+    let applied = ask_for_applied(settings)?;
+    wait_until_logged(&Folders::new(&settings.data_dir, Some(&settings.log_dir)), applied);
+    Some(applied)
+}
+
+fn ask_for_applied(settings: &Offline) -> Option<Zxid> {
     let &(mut address, ref secure) = settings.port.as_ref()?;
     if address.ip().is_unspecified() {
         address.set_ip(IpAddr::V4(Ipv4Addr::LOCALHOST));

@@ -69,9 +69,10 @@ impl Replica {
         self.pipeline.writes_snapshot()
     }
 
-    /// Whether a stopping server has applied all that it has logged, or cannot do so any more.
+    /// Whether a stopping server has applied and synced all that it has logged, or no longer can.
     pub fn is_settled(&self) -> bool {
-        self.pipeline.pending().is_empty() || !self.clients.are_served()
+        self.pipeline.pending().is_empty() && self.pipeline.is_all_durable()
+            || !self.clients.are_served()
     }
 
     /// After [`Event::HandingOver`](crate::Event::HandingOver): the head of the state for the next
@@ -83,6 +84,9 @@ impl Replica {
         let contact = self.clients.contact().ok_or("no client can be held")?;
         if !self.pipeline.pending().is_empty() && !bugs::on(Bug::AdoptedAbove) {
             return Err("the last txns were not committed in time");
+        }
+        if self.pipeline.applied() > self.pipeline.durable() {
+            return Err("the last transactions did not reach the disk in time");
         }
         let mut out = Vec::new();
         out.put_boolean(self.ensemble.is_some());

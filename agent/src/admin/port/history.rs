@@ -6,6 +6,7 @@ use super::access::Caller;
 use super::shared::{Outcome, Shared, Taken};
 use super::tree::{limit, path_of};
 use crate::admin::http::{Request, Response};
+use crate::disk::directory::extent::wait_until_logged;
 use crate::history::list::{List, Query};
 use crate::history::{HistoryError, Moment, Search};
 use crate::json::Json;
@@ -30,9 +31,10 @@ pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
     let (folders, through) = shared.queries.ask(|view| {
         (view.disk.dir().folders().clone(), view.serves().then(|| view.core.tree().last_zxid()))
     })?;
-    if through.is_none() {
+    let Some(applied) = through else {
         return Err(Response::error(503, "this server does not serve; ask another member"));
-    }
+    };
+    wait_until_logged(&folders, applied);
     let began = Instant::now();
     let search = Search { folders: &folders, through, go_on: &|_| began.elapsed() < SEARCH_MAX };
     let list = List::of(search, &query).map_err(|error| match error {

@@ -37,6 +37,8 @@ pub const WAS_CUT: &str = "was-cut";
 const TITLE: &str = "zk-agent extent";
 /// How long the file lags behind the log at most, unless its disk is slow.
 const RECORD_EVERY: Duration = Duration::from_millis(20);
+/// With the usual `syncLimit`, a member whose disk stalls for longer stops serving.
+const LOG_WAIT_MAX: Duration = Duration::from_secs(15);
 const SECTOR_BYTES: usize = 512;
 /// A longer `dataLogDir` is not recorded; `move-data` must be given it.
 const PATH_BYTES_MAX: usize = 384;
@@ -99,6 +101,17 @@ impl Extent {
             lines.push_str(&format!("log_dir={dir}\n"));
         }
         sector(self.generation, &lines)
+    }
+}
+
+/// Waits until a running server's log contains `applied`, because a member may answer a write before its
+/// own disk has it. If the wait times out, reading the log reports the missing transactions.
+pub fn wait_until_logged(folders: &Folders, applied: Zxid) {
+    let began = Instant::now();
+    let lags = || matches!(Extent::load(&folders.data), Ok(Some(extent)) if extent.zxid < applied);
+    // The first zxid of an epoch belongs to no transaction.
+    while applied.counter() != 0 && lags() && began.elapsed() < LOG_WAIT_MAX {
+        std::thread::sleep(RECORD_EVERY / 2);
     }
 }
 

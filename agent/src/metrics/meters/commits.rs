@@ -116,10 +116,12 @@ impl Commits {
         }
     }
 
-    /// When a txn of this turn was logged, and when it became durable.
+    /// When a txn of this turn was logged, and when it became durable. A txn that was applied ahead
+    /// of the disk has waited only for the quorum, so both times are the same.
     pub fn times_of(&self, zxid: Zxid) -> Option<(i64, i64)> {
-        let mark = self.marks.iter().take(self.durable).find(|mark| mark.last >= zxid)?;
-        Some((mark.logged_us, mark.durable_us))
+        let (index, mark) = self.marks.iter().enumerate().find(|(_, mark)| mark.last >= zxid)?;
+        let durable_us = if index < self.durable { mark.durable_us } else { mark.logged_us };
+        Some((mark.logged_us, durable_us))
     }
 
     fn of_role(&mut self) -> Option<&mut Txns> {

@@ -16,14 +16,14 @@ use crate::session::table::ENDING_TIMEOUT_MS;
 use crate::txn::{Body, Txn};
 
 impl Clients {
-    /// Applies every txn that is committed and durable. Returns false if no txn was pending.
+    /// Applies the committed txns. Returns false if no txn was pending.
     pub fn apply_committed(
         &mut self,
         cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
     ) -> bool {
-        let Some(mut batch) = pipeline.begin_batch() else { return false };
+        let Some(mut batch) = pipeline.begin_batch(cx, up.duty()) else { return false };
         let (mut duty, mut body) = (up.duty(), std::mem::take(&mut self.scratch));
         let is_held = self.are_held();
         if is_held && duty == Duty::CatchesUp {

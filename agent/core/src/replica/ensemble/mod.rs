@@ -15,6 +15,7 @@ mod leader;
 mod learner;
 mod role;
 
+use crate::bugs::{self, Bug};
 use crate::config::{Config, EnsembleConfig};
 use crate::event::Event;
 use crate::history::History;
@@ -87,7 +88,12 @@ impl Ensemble {
         host.peers.members.save_if_changed(&mut host.cx);
         let result = self.role.on_event(host, event);
         if host.clients.are_served() {
-            host.peers.custody.on_served(host.peers.history.last());
+            // A floor above the log would look like lost data after a power loss.
+            let mut served = host.peers.history.last();
+            if !bugs::on(Bug::FloorAheadOfLog) {
+                served = served.min(host.pipeline.durable());
+            }
+            host.peers.custody.on_served(served);
         }
         role::warn_if_change_lasts(host);
         self.role.leave_if_asked(host, result);

@@ -57,16 +57,19 @@ pub struct Batch {
 }
 
 impl Pipeline {
-    /// Begins to apply the txns that are committed and durable; `None` if no txn is pending.
-    pub fn begin_batch(&mut self) -> Option<Batch> {
+    /// Begins to apply the committed txns; `None` if no txn is pending.
+    pub fn begin_batch(&mut self, cx: &Cx, duty: Duty) -> Option<Batch> {
         if self.pending.is_empty() {
             return None;
         }
-        Some(Batch { bytes: self.pending.take_bytes(), through: self.applicable(), warmed: 0 })
-    }
-
-    fn applicable(&self) -> Zxid {
-        self.committed.min(if bugs::on(Bug::Zk4882) { self.logged } else { self.durable })
+        let through = if self.committed <= self.durable {
+            self.committed
+        } else if matches!(duty, Duty::Leads | Duty::Follows) && !bugs::on(Bug::WaitsForOwnDisk) {
+            self.advance_past_disk(cx)
+        } else {
+            self.durable
+        };
+        Some(Batch { bytes: self.pending.take_bytes(), through, warmed: 0 })
     }
 
     /// The batch's next txn, which must be applied now.

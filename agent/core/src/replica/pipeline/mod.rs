@@ -1,12 +1,13 @@
 //! The commit pipeline: the tree, the sessions, and the txns on their way to them.
 //!
-//! A txn is logged, then becomes durable and committed in either order, and is then applied. The
-//! pipeline knows nothing of connections or peers.
+//! A txn is logged, then becomes durable and committed in either order. It is applied once it is
+//! committed, within the limits of `ahead.rs`. The pipeline knows nothing of connections or peers.
 
 mod sequencer;
 mod authors;
 mod write;
 mod ending;
+mod ahead;
 mod apply;
 mod snapshots;
 mod reaper;
@@ -32,7 +33,7 @@ pub use apply::{Change, Watchers};
 pub use sequencer::{Duty, Sequencer};
 pub use write::Write;
 
-/// The replicated state. Always: applied ≤ durable ≤ logged, and applied ≤ committed.
+/// The replicated state. Always: durable ≤ logged, and applied ≤ committed.
 #[derive(Debug)]
 pub struct Pipeline {
     /// The applied state; its last zxid is the last applied one.
@@ -52,6 +53,7 @@ pub struct Pipeline {
     durable: Zxid,
     /// All txns through this one are on the disks of a quorum. It falls only when the state is replaced.
     committed: Zxid,
+    ahead: ahead::AheadOfDisk,
     /// While false, this server makes no txns.
     disk_has_room: bool,
     /// The tree's digest at regular zxids, oldest first.
@@ -99,6 +101,7 @@ impl Pipeline {
             logged: last,
             durable: last,
             committed: last,
+            ahead: ahead::AheadOfDisk::default(),
             disk_has_room: true,
             digests: VecDeque::new(),
             mismatch_logged: false,
@@ -116,7 +119,7 @@ impl Pipeline {
     pub fn check(&self) {
         let (applied, idle) = (self.applied(), self.pending.is_empty());
         assert!(self.durable <= self.logged, "durable before it was logged: {:?}", self.durable);
-        assert!(applied <= self.durable, "applied before it was durable: {applied:?}");
+        assert!(applied <= self.committed, "applied before it was committed: {applied:?}");
         assert!(!idle || self.outstanding.is_empty(), "changes are outstanding without a txn");
         assert!(!idle || applied == self.logged, "logged txns are neither applied nor pending");
     }
@@ -187,6 +190,7 @@ impl Pipeline {
         assert!(zxid >= self.durable, "the log went back to {zxid:?} from {:?}", self.durable);
         assert!(zxid <= self.logged, "durable before it was logged: {zxid:?}");
         self.durable = zxid;
+        self.ahead.on_durable(zxid);
     }
 
     pub fn on_disk_space(&mut self, cx: &mut Cx, available: bool) {
@@ -220,8 +224,9 @@ impl Pipeline {
         self.snapshots.count(txn.len());
     }
 
-    /// A leader's epoch begins at this zxid, which no txn has. All earlier txns are applied.
+    /// A leader's epoch begins at this zxid, which no txn has. All earlier txns are applied and durable.
     pub fn begin_epoch(&mut self, first: Zxid) {
+        assert!(self.applied() <= self.durable, "epoch {first} begins ahead of the disk");
         (self.logged, self.durable, self.committed) = (self.logged.max(first), first, first);
         self.tree.applied(first);
     }
@@ -249,6 +254,7 @@ impl Pipeline {
         self.outstanding = Outstanding::default();
         self.sessions.disown();
         self.closed_early.clear();
+        self.snapshots.waits_for_log = false;
         self.ending = ending::Ending::default();
     }
 

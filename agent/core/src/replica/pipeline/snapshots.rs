@@ -3,6 +3,7 @@
 use zk_wire::Zxid;
 
 use super::Pipeline;
+use crate::bugs::{self, Bug};
 use crate::config::Config;
 use crate::effect::{Effect, Level};
 use crate::hash::Rng;
@@ -41,6 +42,8 @@ enum Running {
 #[derive(Debug)]
 pub(super) struct Snapshots {
     running: Running,
+    /// The next snapshot begins as soon as the log has caught up with the tree.
+    pub waits_for_log: bool,
     /// The zxid of the last snapshot that was written.
     last: Zxid,
     /// Txns that were logged since the last snapshot began, and their bytes.
@@ -60,6 +63,7 @@ impl Snapshots {
         let (logged, limits) = ((replayed, 0), draw_limits(config, &mut rng));
         Snapshots {
             running: Running::None,
+            waits_for_log: false,
             last: Zxid::NONE,
             logged,
             limits,
@@ -98,6 +102,11 @@ impl Pipeline {
     pub fn is_snapshot_due(&self) -> bool {
         let Snapshots { logged, limits, retry_at_ms, .. } = self.snapshots;
         (logged.0 > limits.0 || logged.1 > limits.1) && retry_at_ms.is_none()
+            || self.snapshot_waits_for_log()
+    }
+
+    pub(super) fn snapshot_waits_for_log(&self) -> bool {
+        self.snapshots.waits_for_log
     }
 
     pub fn has_long_log(&self) -> bool {
@@ -107,7 +116,7 @@ impl Pipeline {
     }
 
     pub fn writes_snapshot(&self) -> bool {
-        self.snapshots.running == Running::ToDisk
+        self.snapshots.running == Running::ToDisk || self.snapshot_waits_for_log()
     }
 
     pub fn end_snapshot_pause(&mut self, now: Now) {
@@ -115,8 +124,15 @@ impl Pipeline {
     }
 
     /// Begins a snapshot of the applied state, unless one runs or nothing has changed.
+    ///
+    /// A snapshot ahead of the log would leave a gap in the log after a power loss. So if the tree is
+    /// ahead, it stops there, and the snapshot stays due until the disk has caught up.
     pub fn begin_snapshot_if_idle(&mut self, cx: &mut Cx) {
-        if self.snapshots.running == Running::None && self.snapshots.last != self.applied() {
+        let is_useful =
+            self.snapshots.running == Running::None && self.snapshots.last != self.applied();
+        let is_ahead = self.applied() > self.durable && !bugs::on(Bug::Zk4882);
+        self.snapshots.waits_for_log = is_useful && is_ahead;
+        if is_useful && !is_ahead {
             self.begin_snapshot(cx, Running::ToDisk);
         }
     }

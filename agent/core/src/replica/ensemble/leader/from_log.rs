@@ -25,7 +25,8 @@ const SHORT_LOG_FACTOR: u64 = 5;
 impl Leader {
     /// Asks for the piece after a learner's position.
     pub(super) fn read_log(&mut self, host: &mut Host, peer: PeerId, stage: Stage) {
-        let (after, through) = (self.learners[&peer].position, host.pipeline.applied());
+        let after = self.learners[&peer].position;
+        let through = host.pipeline.applied().min(host.pipeline.durable());
         self.move_to(host.peers, peer, stage, after);
         host.cx.push(Effect::ReadLog { peer, after, through, bytes_max: PIECE_BYTES });
     }

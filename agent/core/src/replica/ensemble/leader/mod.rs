@@ -229,7 +229,10 @@ impl Leader {
     /// Time has passed, or the disk or the network has finished something.
     pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
         match *event {
-            Event::Durable { .. } => return self.commit(host),
+            Event::Durable { .. } => {
+                self.commit(host)?;
+                self.continue_rollover(host);
+            }
             Event::Tick => return self.on_tick(host),
             Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(host),
             Event::EpochsSaved { .. } => return self.on_epochs_saved(host),

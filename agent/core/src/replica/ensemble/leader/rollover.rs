@@ -110,8 +110,9 @@ impl Leader {
         let (epoch, last) = (rollover.epoch, rollover.last);
         let has_quorum = host.peers.electorate().is_quorum(&rollover.done);
         let mut followers = self.learners.values().filter(|f| f.acknowledges());
+        let is_drained = host.pipeline.applied() == last && host.pipeline.durable() == last;
         let (step, current) = match rollover.step {
-            Step::Draining if host.pipeline.applied() == last && followers.all(|f| f.has(last)) => {
+            Step::Draining if is_drained && followers.all(|f| f.has(last)) => {
                 (Step::Promising, host.peers.epochs.saved.current)
             }
             Step::Promised if has_quorum => {
