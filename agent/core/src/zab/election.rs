@@ -18,6 +18,9 @@ const NON_VOTERS_MAX: usize = 64;
 /// The wait doubles up to this, in ms. Apache's servers go up to a minute.
 const RESEND_MS_MAX: i64 = 2_000;
 
+/// How long a withdrawn server waits for another candidate, in ms. Every voter repeats its vote sooner.
+const WITHDRAWN_MS: i64 = RESEND_MS_MAX + 500;
+
 /// The state that a server reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -164,6 +167,8 @@ pub struct Election {
     heard_since: bool,
     /// This server has voted for the leader of this election, or could have.
     trusted: bool,
+    /// Until this time the server is no candidate: see [`Election::withdraw`].
+    withdrawn_until_ms: Option<i64>,
 }
 
 impl Election {
@@ -187,6 +192,7 @@ impl Election {
             settle_ms,
             heard_since: false,
             trusted: false,
+            withdrawn_until_ms: None,
         }
     }
 
@@ -215,7 +221,15 @@ impl Election {
         self.trusted = false;
         self.stood.retain(|_, vote| !vote.is_for_non_voter(electorate));
         self.own = self.own_vote(electorate);
+        // An abstention in epoch 0 would make voters with empty disks believe that this one is empty too.
+        let hides_data = self.own.epoch == 0 && self.own.zxid != Zxid::ZERO;
+        if self.own.leader != self.me || self.abstains() || hides_data {
+            self.withdrawn_until_ms = None;
+        }
         self.proposal = Vote { round: self.round, ..self.own };
+        if self.withdrawn_until_ms.is_some() {
+            self.proposal.zxid = Zxid::NONE;
+        }
         self.received.clear();
         self.outside.clear();
         self.answered.clear();
@@ -229,6 +243,36 @@ impl Election {
         if candidate.is_some() && Election::agreed(&self.received, &mine, electorate) {
             self.settle_at_ms = Some(now_ms);
         }
+    }
+
+    /// Keeps this server from winning the next election, because the others seem unable to connect to it.
+    ///
+    /// It abstains until it hears of another candidate that is at least as current as itself, and then
+    /// votes for that one. If there is none, it becomes a candidate again after a short time.
+    pub fn withdraw(&mut self, now_ms: i64) {
+        self.withdrawn_until_ms = Some(now_ms + WITHDRAWN_MS);
+    }
+
+    /// Whether a withdrawn server may support this vote without putting its own transactions at risk.
+    fn may_replace_own(&self, vote: &Vote, electorate: &Electorate<'_>) -> bool {
+        let is_current = (vote.epoch, vote.zxid) >= (self.own.epoch, self.own.zxid);
+        vote.leader != self.me
+            && vote.zxid != Zxid::NONE
+            && electorate.is_voter(vote.leader)
+            && electorate.weight(vote.leader) != 0
+            && is_current
+    }
+
+    /// Ends a withdrawal with this vote, in a round that its other supporters accept.
+    fn end_withdrawal(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
+        self.withdrawn_until_ms = None;
+        self.round = self.round.max(vote.round);
+        self.propose(Vote { round: self.round, ..vote }, out);
+    }
+
+    /// Whether the sender has begun a later election than the one that gave this server its role.
+    pub fn is_of_later_election(&self, heard: &Heard) -> bool {
+        heard.state == State::Looking && heard.vote.round > self.round
     }
 
     /// The vote to begin with.
@@ -305,6 +349,10 @@ impl Election {
             return self.settle(self.proposal, out);
         }
         if now_ms >= self.resend_at_ms {
+            if self.withdrawn_until_ms.is_some_and(|until_ms| now_ms >= until_ms) {
+                // A new round makes the others repeat the votes that were ignored meanwhile.
+                self.end_withdrawal(Vote { round: self.round.wrapping_add(1), ..self.own }, out);
+            }
             if !std::mem::take(&mut self.heard_since) {
                 out.push(ElectionAction::Redial);
             }
@@ -338,6 +386,7 @@ impl Election {
         self.current = Vote { round: self.round, ..vote };
         self.settle_at_ms = None;
         self.resend_at_ms = i64::MAX;
+        self.withdrawn_until_ms = None;
         // An observer corrects this by `observe`.
         let leads = vote.leader == self.me;
         self.state = if leads { State::Leading } else { State::Following };
@@ -386,6 +435,12 @@ impl Election {
         let repairs = heard.vote.zxid == Zxid::NONE && heard.vote.epoch > 0;
         if heard.state == State::Looking && !heard.vote.is_for_non_voter(electorate) && !repairs {
             self.note(&heard, electorate, out);
+        }
+        if heard.state == State::Looking && self.withdrawn_until_ms.is_some() {
+            if !self.may_replace_own(&heard.vote, electorate) {
+                return;
+            }
+            self.end_withdrawal(heard.vote, out);
         }
         if heard.state == State::Looking && heard.vote.round < self.round {
             if heard.from != self.me {

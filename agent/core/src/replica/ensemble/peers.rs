@@ -61,6 +61,8 @@ pub struct Attempts {
     pub hangups: u32,
     /// How often this server has given up leading because a voter left, since it last served.
     pub desertions: u32,
+    /// Elections that it has won since it last served, after which no quorum connected to it.
+    pub unreached: u32,
     /// When it left its role without a warning, until it serves again or has warned.
     pub left_ms: Option<i64>,
     /// The leader whose database is being written.

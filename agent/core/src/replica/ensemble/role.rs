@@ -284,7 +284,9 @@ impl Role {
                     return Ok(());
                 }
             }
-            Role::Leading(_) | Role::Learning(_) => {}
+            _ if !voting.election.is_of_later_election(&heard) => {}
+            Role::Leading(leader) => leader.on_later_election(now.mono_ms, members.known(), from),
+            Role::Learning(learner) => learner.on_later_election(from)?,
         }
         let elected = voting.with_election(cx, members.known(), |election, out| {
             election.on_heard(now.mono_ms, heard, &members.known().electorate(), out);

@@ -18,8 +18,11 @@ use crate::zab::extension;
 use crate::zab::message::read_claim;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
-/// How long a leader waits for its first learner, in ms: the others may have elected another server.
-const ALONE_MS: i64 = 2_000;
+/// How long a new leader waits for the next voter to connect, in ms. The others may have elected another
+/// server. The wait doubles with each failure in a row, up to `initLimit`, so slow connections succeed.
+const CONNECT_MS: i64 = 2_000;
+/// After this many such failures the server withdraws from the next election.
+const UNREACHED_MAX: u32 = 2;
 /// How long a leader that does not serve yet waits for another voter after one that it needs has left, in
 /// ms. A server that is looking follows no leader without a quorum, so this one may block the election.
 /// The wait doubles each time, or a voter that always leaves could keep a slow one from ever joining.
@@ -70,6 +73,10 @@ impl Quorums {
     }
 }
 
+fn connect_wait_ms(host: &Host) -> i64 {
+    (CONNECT_MS << host.peers.attempts.unreached.min(16)).min(host.peers.limits.init_ms)
+}
+
 fn epoch_after(accepted: i64) -> i64 {
     if bugs::on(Bug::EpochReused) { accepted.max(1) } else { accepted + 1 }
 }
@@ -95,7 +102,7 @@ impl Leader {
         Leader {
             me,
             phase: Phase::Discovery,
-            phase_due_ms: now_ms + host.peers.limits.init_ms.min(ALONE_MS),
+            phase_due_ms: now_ms + connect_wait_ms(host),
             deserted_due_ms: None,
             epoch: epoch_after(if counts { known.max(listed) } else { known }),
             quorums: Quorums { own, elected_ms: now_ms, reported, covered, ..Quorums::default() },
@@ -139,8 +146,32 @@ impl Leader {
         host.peers.electorate().is_quorum(&self.with_leader(|f| f.stage > Stage::Connected))
     }
 
+    /// Server `sid` has begun another election. A voter will not connect then unless a quorum has.
+    pub fn on_later_election(&mut self, now_ms: i64, known: &Known, sid: Sid) {
+        if self.phase == Phase::Discovery && known.electorate().counts(sid) {
+            self.phase_due_ms = self.phase_due_ms.min(now_ms + CONNECT_MS);
+        }
+    }
+
+    pub(super) fn on_phase_timeout(&self, host: &mut Host) -> RoleResult {
+        if self.phase != Phase::Discovery {
+            return leave(self.why_no_quorum(host));
+        }
+        host.peers.attempts.unreached += 1;
+        if host.peers.attempts.unreached < UNREACHED_MAX || bugs::on(Bug::UnreachableWins) {
+            return leave("this server was elected, but no quorum connected to it in time");
+        }
+        host.peers.voting.election.withdraw(host.cx.now.mono_ms);
+        let missing = Vec::from_iter(&host.peers.known().voters() - &self.quorums.reported);
+        leave(format!(
+            "this server was elected again, but servers {missing:?} did not connect to its quorum \
+             port; check its address, DNS name and firewall; meanwhile it votes only for another \
+             server that has all of its transactions"
+        ))
+    }
+
     /// The reason for giving up when the time of a phase is over.
-    pub(super) fn why_no_quorum(&self, host: &Host) -> String {
+    fn why_no_quorum(&self, host: &Host) -> String {
         let why = format!("no quorum within initLimit, in phase {:?}", self.phase);
         let (awaited, empty) =
             (self.quorums.awaited(host.peers.known()), &self.quorums.without_epoch);
@@ -160,6 +191,7 @@ impl Leader {
         match self.phase {
             Phase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
                 self.enter(host, Phase::Promising);
+                host.peers.attempts.unreached = 0;
                 let peers = &mut *host.peers;
                 peers.members.give_version(&mut host.cx, &mut peers.voting, first_zxid(epoch));
                 host.save_epochs(epoch, host.peers.epochs.saved.current);
@@ -284,6 +316,10 @@ impl Leader {
             self.epoch = self.epoch.max(epoch_after(accepted));
             if self.quorums.reported.insert(if is_voter { sid } else { -1 }) {
                 self.phase_due_ms = self.quorums.elected_ms + host.peers.limits.init_ms;
+                if !bugs::on(Bug::MinorityLeaderWaits) {
+                    self.phase_due_ms =
+                        self.phase_due_ms.min(host.now_ms() + connect_wait_ms(host));
+                }
             }
         }
         // This learner cannot follow the present epoch. If no rollover is possible, a voter causes an

@@ -108,7 +108,7 @@ impl Leader {
         }
         self.on_rollover_tick(host)?;
         if now_ms >= self.phase_due_ms {
-            return leave(self.why_no_quorum(host));
+            return self.on_phase_timeout(host);
         }
         if self.deserted_due_ms.is_some_and(|due_ms| now_ms >= due_ms) {
             host.peers.attempts.desertions += 1;

@@ -283,6 +283,7 @@ impl Learner {
         self.restart_timeout(host);
         self.ack_leader(host);
         (host.peers.attempts.pause_ms, host.peers.attempts.desertions) = (0, 0);
+        host.peers.attempts.unreached = 0;
         host.peers.voting.election.established(self.epoch);
         host.pipeline.compare_from(first_zxid(self.epoch));
         self.send_file(host);

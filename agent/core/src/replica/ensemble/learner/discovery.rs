@@ -131,6 +131,15 @@ impl Learner {
         Ok(())
     }
 
+    /// Server `sid` has begun another election. If that is the leader, it is useless to wait for it.
+    pub fn on_later_election(&self, sid: Sid) -> RoleResult {
+        let is_connecting = matches!(self.phase, Phase::Dialing | Phase::Introduced);
+        if is_connecting && sid == self.leader && !self.dialing.designated {
+            return leave_routinely("the elected leader has begun another election");
+        }
+        Ok(())
+    }
+
     pub fn on_leader_gone(&mut self, host: &mut Host) -> RoleResult {
         let hung_up = matches!(self.phase, Phase::Introduced);
         let may_come = matches!(self.phase, Phase::Dialing) || (hung_up && self.dialing.designated);
