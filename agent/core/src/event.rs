@@ -122,6 +122,11 @@ pub enum Event<'a> {
         /// What to do.
         order: &'a Order,
     },
+    /// An operator ends a session. Its client cannot prevent that by connecting again.
+    EndSession {
+        /// A global session, or a local one of this server.
+        session: i64,
+    },
     /// The file of settings was read again.
     FileRead {
         /// Its list.

@@ -16,6 +16,8 @@ use crate::net::{Clients, Peers};
 pub enum Order {
     /// Takes a snapshot, unless one runs.
     Snapshot,
+    /// End the session with this id.
+    EndSession(i64),
     /// Replaces the state of a standalone server. The same state is in the file `received`.
     Restore(Box<Recovered>),
     /// Passes an order with this number to the leader.

@@ -201,6 +201,11 @@ impl Server {
                 self.disk.submit();
                 self.flush_peers();
             }
+            Some(Order::EndSession(session)) => {
+                self.step(Event::EndSession { session });
+                self.disk.submit();
+                self.flush_peers();
+            }
             Some(Order::Restore(state)) => self.restore(*state),
             Some(Order::Admit(socket, peer, certificate, is_super)) => {
                 let arrival = (socket, peer, PortKind::Plain);

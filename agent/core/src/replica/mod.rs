@@ -85,6 +85,9 @@ impl Replica {
             Event::ClientClosed { conn } => {
                 with_role(ensemble, |up| clients.on_closed(cx, pipeline, up, conn));
             }
+            Event::EndSession { session } => {
+                with_role(ensemble, |up| clients.end_session(cx, pipeline, up, session));
+            }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
             Event::SettingsRead { hold_ms, logs_authors } => {

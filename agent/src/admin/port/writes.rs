@@ -6,9 +6,10 @@
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
+use zk_core::Replica;
+use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
 use zk_wire::{Acl, Code, Op, Reader, frame, path};
@@ -28,8 +29,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Bytes of a reply at most: a header, and a path or a stat.
 const REPLY_BYTES_MAX: u32 = 64 << 10;
 
-/// How often a session is taken from a client that takes it back.
-const ATTEMPTS_MAX: usize = 5;
+/// The request to end a session is repeated at this interval, because it may be lost with a leader.
+const END_AGAIN_AFTER: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_millis(10);
+const NO_QUORUM: &str = "this server has no quorum, and changes nothing";
 
 /// `name`: `create`, `set` or `delete`.
 pub fn change(
@@ -66,13 +69,12 @@ pub fn change(
         Op::SET_DATA => encode_set_data(&mut record, &path, Some(&data), version),
         _ => encode_path_int(&mut record, &path, version),
     }
-    let code = call(&mut connect(shared, caller, caller.origin.is_socket)?, caller, op, &record)
-        .map_err(|error| {
-            Response::error(
-                503,
-                format!("the server did not answer ({error}); look whether the change was made"),
-            )
-        })?;
+    let code = call(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {
+        Response::error(
+            503,
+            format!("the server did not answer ({error}); look whether the change was made"),
+        )
+    })?;
     let (status, reason) = match code {
         Code::OK => return Ok(object! {}),
         Code::NO_AUTH => (403, "the ACL does not permit that; log in".to_owned()),
@@ -85,54 +87,50 @@ pub fn change(
     Err(Response::error(status, format!("{path}: {reason}")))
 }
 
-/// Takes a session over and closes it, which works through any member.
+/// Ends a session through any member, and waits until this server has applied that.
 pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     let id = id_of(request)?;
-    let (mut why, mut is_taken) = (String::new(), false);
-    for _ in 0..ATTEMPTS_MAX {
-        match close(&mut connect(shared, caller, true)?, id, &mut is_taken) {
-            Ok(None) if !is_taken => {
-                return Err(Response::error(
-                    404,
-                    format!(
-                        "there is no session {id:#x}; it has ended, or is a local session of another member"
-                    ),
-                ));
-            }
-            Ok(None | Some(Code::OK)) => {
-                let login = caller.login.as_deref().and_then(|login| login.split(':').next());
-                let user = login.or(caller.origin.certificate.as_deref()).unwrap_or_default();
-                let by = caller.origin.address.ip();
-                log::warn!("admin: session_ended session={id:#x} by={by} user={user:?}");
-                return Ok(object! { "id": Json::hex(id) });
-            }
-            Ok(Some(code)) => why = code.to_string(),
-            Err(error) => why = error.to_string(),
+    let exists = move |core: &Replica| {
+        core.knows_session(id) || core.sessions_from(true, id).next().is_some_and(|it| it.id == id)
+    };
+    let (serves, is_known) = shared.queries.ask(move |view| (view.serves(), exists(view.core)))?;
+    if !serves {
+        return Err(Response::error(503, NO_QUORUM));
+    }
+    if !is_known {
+        let reason = format!(
+            "there is no session {id:#x}; it has ended, or is a local session of another member"
+        );
+        return Err(Response::error(404, reason));
+    }
+    let began = Instant::now();
+    let mut next_order = began;
+    while shared.queries.ask(move |view| !view.serves() || exists(view.core))? {
+        if began.elapsed() > PATIENCE {
+            let reason =
+                format!("session {id:#x} may still exist; check `zkctl health` and try again");
+            return Err(Response::error(503, reason));
         }
+        if Instant::now() >= next_order {
+            next_order += END_AGAIN_AFTER;
+            shared.queries.ask(move |view| view.order = Some(Order::EndSession(id)))?;
+        }
+        std::thread::sleep(POLL_EVERY);
     }
-    Err(Response::error(503, format!("session {id:#x} may still exist ({why}); try again")))
+    let login = caller.login.as_deref().and_then(|login| login.split(':').next());
+    let user = login.or(caller.origin.certificate.as_deref()).unwrap_or_default();
+    let by = caller.origin.address.ip();
+    log::warn!("admin: session_ended session={id:#x} by={by} user={user:?}");
+    Ok(object! { "id": Json::hex(id) })
 }
 
-/// `None` if the session does not exist. Sets `is_taken` once it is known to exist.
-fn close(socket: &mut UnixStream, id: i64, is_taken: &mut bool) -> io::Result<Option<Code>> {
-    let reply = exchange(socket, |out| hello(id, &session_password(id)).encode(out))?;
-    if ConnectResponse::decode(&mut Reader::new(&reply)).map_err(io::Error::other)?.timeout_ms <= 0
-    {
-        return Ok(None);
-    }
-    *is_taken = true;
-    let reply =
-        exchange(socket, |out| RequestHeader { xid: 1, op: Op::CLOSE_SESSION }.encode(out))?;
-    Ok(Some(ReplyHeader::decode(&mut Reader::new(&reply)).map_err(io::Error::other)?.code))
-}
-
-fn hello(session_id: i64, password: &[u8]) -> ConnectRequest<'_> {
+fn hello() -> ConnectRequest<'static> {
     ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
         timeout_ms: PATIENCE.as_millis() as i32,
-        session_id,
-        password: Some(password),
+        session_id: 0,
+        password: Some(&[0; 16]),
         read_only: Some(false),
     }
 }
@@ -150,7 +148,7 @@ fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
     }
 }
 
-fn connect(shared: &Shared, caller: &Caller, is_super: bool) -> Outcome<UnixStream> {
+fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
     let failed = |error: io::Error| Response::error(503, format!("cannot open a session: {error}"));
     let (ours, theirs) = UnixStream::pair().map_err(failed)?;
     theirs.set_nonblocking(true).map_err(failed)?;
@@ -159,15 +157,15 @@ fn connect(shared: &Shared, caller: &Caller, is_super: bool) -> Outcome<UnixStre
         .map_err(failed)?;
     let theirs = mio::net::TcpStream::from_std(OwnedFd::from(theirs).into());
     let Origin { address, certificate, .. } = caller.origin.clone();
-    let order = Order::Admit(theirs, address, certificate, is_super);
+    let order = Order::Admit(theirs, address, certificate, caller.origin.is_socket);
     match shared.queries.ask(|view| (view.serves(), view.order = Some(order)).0)? {
         true => Ok(ours),
-        false => Err(Response::error(503, "this server has no quorum, and changes nothing")),
+        false => Err(Response::error(503, NO_QUORUM)),
     }
 }
 
 fn call(socket: &mut UnixStream, caller: &Caller, op: Op, record: &[u8]) -> io::Result<Code> {
-    exchange(socket, |out| hello(0, &[0; 16]).encode(out))?;
+    exchange(socket, |out| hello().encode(out))?;
     let mut request = |xid, op, record: &[u8]| {
         let reply = exchange(socket, |out| {
             RequestHeader { xid, op }.encode(out);

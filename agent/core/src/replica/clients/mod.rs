@@ -233,7 +233,7 @@ impl Clients {
         self.locals.disown(conn.session, id);
         // A closeSession that waits in the throttle takes effect although its client is gone.
         if conn.throttled > 0 && self.throttled.drop_conn(id) {
-            self.close_session_of(cx, pipeline, up, &conn);
+            self.end_session(cx, pipeline, up, conn.session);
         }
     }
 

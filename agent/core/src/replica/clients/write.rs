@@ -85,24 +85,26 @@ impl Clients {
         }
     }
 
-    /// Closes the session of a connection that is gone.
-    pub(super) fn close_session_of(
+    /// Closes a session without a client that waits for the response.
+    pub fn end_session(
         &mut self,
         cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
-        conn: &Conn,
+        session: i64,
     ) {
-        self.locals.table.remove(conn.session);
-        let alive = pipeline.sessions().find(conn.session).is_some_and(|session| !session.closing);
-        if !alive || !pipeline.disk_has_room() {
+        if let Some(owner) = self.locals.table.remove(session).and_then(|local| local.owner) {
+            self.close(cx, owner);
+        }
+        let alive = pipeline.sessions().find(session).is_some_and(|session| !session.closing);
+        if !alive || !self.are_served() || !pipeline.disk_has_room() {
             return;
         }
         if up.duty().forwards() {
             let header = RequestHeader { xid: 0, op: Op::CLOSE_SESSION };
-            up.forward(cx, Request::new(Some(conn.client), header, cx.now), conn.session, &[], &[]);
+            up.forward(cx, Request::new(None, header, cx.now), session, &[], &[]);
         } else {
-            pipeline.close_session(cx, up, conn.session);
+            pipeline.close_session(cx, up, session);
         }
     }
 
