@@ -7,6 +7,7 @@ use zk_tests::drive::expansion;
 use zk_tests::drive::model::Change;
 use zk_tests::history::Request;
 use zk_tests::sim::plan::{Fault, Plan};
+use zk_tests::sim::scenarios::SCENARIOS;
 use zk_tests::sim::{World, trial};
 
 /// Each bug with the invariant that must catch it; `core` is an assertion of the replica itself.
@@ -200,6 +201,17 @@ fn a_sync_that_another_connection_confirms_is_found() {
     }
 }
 
+#[test]
+fn each_scenario_fails_without_its_rule() {
+    for (scenario, bug, expected) in SCENARIOS {
+        switch(Some(*bug));
+        let Err(failure) = std::panic::catch_unwind(scenario) else { panic!("{bug:?} passes") };
+        let formatted = failure.downcast_ref::<String>().map(String::as_str);
+        let text = formatted.or(failure.downcast_ref::<&str>().copied()).expect("a message");
+        assert!(text.contains(expected), "{bug:?}: {text}");
+    }
+}
+
 /// The simulator's requests are small, so this bug has a search of its own.
 #[test]
 fn a_txn_above_the_limit_is_found() {
@@ -215,6 +227,7 @@ fn every_switch_is_in_the_table() {
         .map(|(_, name, _)| *name)
         .filter(|name| FOUND.iter().all(|(found, ..)| found != name))
         .filter(|name| FOUND_BY_SCRIPT.iter().all(|(found, ..)| found != name))
+        .filter(|name| SCENARIOS.iter().all(|(_, bug, _)| named(name) != Some(*bug)))
         .filter(|name| named(name) != Some(Bug::SyncOfAnother))
         .filter(|name| FOUND_WITH_JOINERS.iter().all(|(found, ..)| found != name))
         .collect();

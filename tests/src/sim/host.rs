@@ -238,6 +238,7 @@ impl World {
             Effect::SaveCluster { cluster } => member.cluster = cluster,
             Effect::SaveProvenance { provenance, .. } => disk.stored.provenance = Some(*provenance),
             Effect::SaveList { list } => disk.stored.list = Some(*list),
+            Effect::SetAside => self.counts.count("files set aside"),
             Effect::Repaired => self.counts.count("repair"),
             _ => {}
         }

@@ -30,6 +30,8 @@ pub mod script;
 mod moved;
 mod joiners;
 pub mod stage;
+mod repairs;
+pub mod scenarios;
 pub mod trial;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use zk_core::provenance::Repair;
 use zk_core::txn::{Txn, TxnHeader, encode_create};
 use zk_core::zab::election::{State, Vote};
 use zk_core::zab::notification;
@@ -111,6 +112,14 @@ impl Stage {
         self.start();
     }
 
+    /// Restarts the server on damaged files, so that it begins a repair.
+    pub fn restart_damaged(&mut self) {
+        self.disk.is_damaged = true;
+        let member = self.config.ensemble.as_mut().expect("there is an ensemble");
+        member.provenance.begin_repair(Repair::Waiting, self.now.wall_ms);
+        self.restart();
+    }
+
     /// Gives the server one event and carries out its effects.
     pub fn step(&mut self, event: Event<'_>) {
         let replica = self.replica.as_mut().expect("it runs");
@@ -146,6 +155,10 @@ impl Stage {
             }
             Effect::ClosePeer { peer } => {
                 self.closed.insert(*peer);
+            }
+            Effect::SaveProvenance { provenance, .. } => {
+                let member = self.config.ensemble.as_mut().expect("there is an ensemble");
+                member.provenance = (**provenance).clone();
             }
             Effect::Serve { on } => self.serves = *on,
             Effect::Log { line, .. } => self.lines.push(line.clone()),

@@ -4,6 +4,7 @@
 //! standalone servers use zxids twice (`restores`), so those runs are verified by their znodes (`witness`).
 
 mod witness;
+mod wrong_leader;
 mod boot;
 mod lists;
 mod damage;

@@ -121,7 +121,7 @@ impl World {
         }
     }
 
-    fn has_false_tree(&self, server: usize) -> bool {
+    pub(super) fn has_false_tree(&self, server: usize) -> bool {
         let tree = self.servers[server].replica.as_ref().map(|replica| replica.tree());
         tree.is_some_and(|tree| tree.find("/").and_then(|root| tree.data(root)) == Some(FALSE))
     }

@@ -18,10 +18,6 @@ fn count(world: &World, what: &str) -> u64 {
     world.counts.0.get(what).copied().unwrap_or(0)
 }
 
-fn has_logged(world: &World, text: &str) -> bool {
-    world.trace.iter().any(|line| line.contains(text))
-}
-
 /// Goal: wherever a write is when the leader dies, it is executed once, and its client stays connected.
 #[test]
 fn k1_a_write_survives_the_leader_at_any_moment() {
@@ -53,32 +49,10 @@ fn k2_a_link_that_flaps_ends_the_hold() {
     while world.connection(0).is_some() {
         world.reset_learner(follower);
         world.trace.clear();
-        world.pass_until(3_000, |world| has_logged(world, "ensemble: following"));
+        world.pass_until(3_000, |world| world.has_logged("ensemble: following"));
         assert!(!world.serves(follower) || world.connection(0).is_none());
     }
     assert!(world.now_ms() - began_ms > 2_000, "it was held");
-    world.conclude();
-}
-
-/// Goal: a follower whose leader goes on pinging it without a quorum counts that time as a part of the
-/// hold.
-#[test]
-fn k3_a_hold_counts_from_the_last_quorum() {
-    let mut world = World::scripted(5, 0, 1);
-    let (leader, followers) = (world.leader(), world.followers());
-    world.attach(0, followers[0]);
-    for (few, other) in [leader, followers[0]]
-        .into_iter()
-        .flat_map(|few| followers[1..].iter().map(move |other| (few, *other)))
-    {
-        world.deafen(few, other);
-        world.deafen(other, few);
-    }
-    world.pass(1_000);
-    assert!(world.serves(followers[0]));
-    // A third of the session's timeout, and the way to the client.
-    world.pass(8_000 / 3 - 1_000 + 100);
-    assert_eq!(world.connection(0), None);
     world.conclude();
 }
 
@@ -93,7 +67,7 @@ fn k4_a_committed_write_waits_for_the_disk() {
     assert!(world.pass_until(100, |world| world.logged(leader) > world.durable(leader)));
     world.reset_learner(follower);
     world.trace.clear();
-    assert!(world.pass_until(500, |world| has_logged(world, "ensemble: following")));
+    assert!(world.pass_until(500, |world| world.has_logged("ensemble: following")));
     world.stall_disk(follower, 1_200);
     assert!(world.answered(0));
     assert_eq!(count(&world, "write sent again"), 0);
@@ -105,7 +79,7 @@ fn k4_a_committed_write_waits_for_the_disk() {
 fn k5_a_client_that_has_moved_leaves_no_write_behind() {
     for (is_unlogged, reason) in [(false, "its client has moved"), (true, "has missed a leader")] {
         let mut world = World::client_moves_unseen(is_unlogged);
-        assert!(has_logged(&world, reason), "{:#?}", world.trace);
+        assert!(world.has_logged(reason), "{:#?}", world.trace);
         assert!((0..3).all(|server| !world.has(server, "/lost")));
         world.conclude();
     }
@@ -177,7 +151,7 @@ fn k9_nobody_holds_under_a_leader_that_does_not() {
     world.stop(2, Loss::Process);
     world.pass(1_000);
     assert_eq!(world.connection(0), None);
-    assert!(!has_logged(&world, "clients: held"));
+    assert!(!world.has_logged("clients: held"));
     world.conclude();
 }
 
@@ -186,7 +160,7 @@ fn k9_nobody_holds_under_a_leader_that_does_not() {
 fn k10_no_hold_outlasts_a_standalone_period() {
     for (writes, effects) in (0..30).flat_map(|effects| [(0, effects), (1, effects)]) {
         let world = World::client_moves_to_standalone(writes, effects);
-        assert!(has_logged(&world, "has missed a leader"), "{:#?}", world.trace);
+        assert!(world.has_logged("has missed a leader"), "{:#?}", world.trace);
         assert!(!world.has(0, "/lost") && !world.has(1, "/lost"), "{writes}, {effects}");
         assert_eq!(world.has(1, "/new0"), writes > 0, "{effects}");
     }

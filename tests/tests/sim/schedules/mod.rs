@@ -17,3 +17,4 @@ mod groups;
 mod duplicate_ids;
 mod disks;
 mod holds;
+mod scenarios;

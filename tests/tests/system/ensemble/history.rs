@@ -213,6 +213,37 @@ fn a_member_repairs_itself() {
     }
 }
 
+/// Goal: a flipped bit in the last acknowledged write is not mistaken for a torn write, which would let
+/// its server elect a leader that lacks the write.
+/// Method: the files that are written lazily are put back, as after a power loss. Only the mark that an
+/// idle log gets can then show that the write was complete.
+#[test]
+fn a_damaged_last_write_does_not_vote() {
+    let (mut ensemble, leader) = three();
+    let behind = (leader + 1) % 3;
+    let damaged = (leader + 2) % 3;
+    write(&ensemble, &[0, 1, 2], "/early");
+    ensemble.servers[behind].terminate();
+    let mut client = Conn::open(ensemble.address(leader));
+    let lazy_files = ["extent", "provenance"].map(|name| {
+        let path = ensemble.data_dir(damaged).join("zk-agent").join(name);
+        (fs::read(&path).unwrap(), path)
+    });
+    client.create("/precious", 0);
+    ensemble.servers[leader].kill();
+    ensemble.servers[damaged].wait_line("not_serving");
+    ensemble.servers[damaged].kill();
+    lazy_files.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+    ensemble.falsify(damaged, "/precious", false);
+    ensemble.servers[damaged].respawn();
+    ensemble.servers[behind].respawn();
+    ensemble.servers[damaged].wait_line("repair: begun");
+    assert_eq!(ensemble.mode(behind), None);
+    ensemble.servers[leader].respawn();
+    ensemble.wait_serving(3);
+    write(&ensemble, &[0, 1, 2], "/precious/child");
+}
+
 #[test]
 fn orders_are_refused_on_the_admin_port() {
     let (ensemble, _) = three();

@@ -191,7 +191,8 @@ impl Custody {
             self.provenance.repair = Some(Repair::Fetching);
             self.save(cx, false);
         }
-        if sets_aside || self.repair() == Some(Repair::Fetching) {
+        let repairs = self.repair() == Some(Repair::Fetching);
+        if sets_aside || repairs && !bugs::on(Bug::OutvotedFilesRemoved) {
             cx.push(Effect::SetAside);
         }
     }

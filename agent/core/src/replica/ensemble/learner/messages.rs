@@ -3,6 +3,7 @@
 use zk_wire::Zxid;
 
 use super::Learner;
+use crate::bugs::{self, Bug};
 use crate::replica::ensemble::host::{Host, PacketResult, leave, leave_routinely, refuse};
 use crate::zab::message::Message;
 
@@ -69,7 +70,8 @@ impl Learner {
     pub(super) fn end_repair_if_caught_up(&mut self, host: &mut Host, proposed: Zxid) {
         if host.peers.custody.repair().is_some() {
             let through = *self.repair_through.get_or_insert(proposed);
-            if through.counter() == 0 || through <= host.pipeline.durable() {
+            let has_all = through.counter() == 0 || through <= host.pipeline.durable();
+            if has_all || bugs::on(Bug::RepairEndsEarly) {
                 host.peers.custody.end_repair(&mut host.cx);
                 self.send_file(host);
             }

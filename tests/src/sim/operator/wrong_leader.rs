@@ -1,0 +1,46 @@
+//! Scripted schedules in which the leader's tree is the wrong one.
+
+use crate::sim::disk::Loss;
+use crate::sim::{Story, World};
+
+const WRONG: usize = 2;
+
+impl World {
+    /// Both followers report the same difference, so the leader steps down and repairs itself.
+    pub(in crate::sim) fn quorum_outvotes_a_wrong_leader() {
+        let mut world = World::with_wrong_leader();
+        world.clients[0].next_ms = world.now_ms;
+        assert!(world.await_repair());
+        assert_ne!(world.newest_leader(), Some(WRONG));
+        world.conclude();
+    }
+
+    /// The wrong leader sends a follower its database, and both outvote the only right tree. That
+    /// takes a transaction that all three have compared, and the outvoted server keeps its files.
+    pub(in crate::sim) fn outvoted_tree_is_kept() {
+        let mut world = World::with_wrong_leader();
+        world.stop(1, Loss::Process);
+        world.servers[1].disk.is_damaged = true;
+        world.attach(0, WRONG);
+        world.restart(1);
+        world.pass(4_000);
+        assert!(world.has_false_tree(1) && !world.has_false_tree(0));
+        world.counts.0.clear();
+        world.clients[0].next_ms = world.now_ms;
+        assert!(world.pass_until(10_000, |world| world.has_false_tree(0)));
+        assert_eq!(world.counts.0.get("files set aside"), Some(&1), "the right tree is gone");
+    }
+
+    fn with_wrong_leader() -> World {
+        let mut world = World::scripted_with(|plan| plan.story = Story::FalseTree);
+        world.pass(2_000);
+        assert!(world.falsify_tree(WRONG));
+        for follower in [0, 1] {
+            world.stop(follower, Loss::Process);
+            world.start(follower);
+        }
+        world.all_serve();
+        assert_eq!(world.newest_leader(), Some(WRONG));
+        world
+    }
+}

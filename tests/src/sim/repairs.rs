@@ -1,0 +1,48 @@
+//! A repair under a ZooKeeper leader, which keeps the acknowledgements of a follower that has left.
+
+use zk_core::Epochs;
+use zk_core::zab::notification;
+use zk_core::zab::packet::kind;
+use zk_wire::Zxid;
+
+use super::stage::{Stage, create_txn};
+
+/// A follower acknowledges a transaction, is damaged, installs a database without that transaction and
+/// crashes. The leader may still commit it with the old acknowledgement, so the follower must not vote.
+pub(super) fn repair_outlasts_an_old_acknowledgement() {
+    let epochs = Epochs { accepted: 1, current: 1 };
+    let committed = Zxid::new(1, 1);
+    let acknowledged = Zxid::new(1, 2);
+    let log = [(committed, "/a"), (acknowledged, "/x")]
+        .map(|(zxid, path)| (zxid, create_txn(zxid, path, None)));
+    let mut stage = Stage::with_log(1, 3, epochs, &log);
+    stage.restart_damaged();
+    for has_received_it in [false, true] {
+        let leader = stage.is_led(1);
+        stage.say(leader, kind::SNAP, committed, None);
+        stage.send(leader, &database_of(epochs, &log[..1]));
+        stage.say(leader, kind::NEWLEADER, Zxid::new(1, 0), Some(&[]));
+        stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
+        assert!(stage.serves, "{:?}", stage.lines);
+        if has_received_it {
+            stage.say(leader, kind::PROPOSAL, acknowledged, Some(&log[1].1));
+        }
+        stage.say(leader, kind::PING, acknowledged, None);
+        stage.restart();
+        let link = stage.vote_link(2);
+        let heard = notification::decode(1, &stage.bytes_to(link)[4..]).expect("a notification");
+        let expected = if has_received_it { acknowledged } else { Zxid::NONE };
+        assert_eq!(heard.vote.zxid, expected, "it votes");
+    }
+}
+
+/// The stream that follows SNAP, for a leader with this log.
+fn database_of(epochs: Epochs, log: &[(Zxid, Vec<u8>)]) -> Vec<u8> {
+    let leader = Stage::with_log(3, 3, epochs, log);
+    let config = leader.replica.as_ref().expect("it runs").config();
+    let mut tree = leader.disk.load(config).expect("its log is valid").tree;
+    let mut stream = Vec::new();
+    tree.wire_begin(&[], &mut stream);
+    while !tree.wire_slice(1 << 16, &mut stream) {}
+    stream
+}

@@ -1,0 +1,223 @@
+//! Scripted schedules that each depend on one rule of the protocol.
+//!
+//! Each passes as the server is, and fails with the planted bug that removes its rule.
+
+use zk_core::Port;
+use zk_core::bugs::Bug;
+
+use super::disk::Loss;
+use super::{World, repairs};
+use crate::history::Request;
+
+/// Each schedule, with a bug that it must find and the text of that failure.
+pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
+    (partitioned_minority_stops_answering, Bug::AnswersWithoutLease, "two lock holders"),
+    (hold_counts_from_the_last_quorum, Bug::HeldFromLoss, "i38_"),
+    (short_partition_only_delays, Bug::AnswersWithoutLease, "answered without a quorum"),
+    (flapping_link_renews_no_session, Bug::HeldRenewed, "i41_"),
+    (disk_stall_expires_no_waiting_client, Bug::WaitCounted, "no handshake"),
+    (reads_pass_a_stalled_disk, Bug::WaitsForOwnDisk, "stale read"),
+    (unreachable_winner_is_skipped, Bug::UnreachableWins, "no other leader"),
+    (newest_server_is_not_skipped, Bug::UnreachableWins, "the cause is not logged"),
+    (minority_leader_joins_the_real_one, Bug::MinorityLeaderWaits, "still waiting"),
+    (repairs::repair_outlasts_an_old_acknowledgement, Bug::RepairEndsEarly, "it votes"),
+    (World::quorum_outvotes_a_wrong_leader, Bug::LeaderAlwaysRight, "i34_"),
+    (World::outvoted_tree_is_kept, Bug::OutvotedFilesRemoved, "the right tree is gone"),
+];
+
+const EPHEMERAL: i32 = 1;
+
+fn read() -> Request {
+    Request::Exists("/lock".to_owned(), false)
+}
+
+impl World {
+    /// Silently partitions these servers from all others.
+    fn partition(&mut self, side: &[usize]) {
+        for other in (0..self.servers.len()).filter(|server| !side.contains(server)) {
+            self.net
+                .cut
+                .extend(side.iter().flat_map(|server| [(*server, other), (other, *server)]));
+        }
+    }
+
+    fn lock_at(&mut self, server: usize) {
+        self.attach(0, server);
+        self.create(0, "/lock", EPHEMERAL);
+        assert!(self.answered(0));
+        self.pass(500);
+    }
+
+    /// Whether a recent log line contains this text.
+    pub fn has_logged(&self, text: &str) -> bool {
+        self.trace.iter().any(|line| line.contains(text))
+    }
+}
+
+/// A lock holder loses its connection before the majority frees the lock, whether it is connected to
+/// the old leader, to a follower or to an observer, and whether or not servers hold clients.
+fn partitioned_minority_stops_answering() {
+    for (role, hold_ms) in [(0, 3_000), (1, 3_000), (2, 3_000), (0, 0), (1, 0)] {
+        let mut world = World::scripted_with(|plan| {
+            plan.voters = 5;
+            plan.observers = 1;
+            plan.timeout_ms = 2_000;
+            plan.hold_ms = hold_ms;
+        });
+        let followers = world.followers();
+        let minority = [world.leader(), followers[0], 5];
+        world.lock_at(minority[role]);
+        world.partition(&minority);
+        while world.connection(0).is_some() {
+            assert!(world.has(followers[1], "/lock"), "two lock holders in role {role}");
+            world.send(0, read());
+            world.pass(100);
+        }
+        assert!(world.pass_until(10_000, |world| !world.has(followers[1], "/lock")));
+        world.conclude();
+    }
+}
+
+/// A leader without a quorum pings its last follower until `syncLimit`. That time is part of the hold.
+fn hold_counts_from_the_last_quorum() {
+    let mut world = World::scripted(5, 0, 1);
+    let minority = [world.leader(), world.followers()[0]];
+    world.lock_at(minority[1]);
+    world.partition(&minority);
+    world.pass(4_000);
+    assert!(world.serves(minority[1]));
+    assert!(world.pass_until(4_000, |world| !world.serves(minority[1])));
+    world.pass(100);
+    assert_eq!(world.connection(0), None);
+    world.conclude();
+}
+
+fn short_partition_only_delays() {
+    let mut world = World::scripted(3, 0, 1);
+    let leader = world.leader();
+    world.lock_at(leader);
+    let connection = world.connection(0);
+    for follower in world.followers() {
+        world.pause(follower, 3_500);
+    }
+    world.pass(2_800);
+    world.send(0, read());
+    world.pass(500);
+    assert!(world.waits(0), "answered without a quorum");
+    assert!(world.answered(0));
+    assert_eq!(world.connection(0), connection);
+    world.conclude();
+}
+
+fn flapping_link_renews_no_session() {
+    let mut world = World::scripted(3, 0, 1);
+    let leader = world.leader();
+    let follower = world.followers()[0];
+    world.lock_at(follower);
+    for _ in 0..10 {
+        world.reset_learner(follower);
+        world.pass(1_000);
+    }
+    assert!(!world.has(leader, "/lock"));
+    world.conclude();
+}
+
+/// All disks stall for twice the session timeout. The client connects again and waits for a read, which
+/// must still see the write of its earlier connection.
+fn disk_stall_expires_no_waiting_client() {
+    for server in 0..4 {
+        let mut world = World::scripted_with(|plan| {
+            plan.observers = 1;
+            plan.timeout_ms = 2_000;
+            plan.patient = true;
+        });
+        world.lock_at(server);
+        (0..4).for_each(|disk| world.stall_disk(disk, 4_500));
+        world.create(0, "/a", 0);
+        world.pass(100);
+        world.disconnect(0);
+        world.connect_client(0, server);
+        assert!(world.pass_until(700, |world| !world.waits(0)), "no handshake at {server}");
+        world.send(0, Request::Exists("/a".to_owned(), false));
+        world.pass(3_000);
+        assert!(world.waits(0));
+        assert!(world.answered(0));
+        world.pass(500);
+        assert!(world.has(server, "/lock"));
+        world.conclude();
+    }
+}
+
+/// In each role a server leads its disk by at most a second, and survives a power loss in that state.
+fn reads_pass_a_stalled_disk() {
+    for slow in 0..4 {
+        let mut world = World::scripted(3, 1, 1);
+        let writer = world.followers().into_iter().find(|server| *server != slow);
+        world.attach(0, writer.expect("there are two followers"));
+        world.pass(500);
+        world.stall_disk(slow, 4_000);
+        world.fill(0, "early", 1);
+        assert!(world.pass_until(100, |world| world.has(slow, "/early0")), "stale read at {slow}");
+        world.pass(1_000);
+        world.fill(0, "late", 1);
+        world.pass(100);
+        assert!(!world.has(slow, "/late0"));
+        world.stop(slow, Loss::Power);
+        world.conclude();
+    }
+}
+
+fn unreachable_winner_is_skipped() {
+    for voters in [3, 5] {
+        for ports in [&[Port::Quorum][..], &[Port::Quorum, Port::Election]] {
+            let mut world = World::scripted(voters, 0, 1);
+            let leader = world.leader();
+            let winner = *world.followers().last().expect("there are followers");
+            world.lock_at(leader);
+            ports.iter().for_each(|port| world.firewall(winner, *port));
+            world.stop(leader, Loss::Process);
+            world.pass(100);
+            assert!(world.pass_until(8_000, |world| world.serves(winner)), "no other leader");
+            assert_ne!(world.leader(), winner);
+            world.conclude();
+        }
+    }
+}
+
+/// Only the unreachable server has the last write, so the ensemble waits until the network heals.
+fn newest_server_is_not_skipped() {
+    let mut world = World::scripted(3, 0, 1);
+    let leader = world.leader();
+    let [behind, newest] = world.followers()[..] else { panic!("there are two followers") };
+    world.stop(behind, Loss::Process);
+    world.attach(0, leader);
+    world.fill(0, "kept", 1);
+    world.firewall(newest, Port::Quorum);
+    world.stop(leader, Loss::Process);
+    world.restart(behind);
+    assert!(!world.pass_until(60_000, |world| world.serves(behind)));
+    assert!(world.has_logged("did not connect to its quorum port"), "the cause is not logged");
+    world.end_partitions();
+    assert!(world.pass_until(8_000, |world| world.serves(behind)));
+    assert!(world.has(behind, "/kept0"));
+    world.conclude();
+}
+
+/// A winner keeps one follower, while the three others elect a leader without them.
+fn minority_leader_joins_the_real_one() {
+    let mut world = World::scripted(5, 0, 1);
+    (0..5).for_each(|server| world.stop(server, Loss::Process));
+    world.firewall(4, Port::Quorum);
+    (2..5).for_each(|server| world.restart(server));
+    world.pass(500);
+    world.stop(2, Loss::Process);
+    world.end_partitions();
+    world.partition(&[3, 4]);
+    (0..3).for_each(|server| world.restart(server));
+    world.pass(1_000);
+    assert!(world.serves(0) && !world.serves(4));
+    world.end_partitions();
+    let have_joined = world.pass_until(4_000, |world| world.serves(3) && world.serves(4));
+    assert!(have_joined, "still waiting");
+    world.conclude();
+}
