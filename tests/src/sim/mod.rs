@@ -197,7 +197,7 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
     }
     Config {
         history_txns_min: if plan.from_log { 4 } else { 500 },
-        history_bytes_max: if plan.from_log { 0 } else { 32 << 20 },
+        history_bytes_max: if plan.from_log || plan.waits_for_disk { 0 } else { 32 << 20 },
         history_pinned_bytes_max: if plan.from_log { 300 } else { 128 << 20 },
         epoch_txns_max: plan.epoch_txns_max,
         ephemerals_per_txn_max: if plan.in_slices { 1 } else { usize::MAX },

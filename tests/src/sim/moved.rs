@@ -78,6 +78,7 @@ impl World {
     pub fn late_write_meets_a_sync(late: &Request, next: &Request, in_slices: bool) -> World {
         let mut world = World::scripted_with(|plan| {
             (plan.clients, plan.restless, plan.in_slices) = (2, true, in_slices);
+            plan.waits_for_disk = true;
         });
         let (leader, followers) = (world.leader(), world.followers());
         let read = Request::GetData("/new0".to_owned(), false);

@@ -230,6 +230,8 @@ pub struct Plan {
     pub reconfigs: bool,
     /// Learners are brought up from the log on disk.
     pub from_log: bool,
+    /// Servers apply nothing ahead of their disks, as if they had reached the limit for that.
+    pub waits_for_disk: bool,
     /// The approximate number of txns after which the next epoch begins.
     pub epoch_txns_max: u32,
     /// A session with two ephemerals ends in several txns, and two children are listed in slices.
@@ -330,6 +332,7 @@ impl Plan {
             late_one_in: *rng.pick(&[20, 200]),
             restless: rng.one_in(3),
             hold_ms: 60_000,
+            waits_for_disk: seed.is_multiple_of(2),
             never_hold: (0..voters).filter(|_| seed.is_multiple_of(3) && rng.one_in(3)).collect(),
             ..Plan::quiet(voters, usize::from(rng.one_in(4)))
         }
@@ -407,6 +410,7 @@ impl Plan {
             spares: if reconfigs { rng.below(3).min(7 - voters - observers) } else { 0 },
             reconfigs,
             from_log: matches!(seed % 16, 0 | 8 | 9 | 10),
+            waits_for_disk: false,
             epoch_txns_max: if matches!(seed % 16, 0 | 11 | 14 | 15) { 20 } else { 0xff00_0000 },
             groups,
             clients,
@@ -463,6 +467,7 @@ impl Plan {
             spares: 0,
             reconfigs: false,
             from_log: false,
+            waits_for_disk: false,
             epoch_txns_max: 0xff00_0000,
             groups: false,
             clients: 1,

@@ -51,10 +51,11 @@ impl World {
     pub fn all_serve(&mut self) {
         let up = |world: &World| {
             let down = |server: &super::Server| server.replica.is_none();
-            world
-                .servers
-                .iter()
-                .all(|server| server.serving || down(server) && server.restart_at_ms.is_none())
+            // A partitioned leader may not have noticed yet that it has been replaced.
+            let serves = |server: &super::Server| {
+                server.serving && server.disk.epochs().current >= world.monitor.newest_epoch()
+            };
+            world.servers.iter().all(|it| serves(it) || down(it) && it.restart_at_ms.is_none())
         };
         assert!(self.pass_until(PATIENCE_MS, up), "they do not serve: {:?}", self.trace.back());
     }

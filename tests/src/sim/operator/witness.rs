@@ -130,7 +130,8 @@ impl World {
     pub(in crate::sim) fn witness_log(&mut self, server: usize, line: &str) {
         if self.plan.story == Story::FalseTree {
             let is_false = self.has_false_tree(server);
-            self.operator.witness.has_spread |= is_false && line.contains("by=SNAP");
+            let sends_database = line.contains("syncing server=") && line.contains("by=SNAP");
+            self.operator.witness.has_spread |= is_false && sends_database;
             if line.starts_with("repair: begun") && !is_false && !self.operator.witness.has_spread {
                 let text = format!("S{} gives up a right tree", server + 1);
                 self.fail(broken("i34_repairs_need_a_quorum", text));

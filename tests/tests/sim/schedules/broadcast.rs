@@ -67,7 +67,7 @@ fn d25_a_commit_before_the_own_disk() {
     world.attach(0, leader);
     world.stall_disk(slow, 60_000);
     world.fill(0, "n", 3);
-    assert!(!world.has(slow, "/n0"), "memory is never ahead of the disk");
+    assert!(world.has(slow, "/n0") && world.durable(slow) < world.logged(slow));
     world.stop(slow, Loss::Power);
     world.restart(slow);
     world.all_serve();

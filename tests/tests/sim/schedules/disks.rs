@@ -23,10 +23,12 @@ fn j30_a_disk_that_hangs() {
         world.attach(0, server);
         world.fill(0, "n", 2);
         world.stall_disk(server, HANG_MS);
+        world.fill(0, "ahead", 1);
+        world.pass(1_000);
         world.create(0, "/waits", 0);
-        // A little longer than syncLimit.
-        world.pass(5_500);
-        assert!(!world.has(server, "/waits"), "memory is never ahead of the disk");
+        // In all, a little longer than syncLimit.
+        world.pass(4_500);
+        assert!(!world.has(server, "/waits"), "memory is at most a second ahead of the disk");
         let leader = world.leader();
         assert_ne!(leader, server, "who cannot write does not lead");
         world.attach(1, leader);
@@ -45,7 +47,7 @@ fn j30_a_disk_that_hangs() {
 fn j30_a_disk_stops_between_two_writes() {
     let mut stopped_between = 0;
     for (gap_ms, stall_ms) in (0..6).flat_map(|gap| (0..8).map(move |stall| (gap, stall))) {
-        let mut world = World::scripted(3, 0, 1);
+        let mut world = World::scripted_with(|plan| plan.waits_for_disk = true);
         let (leader, follower) = (world.leader(), world.followers()[0]);
         world.attach(0, leader);
         world.pass(100);
@@ -78,9 +80,11 @@ fn j30_a_slow_leader_keeps_its_followers_clients() {
     assert_eq!((world.leader(), world.logged(leader).epoch()), (leader, epoch));
     assert!(world.has(leader, "/n2-1"));
     world.stall_disk(leader, HANG_MS);
+    world.fill(0, "ahead", 1);
+    world.pass(1_000);
     world.fill(0, "m", 1);
     world.send(0, Request::Sync);
-    world.pass(2_500);
+    world.pass(1_500);
     assert_ne!(world.leader(), leader);
     world.pass(HANG_MS);
     world.conclude();

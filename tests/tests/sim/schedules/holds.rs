@@ -7,7 +7,10 @@ use zk_tests::sim::disk::Loss;
 
 /// Three servers, and a client at a follower. Returns the leader and that follower too.
 fn at_a_follower(clients: usize) -> (World, usize, usize) {
-    let mut world = World::scripted(3, 0, clients);
+    let mut world = World::scripted_with(|plan| {
+        plan.clients = clients;
+        plan.waits_for_disk = true;
+    });
     let (leader, follower) = (world.leader(), world.followers()[0]);
     world.attach(0, follower);
     world.pass(500);
@@ -50,7 +53,7 @@ fn k2_a_link_that_flaps_ends_the_hold() {
         world.reset_learner(follower);
         world.trace.clear();
         world.pass_until(3_000, |world| world.has_logged("ensemble: following"));
-        assert!(!world.serves(follower) || world.connection(0).is_none());
+        assert_eq!(count(&world, "connection released"), 0);
     }
     assert!(world.now_ms() - began_ms > 2_000, "it was held");
     world.conclude();
@@ -169,7 +172,10 @@ fn k10_no_hold_outlasts_a_standalone_period() {
 /// Goal: a connection is not held if its client has moved while its local session was being upgraded.
 #[test]
 fn k11_a_client_moves_during_the_upgrade_of_its_session() {
-    let mut world = World::scripted_with(|plan| plan.local_sessions = LocalSessions::Upgraded);
+    let mut world = World::scripted_with(|plan| {
+        plan.local_sessions = LocalSessions::Upgraded;
+        plan.waits_for_disk = true;
+    });
     let (leader, followers) = (world.leader(), world.followers());
     world.attach(0, followers[0]);
     world.stall_disk(followers[0], 500);

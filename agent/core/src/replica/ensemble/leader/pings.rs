@@ -155,14 +155,16 @@ impl Leader {
     }
 
     /// Steps down if the leader's own disk makes no progress while a quorum of followers has more. The
-    /// followers' writes go on meanwhile, so it hurries only for syncs, which wait for this disk.
+    /// followers' writes go on meanwhile, so it hurries only if syncs wait for this disk.
     fn check_disk(&mut self, host: &Host) -> RoleResult {
         let (durable, now_ms) = (host.pipeline.durable(), host.now_ms());
         let others = self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |f| f.acked);
         let since =
             self.clock.lagging.filter(|(zxid, _)| *zxid == durable).unwrap_or((durable, now_ms));
         self.clock.lagging = (others > Some(durable)).then_some(since);
-        let hurried_ms = if self.syncs.is_empty() { i64::MAX } else { extension::HUNG_MS };
+        let blocks_syncs =
+            !self.syncs.is_empty() && host.pipeline.applied() < host.pipeline.committed();
+        let hurried_ms = if blocks_syncs { extension::HUNG_MS } else { i64::MAX };
         let limit_ms = host.peers.limits.sync_ms.min(hurried_ms);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
