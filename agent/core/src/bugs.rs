@@ -92,6 +92,16 @@ pub enum Bug {
     NewListUnstored,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
+    /// A copy of a member's disk is taken for that member. Scripted schedules find this bug and the next four.
+    CopyTrusted,
+    /// A server leads under a membership whose reconfig is not in its history.
+    ReconfigUnchecked,
+    /// Only the stored addresses are dialed.
+    FileAddressesIgnored,
+    /// Old members continue to serve beside the recovered ensemble.
+    RecoveryIgnored,
+    /// The votes and the membership of another ensemble count.
+    ForeignListAdopted,
 }
 
 /// Every bug, with its name on the command line and what it does.

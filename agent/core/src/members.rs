@@ -4,10 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::bugs::{self, Bug};
+use crate::ids::Port;
+use zk_wire::Zxid;
 use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server};
 
 /// A server's id (`myid`).
 pub type Sid = i64;
+
+/// Stands for the host of a member whose address this server has forgotten. It is never dialed.
+const UNKNOWN_HOST: &str = "unknown.invalid";
 
 /// One server of the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +26,18 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether its address was forgotten: see [`Members::with_addresses_only_of`].
+    pub fn lacks_address(&self) -> bool {
+        self.quorum.iter().any(|(host, _)| host == UNKNOWN_HOST)
+    }
+
+    fn addresses(&self, port: Port) -> &[(String, u16)] {
+        match port {
+            Port::Election => &self.election,
+            Port::Quorum => &self.quorum,
+        }
+    }
+
     /// Whether its line has an address such as 0.0.0.0, which names no host for other servers.
     pub fn has_wildcard(&self) -> bool {
         self.quorum.iter().any(|(host, _)| is_wildcard(host))
@@ -127,6 +144,29 @@ impl Members {
         Members::of(&list)
     }
 
+    /// The same membership with the addresses of `file`. Servers that `file` lacks have no address.
+    pub fn with_addresses_only_of(&self, file: &Members) -> Members {
+        let Ok(mut list) = Ensemble::parse(&self.text, &LENIENT) else { return self.clone() };
+        for server in list.servers.values_mut() {
+            server.client = None;
+            server.addresses.truncate(1);
+            server.addresses.iter_mut().for_each(|it| it.host = UNKNOWN_HOST.to_owned());
+        }
+        Members::of(&list).with_addresses(file, |_| true)
+    }
+
+    /// Whether both memberships have server `sid`, with an election address in common.
+    pub fn shares_address(&self, other: &Members, sid: Sid) -> bool {
+        let both = self.servers.get(&sid).zip(other.servers.get(&sid));
+        both.is_some_and(|(own, other)| own.election.iter().any(|it| other.election.contains(it)))
+    }
+
+    /// The zxid of the reconfig that created it; zero if it comes from a file, even if a leader or a
+    /// recovery has given it a version.
+    pub fn reconfig_zxid(&self) -> Zxid {
+        if Zxid(self.version).counter() == 0 { Zxid::ZERO } else { Zxid(self.version) }
+    }
+
     /// The same list, in which a wildcard of another server than `me` is replaced by that server's first
     /// proper host in `known`.
     pub fn without_wildcards(self, me: Sid, known: &[&Members]) -> Members {
@@ -207,7 +247,7 @@ fn is_majority(count: usize, of: usize) -> bool {
 }
 
 /// What a server knows of configurations.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Known {
     /// The one in force.
     pub committed: Members,
@@ -216,6 +256,8 @@ pub struct Known {
     /// The list of this server's file, if that was edited and is not in force yet. It decides nothing, but
     /// its servers are admitted, and asked for the leader.
     pub edited: Option<Members>,
+    /// The servers of the file. Behind NAT, only these addresses may lead to the members.
+    pub configured: BTreeMap<Sid, Member>,
 }
 
 impl Known {
@@ -247,17 +289,30 @@ impl Known {
         places.map(|(host, _)| host.as_str()).collect()
     }
 
-    /// A server's election addresses in all lists, without duplicates.
-    pub fn election_places(&self, sid: Sid) -> Vec<(String, u16)> {
-        let mut places = Vec::new();
-        for members in self.both().chain(&self.edited) {
-            for place in members.servers.get(&sid).map_or(&[][..], |member| &member.election) {
-                if !places.contains(place) {
-                    places.push(place.clone());
-                }
+    /// Whether a server is in the active or the proposed membership.
+    pub fn has_member(&self, sid: Sid) -> bool {
+        self.both().any(|members| members.servers.contains_key(&sid))
+    }
+
+    /// The addresses at which a server is dialed: the stored ones, and those of the file.
+    pub fn addresses(&self, sid: Sid, port: Port) -> Vec<(String, u16)> {
+        let lists = || self.both().chain(&self.edited);
+        let stored = lists().filter_map(|members| members.servers.get(&sid));
+        // An outdated file may have an address that now belongs to another member.
+        let is_usable = |address: &&(String, u16)| {
+            let mut members = lists().flat_map(|members| members.servers.values());
+            !members.any(|it| it.election.contains(address) || it.quorum.contains(address))
+                && !bugs::on(Bug::FileAddressesIgnored)
+        };
+        let configured = self.configured.get(&sid).into_iter().flat_map(|it| it.addresses(port));
+        let mut addresses = Vec::new();
+        for address in stored.flat_map(|it| it.addresses(port)).chain(configured.filter(is_usable))
+        {
+            if address.0 != UNKNOWN_HOST && !addresses.contains(address) {
+                addresses.push(address.clone());
             }
         }
-        places
+        addresses
     }
 }
 
@@ -374,7 +429,7 @@ mod tests {
         let known = Known {
             committed: members(&[1, 2, 3]),
             proposed: Some(members(&[3, 4, 5])),
-            edited: None,
+            ..Known::default()
         };
         let electorate = known.electorate();
         assert!(!electorate.is_quorum(&set(&[1, 2, 3])));

@@ -76,6 +76,9 @@ impl Stored {
         forget_what_is_outdated(provenance, epochs);
         let Some(member) = &config.ensemble else {
             provenance.standalone_after.get_or_insert(last);
+            if self.list.as_ref().is_some_and(|list| list.is_outrun(provenance, epochs.current)) {
+                return Start::Loaded;
+            }
             return self.check_standalone(owner);
         };
         let Some(after) = provenance.standalone_after.take() else { return Start::Loaded };
@@ -163,7 +166,9 @@ impl Stored {
 /// An earlier release may have followed leaders on this directory, without a change of the provenance.
 fn forget_what_is_outdated(provenance: &mut Provenance, epochs: Epochs) {
     if provenance.lineage.branches().last().is_some_and(|it| it.first.epoch() < epochs.current) {
-        provenance.lineage.keep_through(provenance.floor);
+        let mut lineage = provenance.lineage.clone();
+        lineage.keep_through(provenance.floor);
+        provenance.set_lineage(lineage);
     }
 }
 

@@ -3,7 +3,7 @@
 //! A lineage has a branch for each epoch, standalone period and recovery. An epoch without a branch is
 //! unknown: it was led by Apache's server or an earlier release, or is too long ago.
 
-use zk_wire::Zxid;
+use zk_wire::{Reader, Writer, Zxid};
 
 use crate::bugs::{self, Bug};
 use crate::ids::Epochs;
@@ -51,6 +51,29 @@ pub enum Found {
     Apart,
 }
 
+/// Tells a running server from another one that was started on a copy of its disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ServerProcess {
+    /// Drawn at each startup; 0 from a release that sends none.
+    pub id: u64,
+    /// Its configuration file names none of the members that it dials.
+    pub may_be_copy: bool,
+}
+
+impl ServerProcess {
+    /// Appends it to a record. Earlier releases ignore these bytes.
+    pub fn encode(self, out: &mut Vec<u8>) {
+        out.put_long(self.id as i64);
+        out.put_boolean(self.may_be_copy);
+    }
+
+    /// Reads it from the end of a record, where it may be missing.
+    pub fn decode(from: &mut Reader<'_>) -> ServerProcess {
+        let id = from.long("process").unwrap_or(0) as u64;
+        ServerProcess { id, may_be_copy: from.boolean("copy").unwrap_or(false) }
+    }
+}
+
 /// What a learner states about its history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Claim {
@@ -64,6 +87,8 @@ pub struct Claim {
     pub tree: (Zxid, u64),
     /// It wrote its last txn as a standalone server, and has followed no leader since.
     pub was_standalone: bool,
+    /// The process that makes the claim.
+    pub process: ServerProcess,
 }
 
 /// What a leader does with a learner.
@@ -100,6 +125,11 @@ impl Lineage {
     /// The first zxid of the recovery with which this history begins; 0 if there is none.
     pub fn recovery(&self) -> Zxid {
         self.0.first().filter(|it| it.parent_epoch < 0).map_or(Zxid::ZERO, |it| it.first)
+    }
+
+    /// The epoch of the newest branch; 0 if there is none.
+    pub fn last_epoch(&self) -> i64 {
+        self.0.last().map_or(0, |branch| branch.first.epoch())
     }
 
     /// Makes a branch the newest one.

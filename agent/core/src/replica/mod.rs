@@ -31,7 +31,9 @@ use clients::{Clients, Contact, Upstream};
 pub use clients::{ConnStatus, ServerStats, is_write};
 use cx::Cx;
 use ensemble::Ensemble;
-pub use ensemble::{LeadingStatus, LearnerStatus, Overview, ServerRole, Trouble, ZabPhase};
+pub use ensemble::{
+    LeadingStatus, LearnerStatus, Overview, PeerPorts, ServerRole, Trouble, ZabPhase,
+};
 use pipeline::{Duty, Pipeline};
 pub use status::{SessionStatus, Status};
 

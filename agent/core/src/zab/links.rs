@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::Writer;
 use zk_wire::jute::Reader;
 
-use super::Sid;
+use super::{Sid, notification};
 use crate::ids::PeerId;
 
 /// First long of the initial message when it names one address.
@@ -36,6 +36,8 @@ pub enum LinkAction {
     Close(PeerId),
     /// A server has sent this notification.
     Heard(Sid, Vec<u8>),
+    /// The server at the address of this member has answered a probe with this notification.
+    Probed(Sid, Vec<u8>),
     /// A connection is closed because of its bytes.
     Fault(PeerId, String),
 }
@@ -46,6 +48,8 @@ struct Link {
     dialed: Option<Sid>,
     /// The server at the other end, once it is known.
     sid: Option<Sid>,
+    /// The member whose address is probed. Such a connection has neither `dialed` nor `sid`.
+    probed: Option<Sid>,
     bytes: Vec<u8>,
 }
 
@@ -104,7 +108,7 @@ impl Links {
 
     /// The server that a connection is being dialed for.
     pub fn dialed(&self, peer: PeerId) -> Option<Sid> {
-        self.links.get(&peer)?.dialed
+        self.links.get(&peer).and_then(|link| link.dialed.or(link.probed))
     }
 
     /// Whether a server is connected.
@@ -143,16 +147,41 @@ impl Links {
         if sid < 0 || sid == self.me || self.active.contains_key(&sid) || dialing {
             return;
         }
+        let peer = self.add(Link { dialed: Some(sid), ..Link::default() });
+        out.push(LinkAction::Dial(peer, sid, addresses));
+    }
+
+    fn add(&mut self, link: Link) -> PeerId {
         // Even numbers are the election port's, odd ones the quorum port's.
         self.next += 2;
-        let peer = PeerId(self.next);
-        self.links.insert(peer, Link { dialed: Some(sid), ..Link::default() });
-        out.push(LinkAction::Dial(peer, sid, addresses));
+        self.links.insert(PeerId(self.next), link);
+        PeerId(self.next)
+    }
+
+    /// The connection of a probe that has not been answered yet.
+    pub fn pending_probe(&self, sid: Sid) -> Option<PeerId> {
+        self.links.iter().find(|(_, link)| link.probed == Some(sid)).map(|(peer, _)| *peer)
+    }
+
+    /// Asks the server at a member's address for one notification. The probe introduces itself as an
+    /// observer without an id, so it displaces no connection and counts in no election.
+    pub fn probe(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
+        if let Some(old) = self.pending_probe(sid) {
+            self.links.remove(&old);
+            out.push(LinkAction::Close(old));
+        }
+        let peer = self.add(Link { probed: Some(sid), ..Link::default() });
+        out.push(LinkAction::Dial(peer, sid, Vec::new()));
     }
 
     /// A dialed connection is established.
     pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
+        if link.probed.is_some() {
+            let mut bytes = ANONYMOUS.to_be_bytes().to_vec();
+            bytes.put_buffer(Some(&notification::question()));
+            return out.push(LinkAction::Send(peer, bytes));
+        }
         let Some(sid) = link.dialed.take() else { return };
         let mut hello = Vec::new();
         hello.put_long(VERSION_ONE);
@@ -180,6 +209,11 @@ impl Links {
             self.interim.remove(&sid);
         } else if self.active.get(&sid).is_none_or(|active| *active == peer) {
             self.active.remove(&sid);
+            if sid < 0 {
+                // An observer without an id gets another number when it returns.
+                self.last.remove(&sid);
+                return;
+            }
             if self.down.len() >= DOWN_MAX {
                 self.down.clear();
             }
@@ -228,7 +262,7 @@ impl Links {
     pub fn on_bytes(&mut self, peer: PeerId, bytes: &[u8], out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.bytes.extend_from_slice(bytes);
-        if link.sid.is_none() {
+        if link.sid.or(link.probed).is_none() {
             let mut reader = Reader::new(&link.bytes);
             match hello(&mut reader) {
                 Ok(Some((sid, addresses))) => {
@@ -272,7 +306,7 @@ impl Links {
 
     fn take_frames(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(sid) = link.sid else { return };
+        let Some(sid) = link.sid.or(link.probed) else { return };
         let mut used = 0;
         while let Some(head) = link.bytes[used..].first_chunk::<4>() {
             let length = i32::from_be_bytes(*head);
@@ -281,6 +315,10 @@ impl Links {
                 return self.fault(peer, why, out);
             }
             let Some(payload) = link.bytes.get(used + 4..used + 4 + length as usize) else { break };
+            if link.probed.is_some() {
+                out.extend([LinkAction::Probed(sid, payload.to_vec()), LinkAction::Close(peer)]);
+                return self.on_closed(peer);
+            }
             out.push(LinkAction::Heard(sid, payload.to_vec()));
             used += 4 + length as usize;
         }

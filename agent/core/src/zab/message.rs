@@ -11,7 +11,7 @@ use zk_wire::{Writer, Zxid};
 
 use crate::members::Sid;
 use crate::order::{Answer, Order};
-use crate::provenance::{Branch, Claim, Lineage, Position, Verdict};
+use crate::provenance::{Branch, Claim, Lineage, Position, ServerProcess, Verdict};
 
 const VERDICTS: [Verdict; 4] =
     [Verdict::Continues, Verdict::Database, Verdict::SetsAside, Verdict::Diverged];
@@ -25,6 +25,7 @@ pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
         out.put_long(number as i64);
     }
     out.put_boolean(claim.was_standalone);
+    claim.process.encode(out);
 }
 
 /// Reads them.
@@ -39,10 +40,9 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
     };
     let (floor, last, end) = (next("Claim.floor")?, next("Claim.last")?, next("Claim.end")?);
     let tree = (Zxid(from.long("Claim.applied")?), from.long("Claim.digest")? as u64);
-    Ok((
-        version,
-        Claim { floor, last, end, tree, was_standalone: from.boolean("Claim.standalone")? },
-    ))
+    let was_standalone = from.boolean("Claim.standalone")?;
+    let process = ServerProcess::decode(&mut from);
+    Ok((version, Claim { floor, last, end, tree, was_standalone, process }))
 }
 
 /// A leader's answer to a claim.

@@ -4,9 +4,10 @@ use zk_wire::jute::Reader;
 use zk_wire::{Writer, Zxid};
 
 use super::Sid;
-use super::election::{Heard, State, Vote};
+use super::election::{Heard, NOBODY, State, Vote};
 use super::extension;
 use crate::ids::Cluster;
+use crate::provenance::ServerProcess;
 
 /// Version of the notifications that carry a configuration.
 const VERSION: i32 = 2;
@@ -21,6 +22,15 @@ pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
     out.put_long(vote.epoch);
     out.put_int(VERSION);
     out.put_buffer(Some(config.as_bytes()));
+}
+
+/// A notification that only asks for an answer. It has no candidate and, as in 3.4, no configuration.
+pub fn question() -> Vec<u8> {
+    let mut out = Vec::new();
+    out.put_int(State::Looking.number());
+    out.put_long(NOBODY);
+    out.resize(40, 0);
+    out
 }
 
 /// Reads a notification of any version since 3.4; `None` if it is malformed.
@@ -62,6 +72,8 @@ pub struct Trailer {
     pub binds: bool,
     /// The first zxid of the recovery from which its list descends; 0 if it knows none.
     pub recovery: Zxid,
+    /// The process that sends it.
+    pub process: ServerProcess,
 }
 
 impl Trailer {
@@ -71,6 +83,7 @@ impl Trailer {
         out.put_long(self.version);
         out.put_boolean(self.binds);
         out.put_long(self.recovery.0);
+        self.process.encode(out);
     }
 
     /// That of a notification; `None` from Apache's servers and earlier releases.
@@ -79,7 +92,8 @@ impl Trailer {
         let mut reader = Reader::new(extension::after_mark(mark)?);
         let (version, binds) = (reader.long("version").ok()?, reader.boolean("binds").ok()?);
         let recovery = Zxid(reader.long("recovery").unwrap_or(0));
-        Some(Trailer { cluster: extension::cluster(mark)?, version, binds, recovery })
+        let process = ServerProcess::decode(&mut reader);
+        Some(Trailer { cluster: extension::cluster(mark)?, version, binds, recovery, process })
     }
 }
 

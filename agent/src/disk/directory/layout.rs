@@ -88,7 +88,8 @@ impl DataDir {
         if identity.server_id != server_id && server_id != 0 {
             let detail = format!(
                 "this directory belongs to server {}, but myid says {server_id}; set the right \
-                 dataDir or myid",
+                 dataDir or myid; to keep the data under new ids, stop all members, run `zk-agent recover` \
+                 on the one with the newest data and `zk-agent set-aside` on the others, and start them",
                 identity.server_id
             );
             return Err(DiskError::Identity { path, detail });

@@ -8,6 +8,7 @@
 //! standalone_after=0x0      optional        proposed=LINES      optional
 //! repair=fetching           optional        edited=1            optional
 //! repaired_ms=1700000000000 optional        without_list=2 3
+//! dropped_epoch=6           optional        required=0x500000002  optional
 //!
 //! BRANCH = first zxid:zxid before it:parent epoch:id, each as 64 bits in hex; a skipped epoch has its first zxid as id
 //! ```
@@ -107,6 +108,7 @@ pub fn encode_provenance(of: &Provenance) -> Encoded {
         ("standalone_after", of.standalone_after.map(|zxid| zxid.to_string())),
         ("repair", repair.map(|(_, name)| (*name).to_owned())),
         ("repaired_ms", of.repaired_ms.map(|ms| ms.to_string())),
+        ("dropped_epoch", of.dropped_epoch.map(|epoch| epoch.to_string())),
     ];
     encode(PROVENANCE, &fields)
 }
@@ -122,6 +124,7 @@ fn decode_provenance(fields: &Fields<'_>) -> Decoded<Provenance> {
     let repair = |text: &str| Some(REPAIRS.iter().find(|(_, name)| *name == text)?.0);
     Ok(Provenance {
         lineage: optional(fields, "lineage", lineage)?.unwrap_or_default(),
+        dropped_epoch: optional(fields, "dropped_epoch", |text| text.parse().ok())?,
         floor: Zxid(fields.number("floor", 16)?),
         standalone_after: optional(fields, "standalone_after", hex)?.map(Zxid),
         repair: optional(fields, "repair", repair)?,
@@ -139,6 +142,7 @@ pub fn encode_list(list: &StoredList) -> Encoded {
         ("proposed", list.proposed.as_ref().map(lines)),
         ("edited", list.edited.then(|| "1".to_owned())),
         ("without_list", Some(without_list.join(" "))),
+        ("required", (list.required != Zxid::ZERO).then(|| list.required.to_string())),
     ];
     encode(MEMBERS, &fields)
 }
@@ -153,6 +157,7 @@ fn decode_list(fields: &Fields<'_>) -> Decoded<StoredList> {
         file: required("file")?,
         edited: fields.get("edited").is_some(),
         without_list: optional(fields, "without_list", sids)?.unwrap_or_default(),
+        required: optional(fields, "required", hex)?.map_or(Zxid::ZERO, Zxid),
     })
 }
 
@@ -164,9 +169,9 @@ mod tests {
     fn both_files_keep_their_format_and_damage_is_refused() {
         let list = "server.1=a:1:2:participant;0.0.0.0:3\tserver.2=[0:0:0:0:0:0:0:1]:1:2:observer\tversion=";
         let provenance = "floor=0x500000017\nlineage=400000000:0:ffffffffffffffff:ab 500000000:400000002:4:cd\n\
-                          standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\n";
+                          standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\ndropped_epoch=6\n";
         let members = format!(
-            "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\n"
+            "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\nrequired=0x5\n"
         );
         let files = [(PROVENANCE, provenance), (MEMBERS, &members)]
             .map(|(name, text)| (name, seal(format!("zk-agent {name}\nformat=1\n{text}"))));

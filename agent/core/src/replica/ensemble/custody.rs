@@ -4,6 +4,7 @@ use zk_wire::Zxid;
 
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
+use crate::members::Sid;
 use crate::provenance::{Claim, Lineage, Provenance, REPAIR_PAUSE_MS, Repair};
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
@@ -22,6 +23,8 @@ pub struct Custody {
     floor_due_ms: i64,
     /// Why the last leader's history is not this server's. `None` while it serves.
     diverged: Option<String>,
+    /// The member at whose address a recovered ensemble runs. Meanwhile this server takes no role.
+    replaced_by: Option<Sid>,
     /// The newest warning, and until when it is shown.
     warning: Option<(String, i64)>,
 }
@@ -29,7 +32,14 @@ pub struct Custody {
 impl Custody {
     pub fn new(provenance: Provenance) -> Custody {
         let saved_floor = provenance.floor;
-        Custody { provenance, saved_floor, floor_due_ms: 0, diverged: None, warning: None }
+        Custody {
+            provenance,
+            saved_floor,
+            floor_due_ms: 0,
+            diverged: None,
+            replaced_by: None,
+            warning: None,
+        }
     }
 
     pub fn lineage(&self) -> &Lineage {
@@ -50,6 +60,7 @@ impl Custody {
             end: lineage.position(end),
             tree: (pipeline.applied(), pipeline.tree().digest()),
             was_standalone: by_standalone && end == self.floor() && epoch <= end.epoch(),
+            ..Claim::default()
         }
     }
 
@@ -61,7 +72,7 @@ impl Custody {
     /// The log is a part of this lineage's history.
     pub fn set_lineage(&mut self, cx: &mut Cx, lineage: Lineage) {
         if lineage != self.provenance.lineage {
-            self.provenance.lineage = lineage;
+            self.provenance.set_lineage(lineage);
             self.save(cx, false);
         }
     }
@@ -75,7 +86,9 @@ impl Custody {
 
     /// Clients are served the state at this zxid.
     pub fn on_served(&mut self, applied: Zxid) {
-        self.diverged = None;
+        if self.replaced_by.is_none() {
+            self.diverged = None;
+        }
         let txn = self.lineage().txn_through(applied);
         if txn.counter() != 0 {
             self.provenance.floor = self.floor().max(txn);
@@ -114,7 +127,7 @@ impl Custody {
     /// or the beginning of its current epoch if that is later.
     pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
-        let predates = Zxid::ZERO < last && last < recovery;
+        let predates = self.is_before(last, recovery);
         if predates {
             let why = format!(
                 "the ensemble was recovered without this server, whose history ends at {last}, so it \
@@ -124,6 +137,41 @@ impl Custody {
             self.set_diverged(cx, why);
         }
         predates
+    }
+
+    /// As [`Custody::predates`], without a report.
+    pub fn is_before(&self, last: Zxid, recovery: Zxid) -> bool {
+        let last = last.max(self.floor());
+        Zxid::ZERO < last && last < recovery
+    }
+
+    pub fn replaced_by(&self) -> Option<Sid> {
+        self.replaced_by
+    }
+
+    pub fn set_replaced_by(&mut self, cx: &mut Cx, recovered: Option<Sid>) {
+        self.replaced_by = recovered;
+        self.diverged = None;
+        if let Some(sid) = recovered {
+            let why = format!(
+                "the ensemble was recovered without this server and now runs at the address of server \
+                 {sid}, so this server keeps its files and does not serve; to set them aside, run \
+                 `zkctl cluster init` here with the new hosts, or `zkctl cluster join --set-aside` if \
+                 this host is not among them; if the recovery was a mistake, stop the recovered servers \
+                 and restart this one"
+            );
+            self.set_diverged(cx, why);
+        }
+    }
+
+    /// This server was elected under a membership whose reconfig is not in its history.
+    pub fn on_reconfig_missing(&mut self, cx: &mut Cx, reconfig: Zxid) {
+        let why = format!(
+            "the membership was changed by transaction {reconfig}, which this server lacks, so it does \
+             not lead; start a voter that has it, or run `zkctl cluster recover` on the server with \
+             the newest data"
+        );
+        self.set_diverged(cx, why);
     }
 
     fn set_diverged(&mut self, cx: &mut Cx, why: String) {
@@ -139,7 +187,8 @@ impl Custody {
 
     /// A leader's database has replaced files that may hold another history.
     pub fn on_set_aside(&mut self, cx: &mut Cx) {
-        (self.provenance.lineage, self.provenance.floor) = (Lineage::default(), Zxid::ZERO);
+        self.provenance.set_lineage(Lineage::default());
+        self.provenance.floor = Zxid::ZERO;
         self.save(cx, false);
         let text = "this server's data may have been of another history than the leader's; it is kept \
                     in a folder damaged-* of the data directory";

@@ -33,7 +33,9 @@ impl Host<'_> {
 
     /// This server takes part in an epoch, so its list belongs to its data from now on.
     pub fn store_list(&mut self) {
-        self.peers.members.store(&mut self.cx, &mut self.peers.voting);
+        if self.peers.members.store(&mut self.cx, &mut self.peers.voting) {
+            self.show_members();
+        }
     }
 
     /// A leader's database has replaced the data on disk.

@@ -6,11 +6,13 @@
 mod report;
 mod apache;
 mod certificates;
+mod probes;
 mod voting;
 mod membership;
 mod custody;
 pub mod peers;
 mod host;
+mod copies;
 mod leader;
 mod learner;
 mod role;
@@ -33,7 +35,7 @@ use leader::Leading;
 pub use leader::LeadingStatus;
 use learner::Following;
 use peers::Peers;
-pub use report::{LearnerStatus, Overview, Trouble, ZabPhase};
+pub use report::{LearnerStatus, Overview, PeerPorts, Trouble, ZabPhase};
 use role::Role;
 
 /// A server's role, for operators.
@@ -167,7 +169,7 @@ impl Ensemble {
 
     pub fn overview(&self, pipeline: &Pipeline) -> Overview {
         let (me, accepted_epoch) = (self.peers.me, self.peers.epochs.saved.accepted);
-        let Known { committed: members, proposed, edited } = self.peers.known().clone();
+        let Known { committed: members, proposed, edited, .. } = self.peers.known().clone();
         let (leader, learners) = match &self.role {
             Role::Flushing | Role::Looking => (None, Vec::new()),
             Role::Leading(leader) => (Some(me), leader.learner_statuses()),
@@ -188,6 +190,7 @@ impl Ensemble {
             phase,
             leader,
             linked,
+            peer_ports: self.peers.peer_ports(),
             learners,
         }
     }

@@ -6,11 +6,13 @@ use super::apache::{Kinds, Suspect};
 use super::certificates::Certificates;
 use super::custody::Custody;
 use super::membership::Membership;
+use super::report::PeerPorts;
 use super::voting::Voting;
+use crate::bugs::{self, Bug};
 use crate::config::{Config, EnsembleConfig};
 use crate::effect::{Effect, Level};
 use crate::history::History;
-use crate::ids::{Cluster, Epochs, PeerId};
+use crate::ids::{Cluster, Epochs, PeerId, Port};
 use crate::members::{Electorate, Known, Sid};
 use crate::order::Answer;
 use crate::provenance::Lineage;
@@ -108,7 +110,7 @@ impl Peers {
         let tick_ms = i64::from(all.tick_ms.max(1));
         let [init_ms, sync_ms] =
             [config.init_ticks, config.sync_ticks].map(|n| tick_ms * i64::from(n));
-        let members = Membership::new(config, all.reconfig_enabled);
+        let members = Membership::new(config, all.reconfig_enabled, epochs);
         let mut voting = Voting::new(config);
         members.announce(&mut voting);
         Peers {
@@ -142,6 +144,22 @@ impl Peers {
 
     pub fn apache_member(&self) -> Option<Suspect> {
         self.kinds.find_apache(self.me, self.known(), self.id.agreed)
+    }
+
+    pub fn peer_ports(&self) -> Vec<PeerPorts> {
+        let known = self.known();
+        if !known.committed.is_voter(self.me) {
+            return Vec::new();
+        }
+        let ports_of = |sid| {
+            Some(PeerPorts {
+                sid,
+                process_id: *self.voting.process_ids.get(&sid).filter(|id| **id != 0)?,
+                election: known.addresses(sid, Port::Election),
+                quorum: known.addresses(sid, Port::Quorum),
+            })
+        };
+        known.committed.voters().filter_map(ports_of).collect()
     }
 
     pub fn keep_answer(&mut self, number: i64, answer: Answer) {
@@ -219,7 +237,7 @@ impl Peers {
 
     /// Whether a notification comes from another ensemble. That is logged.
     pub fn is_foreign(&mut self, cx: &mut Cx, sid: Sid, theirs: &Trailer) -> bool {
-        if !self.id.clashes(theirs.cluster) {
+        if !self.id.clashes(theirs.cluster) || bugs::on(Bug::ForeignListAdopted) {
             return false;
         }
         let until_ms = cx.now.mono_ms + IGNORED_MS;

@@ -52,6 +52,20 @@ pub struct LearnerStatus {
     pub requests: u64,
 }
 
+/// Where this server would dial another voter. Only voters that run this release or a later one have
+/// such a record: they listen on both ports in every role, and ignore a connection without bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerPorts {
+    /// The voter's id.
+    pub sid: Sid,
+    /// Changes when the voter restarts.
+    pub process_id: u64,
+    /// The addresses of its election port.
+    pub election: Vec<(String, u16)>,
+    /// The addresses of its quorum port.
+    pub quorum: Vec<(String, u16)>,
+}
+
 /// What a member knows of the others.
 #[derive(Clone, Debug)]
 pub struct Overview {
@@ -75,6 +89,8 @@ pub struct Overview {
     pub leader: Option<Sid>,
     /// The members that are connected on the election port.
     pub linked: Vec<Sid>,
+    /// The ports of the other voters, if this server is a voter.
+    pub peer_ports: Vec<PeerPorts>,
     /// On the leader: its learners.
     pub learners: Vec<LearnerStatus>,
 }

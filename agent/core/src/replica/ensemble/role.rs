@@ -200,13 +200,14 @@ impl Role {
             host.clients.on_election_begun(&host.cx);
         }
         let (now_ms, candidate) = (host.now_ms(), candidate(host));
-        let Peers { me, voting, members, .. } = &mut *host.peers;
+        let Peers { me, voting, members, custody, .. } = &mut *host.peers;
         if let Some(leader) = voting.designated.take() {
             voting.election.designate(leader, candidate.zxid);
             return self.enter(host, leader, true);
         }
         let known = members.known();
-        let own = known.committed.is_voter(*me).then_some(candidate);
+        let votes = known.committed.is_voter(*me) && custody.replaced_by().is_none();
+        let own = votes.then_some(candidate);
         let elected = voting.with_election(&mut host.cx, known, |election, out| {
             election.start(now_ms, own, &known.electorate(), out);
         });
@@ -372,9 +373,13 @@ impl Role {
             links.on_bytes(peer, bytes, out);
         });
         for (from, payload) in received {
-            let result = self.on_notification(host, from, &payload);
-            self.leave_if_asked(host, result);
+            if host.admits_notification(from, &payload) {
+                let result = self.on_notification(host, from, &payload);
+                self.leave_if_asked(host, result);
+            }
         }
+        let result = host.check_for_recovery();
+        self.leave_if_asked(host, result);
     }
 }
 

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::probes::AddressProbes;
 use crate::config::EnsembleConfig;
 use crate::effect::{Effect, Level};
+use crate::hash::hash;
 use crate::ids::Port;
 use crate::members::{Known, Members, Sid};
+use crate::provenance::ServerProcess;
 use crate::replica::cx::Cx;
 use crate::time::Now;
 use crate::zab::election::{Election, ElectionAction, State, Vote};
@@ -20,6 +23,9 @@ pub struct Voting {
     me: Sid,
     pub election: Election,
     pub links: Links,
+    pub probes: AddressProbes,
+    /// The process id in the last notification of each member.
+    pub process_ids: BTreeMap<Sid, u64>,
     /// The next leader, if a reconfig has named one. Then no election is held.
     pub designated: Option<Sid>,
     /// The list that notifications show, and what follows it.
@@ -43,9 +49,20 @@ impl Voting {
         let links = Links::new(me, own_address(me, &config.members).unwrap_or_default());
         let election = Election::new(me, config.settle_ms);
         let (cluster, recovery) = (config.cluster, config.provenance.lineage.recovery());
-        let (list, trailer) = (String::new(), Trailer { cluster, recovery, ..Trailer::default() });
-        let (ignored, waits_since_ms) = (BTreeMap::new(), None);
-        Voting { me, election, links, designated: None, list, trailer, ignored, waits_since_ms }
+        let id = hash(0, &config.fresh_cluster.to_be_bytes()).max(1);
+        let process = ServerProcess { id, may_be_copy: false };
+        Voting {
+            me,
+            election,
+            links,
+            probes: AddressProbes::default(),
+            process_ids: BTreeMap::new(),
+            designated: None,
+            list: String::new(),
+            trailer: Trailer { cluster, recovery, process, ..Trailer::default() },
+            ignored: BTreeMap::new(),
+            waits_since_ms: None,
+        }
     }
 
     pub fn ignore(&mut self, sid: Sid, until_ms: i64) {
@@ -108,6 +125,14 @@ impl Voting {
         });
     }
 
+    /// Probes the address of a member, unless that was done just now.
+    pub fn probe(&mut self, cx: &mut Cx, known: &Known, sid: Sid) {
+        let is_pending = self.links.pending_probe(sid).is_some();
+        if known.has_member(sid) && self.probes.begin(sid, is_pending, cx.now.mono_ms) {
+            self.with_links(cx, known, |links, actions| links.probe(sid, actions));
+        }
+    }
+
     /// Lets the election port act. Returns the notifications that have arrived, with their senders.
     pub fn with_links(
         &mut self,
@@ -121,7 +146,7 @@ impl Voting {
             match action {
                 LinkAction::Dial(peer, sid, named) => {
                     let addresses =
-                        if named.is_empty() { known.election_places(sid) } else { named };
+                        if named.is_empty() { known.addresses(sid, Port::Election) } else { named };
                     cx.push(Effect::Dial { peer, addresses, port: Port::Election });
                 }
                 LinkAction::Send(peer, bytes) => {
@@ -131,6 +156,9 @@ impl Voting {
                 LinkAction::Close(peer) => cx.push(Effect::ClosePeer { peer }),
                 LinkAction::Fault(peer, why) => {
                     cx.log(Level::Warn, format!("election: closed peer={peer} {why}"));
+                }
+                LinkAction::Probed(sid, payload) => {
+                    self.probes.on_answer(sid, &payload, cx.now.mono_ms)
                 }
                 LinkAction::Heard(sid, payload) => received.push((sid, payload)),
             }

@@ -75,6 +75,18 @@ impl Leader {
         Ok(())
     }
 
+    /// A voter that does not follow may have been recovered, and would then never call this ensemble.
+    pub(super) fn probe_missing_voters(&self, host: &mut Host) {
+        let is_missing =
+            |sid: &Sid| *sid != self.me && self.learners.values().all(|f| f.sid != *sid);
+        // ZooKeeper would log each probe as a fault.
+        if host.peers.apache_member().is_none() {
+            for sid in Vec::from_iter(host.peers.known().committed.voters().filter(is_missing)) {
+                host.probe(sid);
+            }
+        }
+    }
+
     /// Takes the next step towards an agreed id, and sends the id to the learners that lack it.
     pub(super) fn agree_on_id(&mut self, host: &mut Host) {
         if let Some(next) = self.next_id(host) {

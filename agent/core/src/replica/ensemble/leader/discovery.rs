@@ -157,6 +157,9 @@ impl Leader {
         if self.phase != Phase::Discovery {
             return leave(self.why_no_quorum(host));
         }
+        if host.peers.electorate().is_quorum(&self.quorums.reported) {
+            return leave("this server lacks the reconfig that created its membership");
+        }
         host.peers.attempts.unreached += 1;
         if host.peers.attempts.unreached < UNREACHED_MAX || bugs::on(Bug::UnreachableWins) {
             return leave("this server was elected, but no quorum connected to it in time");
@@ -190,6 +193,9 @@ impl Leader {
         let (electorate, epoch) = (host.peers.electorate(), self.epoch);
         match self.phase {
             Phase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
+                if super::lineage::lacks_reconfig(host) {
+                    return Ok(());
+                }
                 self.enter(host, Phase::Promising);
                 host.peers.attempts.unreached = 0;
                 let peers = &mut *host.peers;
@@ -419,7 +425,7 @@ mod tests {
     #[test]
     fn a_learner_without_a_zxid_may_have_had_what_the_leader_lacks() {
         let committed = Members::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").unwrap();
-        let known = Known { committed, proposed: None, edited: None };
+        let known = Known { committed, ..Known::default() };
         for (reported, is_refused) in [(Zxid::new(1, 4), false), (Zxid::NONE, true)] {
             let (own, covered) = ((1, Zxid::new(1, 5)), [1].into());
             let mut quorums = Quorums { own, covered, ..Quorums::default() };

@@ -8,7 +8,7 @@ use crate::bugs::{self, Bug};
 use crate::ids::{Cluster, PeerId};
 use crate::measures::Queued;
 use crate::members::{Members, Sid};
-use crate::provenance::Verdict;
+use crate::provenance::{ServerProcess, Verdict};
 use crate::zab::extension;
 use crate::zab::message::Comparison;
 
@@ -53,6 +53,7 @@ pub struct Follower {
     pub id_sent: Option<(Cluster, usize)>,
     /// How its history relates to the leader's.
     pub verdict: Verdict,
+    pub process: ServerProcess,
     /// The list of its file. It is sent once the learner serves and does not repair itself.
     pub file: Option<Members>,
     /// That list is an edit which waits for a reconfig.
@@ -107,6 +108,7 @@ impl Follower {
             id: None,
             id_sent: None,
             verdict: Verdict::Continues,
+            process: ServerProcess::default(),
             file: None,
             has_edit: false,
             compared: None,

@@ -4,6 +4,7 @@ use zk_wire::Zxid;
 
 use super::follower::Follower;
 use super::{Leader, Phase};
+use crate::bugs::{self, Bug};
 use crate::hash::hash;
 use crate::ids::PeerId;
 use crate::members::Sid;
@@ -24,6 +25,18 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     let after = lineage.txn_through(after);
     lineage.push(Branch { first: first_zxid(epoch), after, parent_epoch, id });
     lineage
+}
+
+/// Whether this server's history ends before the reconfig that created its membership. A quorum of that
+/// membership has the reconfig unless disks were replaced, so this is reported.
+pub(super) fn lacks_reconfig(host: &mut Host) -> bool {
+    let required = host.peers.members.required();
+    let end = host.pipeline.logged().max(first_zxid(host.peers.epochs.saved.current));
+    let lacks = end < required && !bugs::on(Bug::ReconfigUnchecked);
+    if lacks {
+        host.peers.custody.on_reconfig_missing(&mut host.cx, required);
+    }
+    lacks
 }
 
 /// A txn that is in memory.
@@ -94,6 +107,13 @@ impl Leader {
         sid: Sid,
         claim: &Claim,
     ) -> PacketResult {
+        if host.suspects_copy(sid, claim.process) {
+            return refuse(format!(
+                "server {sid} has not been reached at its stored address, and may run on a copy of \
+                 that member's data"
+            ));
+        }
+        self.follower(peer).process = claim.process;
         let (lineage, end) = (host.peers.custody.lineage(), self.end_of_history(host));
         let verdict = lineage.verify(claim, end, || by_digest(host, claim));
         self.follower(peer).verdict = verdict;

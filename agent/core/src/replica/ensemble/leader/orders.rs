@@ -86,18 +86,35 @@ impl Leader {
         Ok(())
     }
 
+    /// The edit of a voter. One that removes voters counts only from the process at the voter's stored
+    /// address, because the removed voters are not asked.
+    fn edit_of<'a>(host: &mut Host, follower: &'a Follower) -> Option<&'a Members> {
+        let active = &host.peers.known().committed;
+        if !follower.has_edit || !active.is_voter(follower.sid) {
+            return None;
+        }
+        let edit = follower.file.as_ref().filter(|file| !host.peers.members.supersedes(file))?;
+        let keeps_voters = active.voters().all(|sid| edit.is_voter(sid));
+        (keeps_voters || host.confirm_address(follower.sid, follower.process)).then_some(edit)
+    }
+
     /// Begins the reconfig that a voter's edited file asks for, once the new voters follow with that list.
     pub(super) fn follow_edits(&mut self, host: &mut Host) {
-        let (known, own) = (host.peers.known(), host.peers.members.file());
-        let voters = self.learners.values().filter(|f| known.committed.is_voter(f.sid));
-        let edits = voters.filter(|f| f.has_edit).filter_map(|f| f.file.as_ref());
+        let edits = Vec::from_iter(self.learners.values().filter_map(|f| Leader::edit_of(host, f)));
+        let members = &host.peers.members;
+        let known = members.known();
         let is_agreed = |edit: &&Members| {
+            // A joining server has no file with the current version yet.
+            let file_agrees = |sid, file: &Members| {
+                file.same_quorums(edit)
+                    && !(known.committed.is_voter(sid) && members.supersedes(file))
+            };
             let agrees = |f: &Follower| match &f.file {
                 _ if f.stage == Stage::Connected || !edit.is_voter(f.sid) => true,
-                Some(file) => file.same_quorums(edit),
+                Some(file) => file_agrees(f.sid, file),
                 None => f.is_settled(),
             };
-            let leader_agrees = !edit.is_voter(self.me) || own.same_quorums(edit);
+            let leader_agrees = !edit.is_voter(self.me) || file_agrees(self.me, members.file());
             let follows = |sid| self.learners.values().any(|f| f.sid == sid && is_able(host, f));
             // Five voters of which two have never started would survive no failure.
             edit.voters().all(|sid| known.committed.is_voter(sid) || follows(sid))

@@ -100,6 +100,7 @@ impl Leader {
                 self.agree_on_id(host);
                 self.warn_of_empty_quorum(host);
                 self.follow_edits(host);
+                self.probe_missing_voters(host);
                 self.compare_trees(host)?;
             }
             // A snapshot for the disk may have released the cursor.

@@ -40,7 +40,8 @@ pub(super) struct Dialing {
 }
 
 fn claim(host: &Host) -> Claim {
-    host.peers.custody.claim(host.pipeline, host.peers.epochs.saved.current)
+    let history = host.peers.custody.claim(host.pipeline, host.peers.epochs.saved.current);
+    Claim { process: host.peers.voting.trailer.process, ..history }
 }
 
 /// The terms in LEADERINFO.
@@ -94,12 +95,12 @@ impl Learner {
     }
 
     fn dial(&self, host: &mut Host) -> RoleResult {
-        let member =
-            host.peers.known().both().find_map(|members| members.servers.get(&self.leader));
-        let Some(member) = member else { return leave("the leader is not in the server list") };
+        if !host.peers.known().has_member(self.leader) {
+            return leave("the leader is not in the server list");
+        }
         host.cx.push(Effect::Dial {
             peer: self.peer,
-            addresses: member.quorum.clone(),
+            addresses: host.peers.known().addresses(self.leader, Port::Quorum),
             port: Port::Quorum,
         });
         host.peers.inbox.insert(self.peer, Vec::new());

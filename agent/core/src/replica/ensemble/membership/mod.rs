@@ -4,6 +4,8 @@
 //! quorum of both, and so does a new leader. It is stored when it arrives, before its txn is logged. It
 //! comes into force when that txn is committed or, if its leader is gone, with the next leader that has it.
 
+mod decision;
+mod file;
 mod stored;
 
 use std::collections::BTreeSet;
@@ -13,7 +15,7 @@ use zk_wire::Zxid;
 use super::voting::{Voting, own_address};
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
-use crate::members::{Known, Members, Sid};
+use crate::members::{Known, Member, Members, Sid};
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::request::prepare::CONFIG_PATH;
@@ -52,11 +54,25 @@ pub struct Membership {
     heard: BTreeSet<Sid>,
     /// The start has changed what is stored.
     is_unsaved: bool,
+    /// The ports were opened by a superseded file, and have yet to move to the stored addresses.
+    must_move_ports: bool,
+    /// See [`StoredList::is_outrun`](crate::provenance::StoredList::is_outrun). False once it has a leader.
+    is_outrun: bool,
+    /// See [`decision::FileDecision::may_be_copy`]. False once it has a leader.
+    may_be_copy: bool,
+    /// The file has no version, and differs from the membership of a reconfig.
+    is_file_ignored: bool,
+    /// See [`StoredList::required`](crate::provenance::StoredList::required).
+    required: Zxid,
 }
 
 impl Membership {
     pub fn known(&self) -> &Known {
         &self.known
+    }
+
+    pub fn required(&self) -> Zxid {
+        self.required
     }
 
     /// An observer that is to get a vote follows, because the new list may need its acknowledgement.
@@ -78,6 +94,11 @@ impl Membership {
         let text =
             pipeline.tree().find(CONFIG_PATH).and_then(|number| pipeline.tree().data(number));
         self.loaded = text.and_then(|text| parse(text).ok());
+        let is_newer = |it: &Members| it.reconfig_zxid().0 > self.known.newest().version;
+        if self.is_outrun && self.is_dynamic && self.loaded.as_ref().is_some_and(is_newer) {
+            // The earlier release has logged a reconfig that neither the file nor the stored record has.
+            self.known.proposed.clone_from(&self.loaded);
+        }
         pipeline.show_members(&self.known.committed, now);
     }
 
@@ -138,8 +159,14 @@ impl Membership {
             format!("ensemble: configuration_in_force version={:x}", members.version),
         );
         // An older edit must not undo this change.
-        let Known { committed, edited, .. } = &mut self.known;
-        edited.take_if(|_| !members.same_roles(committed));
+        if self.is_dynamic && members.reconfig_zxid() != Zxid::ZERO {
+            // The server rewrites its file.
+            self.known.edited = None;
+            self.known.configured.clear();
+            self.is_file_ignored = false;
+        } else if !members.same_roles(&self.known.committed) {
+            self.known.edited = None;
+        }
         let before = self.replace(cx, voting, members);
         if before.same_servers(&self.known.committed) {
             return false;
@@ -153,6 +180,19 @@ impl Membership {
     /// Takes another server's list in force if it is newer, or has the same version and other voters. Such
     /// lists come from files, which may also differ in observers. Returns whether it was taken.
     pub fn take(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
+        self.require_reconfig_of(&members);
+        self.take_unproven(cx, voting, members)
+    }
+
+    fn require_reconfig_of(&mut self, members: &Members) {
+        if members.version > self.known.committed.version {
+            self.required = members.reconfig_zxid();
+        }
+    }
+
+    /// The same for a membership that may come from a dynamic file which has outlived its data, as after
+    /// a restore. Then no server has its reconfig.
+    fn take_unproven(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         let own = &self.known.committed;
         if members.version > own.version {
             self.activate(cx, voting, members, None);
@@ -165,7 +205,9 @@ impl Membership {
             return false;
         }
         // The file of a server that comes without data is no edit.
-        let is_edit = self.source == Source::Data && !self.file.same_roles(&members);
+        let is_edit = self.source == Source::Data
+            && !self.file.same_roles(&members)
+            && !self.supersedes(&self.file);
         self.known.edited = is_edit.then(|| self.file.clone());
         self.replace(cx, voting, self.localized(members));
         true
@@ -220,6 +262,7 @@ impl Membership {
         pipeline: &mut Pipeline,
         payload: &[u8],
     ) -> bool {
+        self.learn_addresses(cx, voting, pipeline, payload);
         let (have, trailer) = (self.known.committed.version, Trailer::of(payload));
         let text = notification::config(payload).filter(|text| match trailer {
             Some(it) if it.version == have => it.binds && self.source == Source::File,
@@ -233,7 +276,11 @@ impl Membership {
         }
         let (members, before) = (members.with_version(version), self.known.committed.clone());
         voting.trailer.recovery = voting.trailer.recovery.max(trailer.unwrap_or_default().recovery);
-        self.take(cx, voting, members);
+        let vote = notification::decode(self.me, payload).map(|heard| heard.vote);
+        if trailer.is_some_and(|it| it.binds) || vote.is_some_and(|it| it.zxid.0 >= version) {
+            self.require_reconfig_of(&members);
+        }
+        self.take_unproven(cx, voting, self.with_own_address(members));
         if self.source == Source::File {
             self.source = Source::Peer;
         }
@@ -250,6 +297,41 @@ impl Membership {
         }
         pipeline.show_members(&self.known.committed, cx.now);
         !before.same_servers(&self.known.committed)
+    }
+
+    /// A new host keeps its own address until a reconfig has set one, as the other members take it from
+    /// their files.
+    fn with_own_address(&self, members: Members) -> Members {
+        let has_moved = !members.shares_address(&self.file, self.me)
+            && self.file.servers.get(&self.me).is_some_and(|own| !own.has_wildcard());
+        if has_moved && members.reconfig_zxid() == Zxid::ZERO {
+            return members.with_addresses(&self.file, |sid| sid == self.me);
+        }
+        members
+    }
+
+    /// Takes forgotten addresses from a notification. A copy hears only other copies, which have
+    /// forgotten them too.
+    fn learn_addresses(
+        &mut self,
+        cx: &mut Cx,
+        voting: &mut Voting,
+        pipeline: &mut Pipeline,
+        payload: &[u8],
+    ) {
+        let active = &self.known.committed;
+        if active.servers.values().any(Member::lacks_address)
+            && let Some(Ok(theirs)) = notification::config(payload).map(Members::parse)
+        {
+            let completed = active.with_addresses(&theirs, |sid| {
+                active.servers.get(&sid).is_some_and(Member::lacks_address)
+                    && !theirs.servers[&sid].has_wildcard()
+            });
+            if completed != *active {
+                pipeline.show_members(&completed, cx.now);
+                self.replace(cx, voting, completed);
+            }
+        }
     }
 
     /// Forgets a proposed configuration whose txn was lost in a power cut. This server has not

@@ -5,10 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use zk_wire::Zxid;
+
+use super::decision::{ReadAt, RoleSource, decide};
 use super::{Membership, Source};
 use crate::bugs::{self, Bug};
 use crate::config::EnsembleConfig;
 use crate::effect::Effect;
+use crate::ids::Epochs;
 use crate::members::{Known, Member, Members, Sid};
 use crate::provenance::StoredList;
 use crate::replica::cx::Cx;
@@ -16,75 +20,61 @@ use crate::replica::ensemble::voting::Voting;
 use crate::request::reconfig::is_special;
 
 impl Membership {
-    pub fn new(config: &EnsembleConfig, is_dynamic: bool) -> Membership {
+    pub fn new(config: &EnsembleConfig, is_dynamic: bool, epochs: Epochs) -> Membership {
         let file = &config.members;
+        // No membership from before a recovery may be newer.
+        let recovery = config.provenance.lineage.recovery().0;
+        let version =
+            file.version.max(if bugs::on(Bug::ForeignListAdopted) { 0 } else { recovery });
         let mut new = Membership {
             me: config.me,
-            known: Known {
-                committed: file.clone(),
-                proposed: config.proposed.clone(),
-                edited: None,
-            },
+            known: Known { committed: file.with_version(version), ..Known::default() },
             loaded: None,
             was_member: file.version > 0,
-            source: if config.list.is_some() { Source::Data } else { Source::File },
+            source: Source::File,
             file: file.clone(),
             is_dynamic,
             without_list: BTreeSet::new(),
             heard: BTreeSet::new(),
             is_unsaved: false,
+            must_move_ports: false,
+            is_outrun: false,
+            may_be_copy: false,
+            is_file_ignored: false,
+            required: Zxid::ZERO,
         };
-        let recovery = config.provenance.lineage.recovery().0;
-        match &config.list {
-            // A file with a newer version was written by a reconfig.
-            Some(stored) if stored.committed.version >= file.version => new.resume(stored),
-            // No list of the ensemble before the recovery is newer.
-            None if recovery > file.version => new.known.committed = file.with_version(recovery),
-            _ => {}
+        if let Some(stored) = &config.list {
+            new.is_outrun = stored.is_outrun(&config.provenance, epochs.current);
+            new.resume(stored.clone());
         }
-        let Known { committed, proposed, .. } = &mut new.known;
-        proposed.take_if(|next| next.version <= committed.version);
+        if new.known.proposed.is_none()
+            || new.is_outrun
+            || file.version > new.known.committed.version
+        {
+            new.known.proposed.clone_from(&config.proposed);
+        }
+        let active = new.reconcile(file.clone(), ReadAt::Startup);
+        new.must_move_ports = new.supersedes(file) && active.line(new.me) != file.line(new.me);
+        new.known.proposed.take_if(|next| next.version <= active.version);
+        new.known.committed = active;
         new.is_unsaved = new.stored() != config.list;
         new
     }
 
-    fn resume(&mut self, stored: &StoredList) {
-        let StoredList { committed, proposed, file, edited, without_list } = stored.clone();
-        let (proposed, edited) =
-            (proposed.or(self.known.proposed.take()), edited.then(|| file.clone()));
-        (self.known, self.without_list) = (Known { committed, proposed, edited }, without_list);
-        let file = std::mem::replace(&mut self.file, file);
-        self.known.committed = self.read_file(file);
-        // Without a reconfig the files are all that the members have in common.
-        let trusts_file = !self.binds() || bugs::on(Bug::FileTrusted);
-        if let Some(edited) = self.known.edited.take_if(|_| trusts_file) {
-            self.known.committed = edited.with_version(self.known.committed.version);
-        }
-    }
-
-    /// Notes what has changed in the file. Returns the list in force with the changed addresses.
-    fn read_file(&mut self, file: Members) -> Members {
-        let (before, known) = (std::mem::replace(&mut self.file, file), &mut self.known);
-        let file = &self.file;
-        if file.version > 0 && file.version < known.committed.version && self.is_dynamic {
-            // This server wrote it, before the last reconfig.
-            return known.committed.clone();
-        }
-        let is_edited = known.edited.is_some() || !file.same_roles(&before);
-        known.edited = (is_edited && !file.same_roles(&known.committed)).then(|| file.clone());
-        let readdress =
-            |it: &Members| it.with_addresses(file, |sid| file.line(sid) != before.line(sid));
-        known.proposed = known.proposed.as_ref().map(readdress);
-        readdress(&known.committed)
+    fn resume(&mut self, stored: StoredList) {
+        self.source = Source::Data;
+        self.known.committed = stored.committed;
+        self.known.proposed = stored.proposed;
+        self.known.edited = stored.edited.then(|| stored.file.clone());
+        self.file = stored.file;
+        self.without_list = stored.without_list;
+        self.required = stored.required;
     }
 
     /// The file was read again while the server runs.
     pub fn on_file_read(&mut self, cx: &mut Cx, voting: &mut Voting, file: &Members) {
         if *file != self.file {
-            let members = self.read_file(file.clone());
-            let edited = self.known.edited.take_if(|_| self.source == Source::File);
-            let members =
-                edited.map_or(members, |it| it.with_version(self.known.committed.version));
+            let members = self.reconcile(file.clone(), ReadAt::Reload);
             self.replace(cx, voting, members);
         }
     }
@@ -99,12 +89,27 @@ impl Membership {
         let (listed, voters) =
             (Vec::from_iter(self.file.voters()), Vec::from_iter(committed.voters()));
         let remedy = match edited {
+            _ if committed.servers.values().any(Member::lacks_address) => {
+                "the data comes from an ensemble on other hosts, which this server does not contact; \
+                 list every member in the configuration file, or, to use a copy of the data on its \
+                 own, run `zk-agent recover`"
+            }
+            _ if self.may_be_copy => {
+                "the configuration file names no other member, so they admit this server only after \
+                 they have reached it at its stored address; if they are gone for good, run `zkctl \
+                 cluster recover`; to use a copy of the data on its own, run `zk-agent recover`"
+            }
+            _ if self.is_file_ignored => {
+                "with reconfigEnabled, server lines without a version do not override a reconfig; \
+                 change members and addresses with `zkctl reconfig` or `zkctl cluster`"
+            }
             Some(_) if !self.binds() => {
                 "a voter is Apache's or of an earlier release, so restart this server"
             }
             Some(_) => {
                 "the change waits until the added voters run, all running voters of the new list have it in \
-                 their files, and quorums of both lists follow one leader; if the old quorum is gone for \
+                 their files, and quorums of both lists follow one leader; to remove voters, the leader \
+                 must also reach this server's election port; if the old quorum is gone for \
                  good, run `zkctl cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
@@ -123,9 +128,16 @@ impl Membership {
     }
 
     fn stored(&self) -> Option<StoredList> {
-        let Known { committed, proposed, edited } = self.known.clone();
+        let Known { committed, proposed, edited, .. } = self.known.clone();
         let (file, without_list) = (self.file.clone(), self.without_list.clone());
-        let list = StoredList { committed, proposed, file, edited: edited.is_some(), without_list };
+        let list = StoredList {
+            committed,
+            proposed,
+            file,
+            edited: edited.is_some(),
+            without_list,
+            required: self.required,
+        };
         (self.source == Source::Data).then_some(list)
     }
 
@@ -140,16 +152,36 @@ impl Membership {
     }
 
     pub fn save_if_changed(&mut self, cx: &mut Cx) {
+        if std::mem::take(&mut self.must_move_ports) {
+            cx.push(Effect::MembersInForce {
+                members: Box::new(self.known.committed.clone()),
+                kept: false,
+            });
+        }
         if std::mem::take(&mut self.is_unsaved) {
             self.save(cx);
         }
     }
 
-    pub fn store(&mut self, cx: &mut Cx, voting: &mut Voting) {
-        if std::mem::replace(&mut self.source, Source::Data) != Source::Data {
-            self.save(cx);
-            self.announce(voting);
+    /// This server takes part in an epoch. Returns whether that has changed the active membership.
+    pub fn store(&mut self, cx: &mut Cx, voting: &mut Voting) -> bool {
+        self.is_outrun = false;
+        self.may_be_copy = false;
+        let is_new = std::mem::replace(&mut self.source, Source::Data) != Source::Data;
+        self.announce(voting);
+        if !is_new {
+            return false;
         }
+        // A new server has learned only now that the ensemble is mixed, and need not wait for a restart.
+        let follows_file = !self.known.committed.is_voter(self.me)
+            && decide(self.facts(&self.file, ReadAt::Startup)).roles == RoleSource::File;
+        if follows_file {
+            let members = self.reconcile(self.file.clone(), ReadAt::Startup);
+            self.replace(cx, voting, members);
+        } else {
+            self.save(cx);
+        }
+        follows_file
     }
 
     /// A voter that can take no part in a reconfig, and goes by its own file.
@@ -184,6 +216,7 @@ impl Membership {
 
     /// Sets what notifications show.
     pub fn announce(&self, voting: &mut Voting) {
+        voting.trailer.process.may_be_copy = self.may_be_copy;
         voting.list = self.disguised(&self.known.committed).text;
         (voting.trailer.version, voting.trailer.binds) =
             (self.known.committed.version, self.binds());

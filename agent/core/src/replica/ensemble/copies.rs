@@ -1,0 +1,91 @@
+//! Keeps copies of a member away from the ensemble, and stops the members that a recovery has replaced.
+//!
+//! Both rules trust a server only after a [probe](super::probes) has reached it at its stored address.
+
+use zk_wire::Zxid;
+
+use super::host::{Host, RoleResult, leave};
+use super::peers::Peers;
+use crate::bugs::{self, Bug};
+use crate::members::Sid;
+use crate::provenance::ServerProcess;
+use crate::zab::election::State;
+use crate::zab::epoch::first_zxid;
+use crate::zab::notification::Trailer;
+
+impl Host<'_> {
+    pub fn probe(&mut self, sid: Sid) {
+        let Peers { voting, members, .. } = self.peers;
+        voting.probe(&mut self.cx, members.known(), sid);
+    }
+
+    /// Whether a process is known to run at the address of member `sid`. If not, a probe finds out.
+    pub fn confirm_address(&mut self, sid: Sid, process: ServerProcess) -> bool {
+        let is_confirmed = self.peers.voting.probes.confirms(sid, process.id, self.now_ms());
+        if !is_confirmed {
+            self.probe(sid);
+        }
+        is_confirmed
+    }
+
+    /// Whether a process that claims a member's id must be turned away for now.
+    pub fn suspects_copy(&mut self, sid: Sid, process: ServerProcess) -> bool {
+        process.may_be_copy
+            && self.peers.known().has_member(sid)
+            && !self.confirm_address(sid, process)
+    }
+
+    fn predates(&self, recovery: Zxid) -> bool {
+        let last = self.pipeline.logged().max(first_zxid(self.peers.epochs.saved.current));
+        self.peers.custody.is_before(last, recovery)
+    }
+
+    /// Whether a notification may have any effect. A sender that is turned away repeats it.
+    pub fn admits_notification(&mut self, from: Sid, payload: &[u8]) -> bool {
+        let Trailer { process, recovery, .. } = Trailer::of(payload).unwrap_or_default();
+        let reports_recovery = self.predates(recovery);
+        if let Some(recovered) = self.peers.custody.replaced_by() {
+            if from == recovered && !reports_recovery {
+                self.probe(from);
+            }
+            return false;
+        }
+        if reports_recovery {
+            self.probe(from);
+        }
+        if (reports_recovery && !self.confirm_address(from, process))
+            || self.suspects_copy(from, process)
+        {
+            // The connection has displaced that of the real member.
+            let Peers { voting, members, .. } = self.peers;
+            voting.with_links(&mut self.cx, members.known(), |links, out| links.forget(from, out));
+            return false;
+        }
+        if self.peers.known().has_member(from) {
+            self.peers.voting.process_ids.insert(from, process.id);
+        }
+        true
+    }
+
+    /// Ends the role when a recovered ensemble runs at a member's address, or when it no longer does.
+    ///
+    /// A recovered server without a quorum stops nobody: the operator may still discard that recovery.
+    pub fn check_for_recovery(&mut self) -> RoleResult {
+        let before = self.peers.custody.replaced_by();
+        let mut answers = self.peers.voting.probes.answers().iter();
+        let recovered = answers.find(|(sid, answer)| {
+            self.predates(answer.trailer.recovery)
+                && (answer.state != State::Looking || before == Some(**sid))
+        });
+        let recovered = recovered.map(|(sid, _)| *sid);
+        if recovered == before || bugs::on(Bug::RecoveryIgnored) {
+            return Ok(());
+        }
+        self.peers.custody.set_replaced_by(&mut self.cx, recovered);
+        self.peers.voting.designated = None;
+        match recovered {
+            Some(_) => leave("the ensemble was recovered without this server"),
+            None => leave("the recovery was discarded"),
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The decision table that reconciles the stored membership with the configuration file.
+//!
+//! `agent/core/README.md` shows the table and explains its rows.
+
+/// When the configuration file is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadAt {
+    Startup,
+    Reload,
+}
+
+/// How far the stored membership can be trusted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoredState {
+    /// The server has neither stored a membership nor received one.
+    Absent,
+    /// A release that does not maintain it has since taken part in an epoch with this data.
+    Outrun,
+    /// Another voter stores no membership and follows its own file, so no reconfig is possible.
+    Mixed,
+    Binding,
+}
+
+/// The version of the file, compared with that of the stored membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileAge {
+    /// A later reconfig wrote the file.
+    Newer,
+    Current,
+    /// `reconfigEnabled` is set, and a reconfig has replaced the membership in the file.
+    Superseded,
+}
+
+/// The voters and observers of the file, compared with the stored ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileRoles {
+    Same,
+    /// They differ because the operator has changed the file since the last reconfig.
+    Edited,
+    /// They differ without an edit, and the file has every stored voter.
+    Wider,
+    /// They differ without an edit, and the file lacks a stored voter.
+    Narrower,
+}
+
+/// The hosts of the file, compared with the stored ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileHosts {
+    /// The file names another member at its known address, or there is no other member.
+    Shared,
+    /// Only this server's own line is unchanged. The ensemble may be shrinking, or this may be a
+    /// copy whose line has a wildcard or the name of the original.
+    OwnOnly,
+    /// The file describes other hosts: the whole ensemble has moved, or this is a copy.
+    Other,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct FileFacts {
+    pub read_at: ReadAt,
+    pub stored: StoredState,
+    pub age: FileAge,
+    pub roles: FileRoles,
+    pub hosts: FileHosts,
+}
+
+/// Where the voters and observers come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoleSource {
+    File,
+    Stored,
+    /// The stored roles apply, and the leader is asked for a reconfig to those of the file.
+    StoredUntilReconfig,
+}
+
+/// Where the addresses come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressSource {
+    /// The stored addresses are forgotten, also those of members that the file does not name.
+    FileOnly,
+    /// A line that has changed in the file replaces the stored address.
+    ChangedLines,
+    Stored,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileDecision {
+    pub roles: RoleSource,
+    pub addresses: AddressSource,
+    /// The other members must reach this process at its stored address before they listen to it.
+    pub may_be_copy: bool,
+}
+
+/// Decides what a configuration file changes. In each `match`, the first row that fits applies.
+pub fn decide(facts: FileFacts) -> FileDecision {
+    use {FileAge::*, FileRoles::*, ReadAt::*, StoredState::*};
+
+    let roles = match (facts.read_at, facts.stored, facts.age, facts.roles) {
+        (_, _, Superseded, _) => RoleSource::Stored,
+        (_, Absent, _, _) => RoleSource::File,
+        (Startup, _, Newer, _) => RoleSource::File,
+        (Startup, Outrun, _, _) => RoleSource::File,
+        (Startup, Mixed, _, Edited | Wider) => RoleSource::File,
+        (_, _, _, Edited) => RoleSource::StoredUntilReconfig,
+        (_, _, _, Same | Wider | Narrower) => RoleSource::Stored,
+    };
+    let addresses = match (roles, facts.read_at, facts.hosts, facts.age) {
+        (RoleSource::File, _, _, _) => AddressSource::FileOnly,
+        (_, Startup, FileHosts::Other, _) => AddressSource::FileOnly,
+        (_, _, _, Superseded) => AddressSource::Stored,
+        (_, _, _, Newer | Current) => AddressSource::ChangedLines,
+    };
+    let may_be_copy = facts.read_at == Startup
+        && facts.hosts == FileHosts::OwnOnly
+        && addresses != AddressSource::FileOnly;
+    FileDecision { roles, addresses, may_be_copy }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{FileAge::*, FileHosts::*, FileRoles::*, ReadAt::*, StoredState::*, *};
+
+    /// Checks a guarantee for every input to which it applies.
+    fn check(applies: fn(FileFacts) -> bool, holds: fn(FileFacts, FileDecision) -> bool) {
+        let all = (0..2 * 4 * 3 * 4 * 3).map(|number| FileFacts {
+            read_at: [Startup, Reload][number % 2],
+            stored: [Absent, Outrun, Mixed, Binding][number / 2 % 4],
+            age: [Newer, Current, Superseded][number / 8 % 3],
+            roles: [Same, Edited, Wider, Narrower][number / 24 % 4],
+            hosts: [Shared, OwnOnly, Other][number / 96],
+        });
+        let chosen = Vec::from_iter(all.filter(|facts| applies(*facts)));
+        assert!(!chosen.is_empty());
+        for facts in chosen {
+            assert!(holds(facts, decide(facts)), "{facts:?} gives {:?}", decide(facts));
+        }
+    }
+
+    #[test]
+    fn a_copy_forgets_the_original_or_must_be_confirmed() {
+        check(
+            |facts| facts.read_at == Startup && facts.hosts != Shared,
+            |facts, it| {
+                it.addresses == AddressSource::FileOnly || (it.may_be_copy && facts.hosts != Other)
+            },
+        );
+        check(|facts| facts.read_at == Reload || facts.hosts == Shared, |_, it| !it.may_be_copy);
+    }
+
+    #[test]
+    fn a_superseded_file_undoes_no_reconfig() {
+        check(|facts| facts.age == Superseded, |_, it| it.roles == RoleSource::Stored);
+        check(
+            |facts| facts.age == Superseded && facts.hosts != Other,
+            |_, it| it.addresses == AddressSource::Stored,
+        );
+    }
+
+    #[test]
+    fn only_a_reconfig_changes_a_binding_or_running_membership() {
+        check(
+            |facts| match facts.read_at {
+                Startup => facts.stored == Binding && facts.age == Current,
+                Reload => facts.stored != Absent && facts.age != Superseded,
+            },
+            |facts, it| match facts.roles {
+                Edited => it.roles == RoleSource::StoredUntilReconfig,
+                _ => it.roles == RoleSource::Stored,
+            },
+        );
+    }
+
+    #[test]
+    fn the_addresses_of_a_current_file_apply() {
+        check(|facts| facts.age != Superseded, |_, it| it.addresses != AddressSource::Stored);
+        check(
+            |facts| facts.hosts != Other || facts.read_at == Reload,
+            |_, it| (it.addresses == AddressSource::FileOnly) == (it.roles == RoleSource::File),
+        );
+    }
+
+    #[test]
+    fn the_file_replaces_a_missing_or_outrun_membership() {
+        check(
+            |facts| {
+                let is_outrun = facts.stored == Outrun || facts.age == Newer;
+                facts.age != Superseded
+                    && (facts.stored == Absent || (facts.read_at == Startup && is_outrun))
+            },
+            |_, it| it.roles == RoleSource::File,
+        );
+    }
+
+    #[test]
+    fn a_mixed_ensemble_follows_its_files_but_drops_no_voter_without_an_edit() {
+        check(
+            |facts| (facts.read_at, facts.stored, facts.age) == (Startup, Mixed, Current),
+            |facts, it| match facts.roles {
+                Edited | Wider => it.roles == RoleSource::File,
+                Same | Narrower => it.roles == RoleSource::Stored,
+            },
+        );
+    }
+}

@@ -1,0 +1,175 @@
+//! Compares the configuration file with the stored membership, and applies the decision table.
+
+use zk_wire::Zxid;
+
+use super::decision::{
+    AddressSource, FileAge, FileFacts, FileHosts, FileRoles, ReadAt, RoleSource, StoredState,
+    decide,
+};
+use super::{Membership, Source};
+use crate::bugs::{self, Bug};
+use crate::members::{Member, Members, Sid};
+
+impl Membership {
+    /// Takes note of the file, and returns the membership that is to be active.
+    pub(super) fn reconcile(&mut self, file: Members, read_at: ReadAt) -> Members {
+        let facts = self.facts(&file, read_at);
+        let decision = decide(facts);
+        let previous = std::mem::replace(&mut self.file, file);
+        let file = &self.file;
+        let known = &mut self.known;
+        let readdress = |members: &Members| match decision.addresses {
+            AddressSource::FileOnly => members.with_addresses_only_of(file),
+            AddressSource::ChangedLines => {
+                members.with_addresses(file, |sid| file.line(sid) != previous.line(sid))
+            }
+            AddressSource::Stored => members.clone(),
+        };
+        self.may_be_copy |= decision.may_be_copy && file.is_voter(self.me);
+        self.is_file_ignored = facts.age == FileAge::Superseded
+            && file.version == 0
+            && !file.same_servers(&known.committed);
+        known.edited = (decision.roles == RoleSource::StoredUntilReconfig).then(|| file.clone());
+        known.configured.clone_from(&file.servers);
+        if decision.roles != RoleSource::File || facts.hosts == FileHosts::Other {
+            known.proposed = known.proposed.as_ref().map(readdress);
+        }
+        match decision.roles {
+            // The version never falls, or a stale member's membership would count as the newer one.
+            RoleSource::File => file.with_version(file.version.max(known.committed.version)),
+            RoleSource::Stored | RoleSource::StoredUntilReconfig => readdress(&known.committed),
+        }
+    }
+
+    /// Whether a reconfig has replaced the membership in a server's file, under `reconfigEnabled`.
+    pub fn supersedes(&self, file: &Members) -> bool {
+        let active = &self.known.committed;
+        self.is_dynamic
+            && file.version < active.version
+            && (file.version > 0 || active.reconfig_zxid() != Zxid::ZERO)
+    }
+
+    pub(super) fn facts(&self, file: &Members, read_at: ReadAt) -> FileFacts {
+        let stored = if self.source == Source::File {
+            StoredState::Absent
+        } else if self.is_outrun {
+            StoredState::Outrun
+        } else if self.voter_without_list().is_some() || bugs::on(Bug::FileTrusted) {
+            StoredState::Mixed
+        } else {
+            StoredState::Binding
+        };
+        let age = if file.version > self.known.committed.version {
+            FileAge::Newer
+        } else if self.supersedes(file) {
+            FileAge::Superseded
+        } else {
+            FileAge::Current
+        };
+        FileFacts { read_at, stored, age, roles: self.roles_of(file), hosts: self.hosts_of(file) }
+    }
+
+    fn roles_of(&self, file: &Members) -> FileRoles {
+        let active = &self.known.committed;
+        if file.same_roles(active) {
+            FileRoles::Same
+        } else if self.known.edited.is_some() || !file.same_roles(&self.file) {
+            FileRoles::Edited
+        } else if active.voters().all(|sid| file.is_voter(sid)) {
+            FileRoles::Wider
+        } else {
+            FileRoles::Narrower
+        }
+    }
+
+    fn hosts_of(&self, file: &Members) -> FileHosts {
+        let is_stored = |sid: Sid| self.known.both().any(|it| it.shares_address(file, sid));
+        // Behind NAT, the file has always had other addresses than the stored ones.
+        let is_known = |sid: Sid| is_stored(sid) || self.file.shares_address(file, sid);
+        let members = self.known.both().flat_map(|it| it.servers.keys().copied());
+        let others = Vec::from_iter(members.filter(|sid| *sid != self.me));
+        let is_current = !self.supersedes(file);
+        let is_shared = |sid: &Sid| if is_current { is_known(*sid) } else { is_stored(*sid) };
+        if others.iter().any(is_shared) || bugs::on(Bug::CopyTrusted) {
+            return FileHosts::Shared;
+        }
+        let has_moved = |sid: &Sid| file.servers.contains_key(sid) && !is_known(*sid);
+        // A superseded file that names this host may only predate the moves of the others.
+        let names_this_host = !file.servers.get(&self.me).is_some_and(Member::has_wildcard);
+        if has_moved(&self.me) || (others.iter().any(has_moved) && (is_current || !names_this_host))
+        {
+            FileHosts::Other
+        } else if others.is_empty() {
+            FileHosts::Shared
+        } else {
+            FileHosts::OwnOnly
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::EnsembleConfig;
+    use crate::ids::{Epochs, Port};
+    use crate::provenance::StoredList;
+
+    fn on_hosts(hosts: &str) -> Members {
+        let lines =
+            hosts.split(' ').zip(1..).map(|(host, sid)| format!("server.{sid}={host}:1:2\n"));
+        Members::parse(&String::from_iter(lines)).unwrap()
+    }
+
+    /// Starts server 1, which has stored these hosts after a reconfig, with a file that has no version.
+    fn started(stored: &str, file: &str, is_dynamic: bool) -> Membership {
+        let list = StoredList {
+            committed: on_hosts(stored).with_version(0x1_0000_0005),
+            proposed: None,
+            file: on_hosts(stored),
+            edited: false,
+            without_list: Default::default(),
+            required: Zxid::ZERO,
+        };
+        let config = EnsembleConfig {
+            me: 1,
+            members: on_hosts(file),
+            proposed: None,
+            list: Some(list),
+            provenance: Default::default(),
+            init_ticks: 1,
+            sync_ticks: 1,
+            settle_ms: 1,
+            cluster: Default::default(),
+            fresh_cluster: 1,
+            empty_disk: Default::default(),
+        };
+        Membership::new(&config, is_dynamic, Epochs::default())
+    }
+
+    #[test]
+    fn the_hosts_in_the_file_decide_who_is_dialed() {
+        for (stored, file, is_dynamic, dialed, may_be_copy) in [
+            ("a b c", "x b c", false, "b c", false),
+            ("a b c", "a b z", false, "b z", false),
+            ("a b c", "a b z", true, "b c z", false),
+            ("a b c d", "a b d", true, "b c d", false),
+            ("a b c", "a", false, "b c", true),
+            ("a b c", "a y z", true, "b y c z", true),
+            ("a b c", "x", false, "", false),
+            ("a b c d e", "x y z", true, "y z", false),
+            ("0.0.0.0 b c", "0.0.0.0", false, "b c", true),
+            ("0.0.0.0 b c d e", "0.0.0.0 y z", false, "y z", false),
+            ("0.0.0.0 b c", "0.0.0.0 y z", true, "y z", false),
+        ] {
+            let membership = started(stored, file, is_dynamic);
+            let addresses = (2..=5).flat_map(|sid| membership.known.addresses(sid, Port::Election));
+            let hosts = Vec::from_iter(addresses.map(|(host, _)| host)).join(" ");
+            assert_eq!(
+                (&*hosts, membership.may_be_copy),
+                (dialed, may_be_copy),
+                "{stored}: {file}"
+            );
+            assert!(membership.known.committed.same_roles(&on_hosts(stored)));
+        }
+    }
+}

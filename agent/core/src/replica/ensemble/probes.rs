@@ -1,0 +1,66 @@
+//! Remembers which process has answered at each member's stored address.
+//!
+//! A copy of a member's disk has the id and the data of that member, but not its address. A probe
+//! dials the address and asks for a notification, whose trailer identifies the process.
+
+use std::collections::BTreeMap;
+
+use crate::bugs::{self, Bug};
+use crate::members::Sid;
+use crate::zab::election::State;
+use crate::zab::notification::{self, Trailer};
+
+/// The shortest time between two probes of one member, in ms.
+const PAUSE_MS: i64 = 1_000;
+/// How long a probe may stay unanswered before another one replaces it, in ms.
+const TIMEOUT_MS: i64 = 6_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct ProbeAnswer {
+    pub state: State,
+    /// The default for a server that sends none.
+    pub trailer: Trailer,
+    at_ms: i64,
+}
+
+#[derive(Debug, Default)]
+pub struct AddressProbes {
+    begun_ms: BTreeMap<Sid, i64>,
+    answers: BTreeMap<Sid, ProbeAnswer>,
+}
+
+impl AddressProbes {
+    /// Returns whether a probe is due, and if so records its beginning.
+    pub fn begin(&mut self, sid: Sid, is_pending: bool, now_ms: i64) -> bool {
+        let wait_ms = if is_pending { TIMEOUT_MS } else { PAUSE_MS };
+        let is_due = self.begun_ms.get(&sid).is_none_or(|begun_ms| now_ms - begun_ms >= wait_ms);
+        if is_due {
+            self.begun_ms.insert(sid, now_ms);
+        }
+        is_due
+    }
+
+    pub fn on_answer(&mut self, sid: Sid, payload: &[u8], at_ms: i64) {
+        if let Some(heard) = notification::decode(sid, payload) {
+            let trailer = Trailer::of(payload).unwrap_or_default();
+            self.answers.insert(sid, ProbeAnswer { state: heard.state, trailer, at_ms });
+        }
+    }
+
+    /// The last answer from each address.
+    pub fn answers(&self) -> &BTreeMap<Sid, ProbeAnswer> {
+        &self.answers
+    }
+
+    /// Whether this process has answered at the address of member `sid`.
+    ///
+    /// Earlier releases send no process id. For them it is enough that such a server has just answered
+    /// there and has a leader: a leader admits only one server with each id.
+    pub fn confirms(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
+        let fits = |answer: &ProbeAnswer| {
+            let has_leader = answer.state != State::Looking && now_ms - answer.at_ms < PAUSE_MS;
+            answer.trailer.process.id == process_id && (process_id != 0 || has_leader)
+        };
+        self.answers.get(&sid).is_some_and(fits) || bugs::on(Bug::CopyTrusted)
+    }
+}
