@@ -1,9 +1,10 @@
-//! Ports of this server that move when the ensemble is reconfigured, or whose address was missing at
-//! the start.
+//! Ports of this server that move when the ensemble is reconfigured or its name gets a new address, or
+//! whose address was missing at startup.
 //!
-//! Connections to the old port stay open. A port that cannot be bound is tried again every second,
-//! with a new lookup of its name on the resolver's threads.
+//! Connections to the old port stay open, and so does the old port until a new one is bound. A port that
+//! cannot be bound is tried again every second, with a new lookup of its name on the resolver's threads.
 
+use std::io;
 use std::net::SocketAddr;
 
 use mio::{Interest, Token};
@@ -18,6 +19,8 @@ use crate::settings::PeerSettings;
 
 /// Time between two attempts to bind a port, in ms.
 const PAUSE_MS: i64 = 1000;
+/// Time between two lookups of a name at which this server listens, in ms.
+const LOOKUP_PAUSE_MS: i64 = 5000;
 
 /// Where this server listens, and where it should.
 #[derive(Debug)]
@@ -28,7 +31,7 @@ pub(super) struct Moves {
     wanted: Vec<(Port, HostPort)>,
     /// Addresses whose names are being looked up.
     asked: Vec<(Port, HostPort)>,
-    /// When to try again to bind the wanted addresses; `None` while all are bound.
+    /// When to look up and bind the wanted addresses again.
     due_ms: Option<i64>,
     /// A listener was opened or closed.
     moved: bool,
@@ -63,6 +66,17 @@ impl Moves {
     }
 }
 
+/// Whether a listener's name now has other addresses. While DNS fails, a host's own name may have none,
+/// or only a loopback address; the listener stays then.
+fn has_moved(listener: &Listener, addresses: &[SocketAddr]) -> bool {
+    let bound = listener.address().ip().to_canonical();
+    let is_usable = |new: &SocketAddr| bound.is_loopback() || !new.ip().is_loopback();
+    !listener.is_passed()
+        && !bound.is_unspecified()
+        && addresses.first().is_some_and(is_usable)
+        && addresses.iter().all(|address| address.ip().to_canonical() != bound)
+}
+
 impl Peers {
     /// Listens at exactly these addresses, as soon as they can be bound.
     pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
@@ -76,30 +90,20 @@ impl Peers {
         self.wake_by(0);
     }
 
-    /// Closes the listeners that are no longer wanted, and binds the missing ones.
+    /// Binds the missing listeners, and closes those that they replace.
     pub(super) fn bind_moved(&mut self, now_ms: i64) {
         if self.moves.due_ms.is_none_or(|due_ms| due_ms > now_ms) {
             return;
         }
-        let (moves, mut moved) = (&self.moves, false);
-        for (place, (port, listener)) in moves.places.iter().zip(&mut self.listeners) {
-            let wanted = moves.wanted.iter().any(|(p, w)| p == port && moves.same(w, place));
-            if !wanted && !listener.is_closed() {
-                log::info!("peers: closed port={port:?} address={}", listener.address());
-                listener.leave(&self.registry);
-                moved = true;
-            }
-        }
-        self.moves.moved |= moved;
         self.moves.due_ms = None;
         for (port, place) in self.moves.wanted.clone() {
-            if self.listens_at(port, &place) || self.moves.asked.contains(&(port, place.clone())) {
+            if self.moves.asked.contains(&(port, place.clone())) {
                 continue;
             }
             if self.moves.everywhere {
-                self.try_at(port, place.clone(), Some(all_addresses(place.1)), now_ms);
+                self.try_at(port, place.clone(), &[all_addresses(place.1)], now_ms);
             } else if let Some(literal) = resolver::literals(std::slice::from_ref(&place)) {
-                self.try_at(port, place, literal.first().copied(), now_ms);
+                self.try_at(port, place, &literal, now_ms);
             } else {
                 let wants = Lookup::Listen(port, place.clone());
                 match self.resolver.ask(wants, place.clone()) {
@@ -121,24 +125,56 @@ impl Peers {
         let found = (port, place);
         self.moves.asked.retain(|asked| *asked != found);
         // It may have been moved again meanwhile.
-        if self.moves.wanted.contains(&found) && !self.listens_at(port, &found.1) {
-            self.try_at(port, found.1, addresses.first().copied(), now_ms);
+        if self.moves.wanted.contains(&found) {
+            self.try_at(port, found.1, addresses, now_ms);
+            self.look_again_by(now_ms + LOOKUP_PAUSE_MS);
         }
     }
 
-    fn listens_at(&self, port: Port, place: &HostPort) -> bool {
+    fn look_again_by(&mut self, due_ms: i64) {
+        self.moves.due_ms = Some(self.moves_due_ms().min(due_ms));
+        self.wake_by(due_ms);
+    }
+
+    fn listener_at(&self, port: Port, place: &HostPort) -> Option<usize> {
         let mut open = self.moves.places.iter().zip(&self.listeners);
-        open.any(|(p, (of, l))| *of == port && self.moves.same(p, place) && !l.is_closed())
+        open.position(|(p, (of, l))| *of == port && self.moves.same(p, place) && !l.is_closed())
     }
 
-    fn try_at(&mut self, port: Port, place: HostPort, address: Option<SocketAddr>, now_ms: i64) {
-        let bound = match address {
-            Some(address) => self.bind_at(port, &place, address),
-            None => Err("no such host".to_owned()),
-        };
-        if let Err(why) = bound {
-            self.try_later(port, &place, &why, now_ms);
+    fn close_listener(&mut self, at: usize) {
+        let (port, listener) = &mut self.listeners[at];
+        log::info!("peers: closed port={port:?} address={}", listener.address());
+        listener.leave(&self.registry);
+        self.moves.moved = true;
+    }
+
+    fn close_unwanted(&mut self, is_chosen: impl Fn(Port, &Listener) -> bool) {
+        for at in 0..self.listeners.len() {
+            let (port, listener) = &self.listeners[at];
+            let mut wanted = self.moves.wanted.iter().filter(|(of, _)| of == port);
+            let is_wanted = wanted.any(|(_, place)| self.moves.same(place, &self.moves.places[at]));
+            if !is_wanted && !listener.is_closed() && is_chosen(*port, listener) {
+                self.close_listener(at);
+            }
         }
+    }
+
+    /// Listens at one of the `addresses` of a wanted place.
+    fn try_at(&mut self, port: Port, place: HostPort, addresses: &[SocketAddr], now_ms: i64) {
+        let old = self.listener_at(port, &place);
+        if old.is_none_or(|at| has_moved(&self.listeners[at].1, addresses)) {
+            let bound = match addresses.first() {
+                Some(address) => self.bind_at(port, &place, *address),
+                None => Err("no such host".to_owned()),
+            };
+            if let Err(why) = bound {
+                return self.try_later(port, &place, &why, now_ms);
+            }
+            if let Some(at) = old {
+                self.close_listener(at);
+            }
+        }
+        self.close_unwanted(|of, _| of == port);
     }
 
     fn try_later(&mut self, port: Port, place: &HostPort, why: &str, now_ms: i64) {
@@ -149,8 +185,7 @@ impl Peers {
                  again every second)"
             );
         }
-        self.moves.due_ms = Some(now_ms + PAUSE_MS);
-        self.wake_by(now_ms + PAUSE_MS);
+        self.look_again_by(now_ms + PAUSE_MS);
     }
 
     fn bind_at(&mut self, port: Port, place: &HostPort, address: SocketAddr) -> Result<(), String> {
@@ -159,7 +194,12 @@ impl Peers {
         if at >= LISTENERS_MAX {
             return Err("too many places to listen".to_owned());
         }
-        let mut listener = Listener::bind(address, None).map_err(|error| error.to_string())?;
+        let mut bound = Listener::bind(address, None);
+        if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
+            self.close_unwanted(|_, old| old.address().port() == address.port());
+            bound = Listener::bind(address, None);
+        }
+        let mut listener = bound.map_err(|error| error.to_string())?;
         let registered =
             self.registry.register(listener.source(), Token(TOKENS + at), Interest::READABLE);
         registered.map_err(|error| error.to_string())?;

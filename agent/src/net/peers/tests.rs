@@ -386,3 +386,19 @@ fn a_port_that_moves_waits_for_its_name_alone() {
     let peer = there.dial(3, &places("127.0.0.1", quorum), Port::Quorum);
     there.until("reaching the place", |side| side.saw(&Seen::Connected(peer)));
 }
+
+/// Method: the test supplies the answers of the name server.
+#[test]
+fn a_listener_follows_its_name_to_a_new_address() {
+    let mut here = Side::new();
+    let name = ("localhost".to_owned(), 0);
+    here.peers.listen_at(&[], std::slice::from_ref(&name));
+    let mut listens_after = |found: &[SocketAddr]| {
+        here.peers.on_place_found(Port::Quorum, name.clone(), found, here.now_ms);
+        let open =
+            here.peers.listeners.iter().filter(|it| it.0 == Port::Quorum && !it.1.is_closed());
+        Vec::from_iter(open.map(|(_, listener)| listener.address().ip().to_string()))
+    };
+    assert_eq!(listens_after(&[]), ["127.0.0.1"]);
+    assert_eq!(listens_after(&[([127, 0, 0, 2], 0).into()]), ["127.0.0.2"]);
+}
