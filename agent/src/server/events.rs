@@ -72,6 +72,7 @@ impl Server {
     #[inline]
     pub(super) fn serve_peers(&mut self) {
         let Some(peers) = &mut self.peers else { return };
+        peers.links.reachability.advance(&self.core.replica, self.now.mono_ms);
         if let Err(error) = peers.begin_turn(&mut self.disk, self.now.mono_ms) {
             self.end = Some(End::DiskFailed(error));
         }

@@ -100,6 +100,12 @@ pub(super) fn answer_word(
         Word::Mntr if view.serves() => {
             complete_mntr(&mut text, &collect::of_view(view).since_reset())
         }
+        Word::Itself => {
+            for (id, cause) in view.peers.iter().flat_map(|it| it.reachability.failures(view.core))
+            {
+                text.push_str(&format!("Unreachable {id}: {cause}\n"));
+            }
+        }
         _ => {}
     }
     match (word, view.core.trouble()) {

@@ -14,6 +14,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::admin::{Report, local_report};
 use crate::ensemble::client_addresses::joined;
 use crate::ensemble::quorum::is_quorum;
+use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{CONFIG, parse_config};
 use crate::ensemble::states::NOT_SYNCED;
 use crate::ensemble::survey::{Seen, Status, Survey, in_parallel};
@@ -37,10 +38,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Whether the ensemble keeps its quorum without a server; exit code 10 when not.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SafeToStop {
-    /// The server's id, if the server cannot report it
+    /// The ID of the server to check. Needed if the server cannot report it, for example when it is down
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
-    /// How long to wait until it is safe, such as 30 (seconds) or 2m
+    /// Wait up to this long for the server to become safe to stop, such as 30 (seconds) or 2m
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = crate::base::duration::seconds)]
     pub wait: f64,
 }
@@ -61,6 +62,25 @@ impl Verdict {
     fn alone(safe: bool, mode: Option<String>, reason: &str) -> Verdict {
         let reason = reason.to_owned();
         Verdict { safe, id: None, mode, staying: Vec::new(), voters: 0, reason }
+    }
+
+    /// Names the staying voters that their peers cannot reach. They continue to follow the present
+    /// leader, so they are left out of the quorum only if the stop causes an election.
+    fn with_reachability(
+        mut self,
+        list: &Ensemble,
+        reachability: &PeerReachability,
+        causes_election: bool,
+    ) -> Verdict {
+        let mut reachable = BTreeSet::from_iter(self.staying.iter().copied());
+        for id in &self.staying {
+            if let Some(fault) = reachability.fault_after_stop(*id, &self.staying) {
+                reachable.remove(id);
+                self.safe &= !causes_election || is_quorum(list, &reachable);
+                self.reason.push_str(&format!("; {id} {fault}"));
+            }
+        }
+        self
     }
 
     fn fields(&self, server: &str) -> Map<String, Value> {
@@ -86,11 +106,18 @@ pub fn has(zxid: i64, goal: i64) -> bool {
 /// Returns the members that serve and have the newest zxid of the first round, and a reason for
 /// each other one. Members that lag are polled for [`CATCH_UP`].
 pub fn staying(survey: &Survey, ensemble: &Ensemble) -> (BTreeSet<i64>, Vec<String>) {
+    staying_of(survey, ensemble, survey.members(ensemble))
+}
+
+fn staying_of(
+    survey: &Survey,
+    ensemble: &Ensemble,
+    mut members: Vec<Seen>,
+) -> (BTreeSet<i64>, Vec<String>) {
     let zxid = |seen: &Seen| match seen.status {
         Status::Serves { zxid, .. } => Some(zxid),
         _ => None,
     };
-    let mut members = survey.members(ensemble);
     let goal = members.iter().filter_map(zxid).max().unwrap_or(0);
     let until = Instant::now() + CATCH_UP;
     while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < until {
@@ -123,6 +150,11 @@ pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
         }
         None => staying(survey, list),
     });
+    // The client ports may be slow to answer, so they are asked only if an election would follow.
+    let causes_election = verdict.safe && report.leader == Some(id) && !verdict.staying.is_empty();
+    let members = if causes_election { survey.members(list) } else { Vec::new() };
+    let reachability = PeerReachability::of(&members, Some(report));
+    let verdict = verdict.with_reachability(list, &reachability, causes_election);
     match verdict.safe && report.is_changing && list.servers.contains_key(&id) {
         true => Verdict { safe: false, reason: "the members are changing".to_owned(), ..verdict },
         false => verdict,
@@ -164,7 +196,13 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
         let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
         return Err(Failure::usage(what));
     };
-    Ok(of_member(&ensemble, id, mode, || staying(&survey, &ensemble)))
+    let mut members = Vec::new();
+    let verdict = of_member(&ensemble, id, mode, || {
+        members = survey.members(&ensemble);
+        staying_of(&survey, &ensemble, members.clone())
+    });
+    let leads = members.iter().any(|it| it.id == id && it.status.mode() == Some("leader"));
+    Ok(verdict.with_reachability(&ensemble, &PeerReachability::of(&members, None), leads))
 }
 
 /// The verdict, and whether it is safe and no reason is left to wait.

@@ -6,4 +6,5 @@ pub mod quorum;
 pub mod servers;
 pub mod admin;
 pub mod stores;
+pub mod reachability;
 pub mod states;

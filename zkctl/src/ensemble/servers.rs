@@ -16,8 +16,8 @@ pub const CONFIG: &str = "/zookeeper/config";
 
 /// The servers to ask: those of `-s`, or with `all` the members in the configuration.
 pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
-    let (found, lost) = located(ctx, all)?;
-    for Seen { id, status, .. } in lost {
+    let (found, members) = located(ctx, all)?;
+    for Seen { id, status, .. } in members.iter().filter(|member| member.address.is_none()) {
         crate::output::printer::remark(&format!(
             "server {id} is {}",
             status.fault().unwrap_or_default()
@@ -26,7 +26,7 @@ pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Like [`servers`], and the members whose address leads to another server.
+/// Like [`servers`], and with `all` what each member has answered.
 pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<Seen>)> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
@@ -36,9 +36,8 @@ pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<See
         eprintln!("zkctl: the members are unknown without a quorum; asking only the servers of -s");
         return Ok((named, Vec::new()));
     }
-    let mut members = Survey::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
+    let members = Survey::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
     let found: Vec<String> = members.iter().filter_map(|member| member.address.clone()).collect();
-    members.retain(|member| member.address.is_none());
     Ok((if found.is_empty() { named } else { found }, members))
 }
 

@@ -97,6 +97,8 @@ pub struct Info {
     pub is_plain_local: bool,
     /// Whether clients must log in.
     pub requires_login: bool,
+    /// The voters that it cannot connect to, with the cause.
+    pub unreachable: BTreeMap<i64, String>,
 }
 
 impl Info {
@@ -107,6 +109,9 @@ impl Info {
         let number = |label: &str| said.get(label)?.parse().ok();
         let is_on = |label: &str| said.get(label).is_some_and(|it| it == "true");
         let plain = said.get("Plain port").map(String::as_str);
+        let unreachable = said.iter().filter_map(|(label, cause)| {
+            Some((label.strip_prefix("Unreachable ")?.parse().ok()?, printable(cause)))
+        });
         Some(Info {
             id: number("Id")?,
             is_standalone: said.get("Mode")? == "standalone",
@@ -122,6 +127,7 @@ impl Info {
             has_plain_port: plain != Some("none"),
             is_plain_local: plain == Some("loopback"),
             requires_login: is_on("Login"),
+            unreachable: unreachable.collect(),
         })
     }
 }

@@ -72,6 +72,8 @@ fn describe(view: &mut View<'_>) -> Json {
     });
     let lines = overview.iter().flat_map(|it| it.members.text.lines());
     let groups = lines.filter(|line| line.starts_with("group.") || line.starts_with("weight."));
+    let failures = view.peers.iter().flat_map(|peers| peers.reachability.failures(view.core));
+    let unreachable = Json::list(failures.map(|(id, cause)| object! { "id": id, "cause": cause }));
     object! {
         "id": overview.map_or(0, |it| it.me),
         "standalone": overview.is_none(),
@@ -84,6 +86,7 @@ fn describe(view: &mut View<'_>) -> Json {
         "changing": overview.is_some_and(|it| it.proposed.is_some()),
         "members": Json::list(members),
         "groups": Json::list(groups),
+        "unreachable": unreachable,
         "trouble": view.core.trouble().map(|(_, text)| text),
         "warnings": Json::list(view.warnings()),
     }

@@ -10,6 +10,7 @@ pub mod exchange;
 mod output;
 mod link;
 mod unreachable;
+pub mod reachability;
 mod dial;
 mod moved;
 mod secure;
@@ -37,6 +38,7 @@ pub use bind::bind;
 pub use link::PeerCertificate;
 use link::{Link, Phase};
 use moved::Moves;
+use reachability::ReachabilityChecks;
 use secure::Secure;
 use unreachable::Unreachable;
 
@@ -101,6 +103,8 @@ pub struct Peers {
     due_ms: i64,
     /// The addresses whose last dial failed, and why.
     unreachable: Unreachable,
+    /// Whether the other voters accept connections.
+    pub reachability: ReachabilityChecks,
     /// Limits log lines about connections from other hosts.
     lines: LogLimit,
     /// TLS; none where all connections are plain.
@@ -159,6 +163,7 @@ impl Peers {
             reads_left: 0,
             due_ms: i64::MAX,
             unreachable: Unreachable::default(),
+            reachability: ReachabilityChecks::new(wake),
             lines: LogLimit::new(LOGGED_LINES_MAX),
         })
     }

@@ -14,6 +14,7 @@ use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::client_addresses::ClientAddresses;
 use crate::ensemble::quorum::is_quorum;
+use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{configuration, limit};
 use crate::ensemble::states::{role, standalone, states, survey};
 use crate::ensemble::survey::{Seen, Status, in_parallel, serving};
@@ -74,14 +75,21 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
         }),
     };
     ctx.go_on()?;
+    let reachability = PeerReachability::of(&all, report.as_ref());
     let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
-    ctx.printer.rows(&columns, all.iter().map(|it| row(it, &all, list.as_ref())).collect())?;
+    ctx.printer.rows(
+        &columns,
+        all.iter().map(|it| row(it, &all, list.as_ref(), &reachability)).collect(),
+    )?;
     ctx.printer.flush()?;
     report.iter().flat_map(|report| &report.warnings).for_each(|text| remark(text));
     let serving = all.iter().filter(|seen| seen.status.mode().is_some()).count();
     let count = format!("{serving} of {} members serve", all.len());
     match serving == all.len() {
-        true => Ok(()),
+        true => all.iter().try_for_each(|Seen { id, .. }| match reachability.fault(*id) {
+            Some(fault) => Err(Failure::new(exit::NO, format!("cluster: server {id} {fault}"))),
+            None => Ok(()),
+        }),
         false if lost && (report.is_none() || serving == 0) => {
             let is_silent = |seen: &Seen| matches!(seen.status, Status::Silent(_));
             if report.is_some() && all.iter().any(is_silent) {
@@ -116,9 +124,20 @@ fn shortfall(running: usize, all: usize, list: Option<&Ensemble>) -> String {
     }
 }
 
-fn row(member: &Seen, all: &[Seen], list: Option<&Ensemble>) -> Vec<Value> {
+fn row(
+    member: &Seen,
+    all: &[Seen],
+    list: Option<&Ensemble>,
+    reachability: &PeerReachability,
+) -> Vec<Value> {
     let mut others = serving(all);
     others.remove(&member.id);
+    if let Some(list) = list
+        && member.status.mode() == Some("leader")
+    {
+        let staying = Vec::from_iter(list.voters().filter(|id| others.contains(id)));
+        others.retain(|id| reachability.fault_after_stop(*id, &staying).is_none());
+    }
     let (id, role, spared) = match list {
         Some(list) => (json!(member.id), role(&list.servers[&member.id]), is_quorum(list, &others)),
         None => (Value::Null, Value::Null, false),
@@ -126,7 +145,8 @@ fn row(member: &Seen, all: &[Seen], list: Option<&Ensemble>) -> Vec<Value> {
     let (zxid, remark) = match &member.status {
         // A member that only the leader has reported has no zxid of its own.
         Status::Serves { zxid, said, .. } => {
-            (json!((!said.is_empty()).then(|| hex(*zxid))), json!(certificate_remark(said)))
+            let remark = reachability.fault(member.id).or_else(|| certificate_remark(said));
+            (json!((!said.is_empty()).then(|| hex(*zxid))), json!(remark))
         }
         other => (Value::Null, json!(other.fault())),
     };

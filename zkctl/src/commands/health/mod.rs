@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{limit, located};
+use crate::ensemble::survey::Seen;
 use crate::output::printer::Output;
 use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
@@ -26,13 +28,13 @@ const CERTIFICATE_DAYS: i64 = 30;
 /// Checks each server; exit code 7, 10, 12 or 13 if one is unhealthy.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Health {
-    /// All members of the ensemble, not only the servers of -s
+    /// Check all members of the ensemble, not just the servers given by -s
     #[arg(short = 'a', long)]
     pub all: bool,
-    /// Also require that the server has caught up with the leader
+    /// Also require that each server has caught up with the leader
     #[arg(long)]
     pub synced: bool,
-    /// Only require an answer, even without a quorum (for liveness probes)
+    /// Check only that each server responds, even if it has no quorum (for liveness probes)
     #[arg(long, conflicts_with = "synced")]
     pub alive: bool,
 }
@@ -48,7 +50,7 @@ enum State {
     Apart,
     /// It serves, but lags behind the leader.
     Behind,
-    /// It is overloaded, has a full disk or wrong data, or reports no mode or leader.
+    /// It is overloaded, cannot be reached by a peer, has a full disk or wrong data, or reports no mode or leader.
     Unhealthy,
 }
 
@@ -187,13 +189,29 @@ fn remark_on(certificates: &[(&str, i64)]) -> String {
     }
 }
 
+/// Adds the members whose address leads to another server, and marks those that a peer cannot reach.
+fn add_member_faults(findings: &mut Vec<Finding>, members: &[Seen]) {
+    let reachability = PeerReachability::of(members, None);
+    for Seen { id, address, status, .. } in members {
+        let Some(address) = address else {
+            findings
+                .push(Finding::away(&format!("server.{id}"), status.fault().unwrap_or_default()));
+            continue;
+        };
+        let healthy =
+            findings.iter_mut().find(|it| it.server == *address && it.state == State::Healthy);
+        if let Some((finding, fault)) = healthy.zip(reachability.fault(*id)) {
+            finding.state = State::Unhealthy;
+            finding.remark = format!("it {fault}");
+        }
+    }
+}
+
 pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
-    let (servers, lost) = located(ctx, args.all)?;
+    let (servers, members) = located(ctx, args.all)?;
     let mut findings: Vec<Finding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
-    findings.extend(lost.iter().map(|member| {
-        Finding::away(&format!("server.{}", member.id), member.status.fault().unwrap_or_default())
-    }));
+    add_member_faults(&mut findings, &members);
     ctx.go_on()?;
     let leaders = findings.iter().filter(|f| f.mode.as_deref() == Some("leader")).count();
     let followers = findings.iter().filter(|f| f.mode.as_deref() == Some("follower")).count();

@@ -3,7 +3,7 @@
 //! The local socket needs neither a certificate nor a login. It is used only where the command
 //! means its server, so that a command for another server never reaches this host's.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -46,6 +46,8 @@ pub struct Report {
     /// Why the server's data cannot be trusted.
     pub trouble: Option<String>,
     pub warnings: Vec<String>,
+    /// The voters that the server cannot connect to, with the cause.
+    pub unreachable: BTreeMap<i64, String>,
 }
 
 impl Report {
@@ -72,6 +74,9 @@ impl Report {
                 .as_array()
                 .map(|ids| ids.iter().filter_map(Value::as_i64).collect()),
             trouble: said["trouble"].as_str().map(printable),
+            unreachable: items("unreachable")
+                .filter_map(|it| Some((it["id"].as_i64()?, printable(it["cause"].as_str()?))))
+                .collect(),
             warnings: items("warnings").filter_map(Value::as_str).map(printable).collect(),
         })
     }

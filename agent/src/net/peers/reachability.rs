@@ -1,0 +1,92 @@
+//! Checks regularly that this server could connect to both peer ports of each other voter.
+//!
+//! A follower dials its leader, so it looks healthy even if nobody can connect to it. Without these
+//! checks that would show only when it is needed as the next leader.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::TcpStream;
+use std::time::Duration;
+
+use zk_core::Replica;
+use zk_core::replica::PeerPorts;
+
+use crate::net::resolver::{self, HostPort};
+use crate::worker::{Pool, Wake};
+
+/// Time between two rounds of checks, in ms.
+const PAUSE_MS: i64 = 3_000;
+/// Long enough for one lost packet.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A voter, and why it could not be reached.
+type CheckResult = (PeerPorts, Option<String>);
+
+/// The latest result for each voter.
+#[derive(Debug)]
+pub struct ReachabilityChecks {
+    helper: Pool<CheckResult>,
+    results: BTreeMap<i64, CheckResult>,
+    due_ms: i64,
+}
+
+impl ReachabilityChecks {
+    pub(super) fn new(wake: &Wake) -> ReachabilityChecks {
+        let helper = Pool::new("reachability", 1, wake);
+        ReachabilityChecks { helper, results: BTreeMap::new(), due_ms: i64::MIN }
+    }
+
+    /// Takes the finished checks, and begins the next round when it is due.
+    #[inline]
+    pub fn advance(&mut self, core: &Replica, now_ms: i64) {
+        while self.helper.pending() > 0 {
+            let Some(result) = self.helper.next_result() else { return };
+            self.results.insert(result.0.sid, result);
+        }
+        if now_ms >= self.due_ms {
+            self.due_ms = now_ms + PAUSE_MS;
+            self.begin_round(voters(core));
+        }
+    }
+
+    fn begin_round(&mut self, voters: Vec<PeerPorts>) {
+        self.results.retain(|_, (checked, _)| voters.contains(checked));
+        for voter in voters {
+            if let Err(error) = self.helper.run(move || check(voter)) {
+                log::warn!("peers: check_failed error={error}");
+            }
+        }
+    }
+
+    /// The voters that could not be reached, with the cause. A result no longer counts once its voter
+    /// has restarted or has another address.
+    pub fn failures(&self, core: &Replica) -> Vec<(i64, &str)> {
+        let voters = voters(core);
+        let current = self.results.values().filter(|(checked, _)| voters.contains(checked));
+        current.filter_map(|(voter, cause)| Some((voter.sid, cause.as_deref()?))).collect()
+    }
+}
+
+fn voters(core: &Replica) -> Vec<PeerPorts> {
+    core.overview().map(|overview| overview.peer_ports).unwrap_or_default()
+}
+
+fn check(voter: PeerPorts) -> CheckResult {
+    let ports = [("election", &voter.election), ("quorum", &voter.quorum)];
+    let cause = ports
+        .into_iter()
+        .find_map(|(port, names)| why_unreachable(names).map(|why| format!("{port} port: {why}")));
+    (voter, cause)
+}
+
+fn why_unreachable(names: &[HostPort]) -> Option<&'static str> {
+    let mut why = "no such host";
+    for address in resolver::look_up(names) {
+        why = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?.kind() {
+            ErrorKind::ConnectionRefused => "connection refused",
+            ErrorKind::TimedOut => "timeout",
+            _ => "no route to host",
+        };
+    }
+    Some(why)
+}
