@@ -8,7 +8,7 @@ use zk_tests::drive::model::Change;
 use zk_tests::history::Request;
 use zk_tests::sim::plan::{Fault, Plan};
 use zk_tests::sim::scenarios::SCENARIOS;
-use zk_tests::sim::{World, trial};
+use zk_tests::sim::{CopyKind, World, trial};
 
 /// Each bug with the invariant that must catch it; `core` is an assertion of the replica itself.
 const FOUND: &[(&str, &str)] = &[
@@ -209,6 +209,30 @@ fn each_scenario_fails_without_its_rule() {
         let formatted = failure.downcast_ref::<String>().map(String::as_str);
         let text = formatted.or(failure.downcast_ref::<&str>().copied()).expect("a message");
         assert!(text.contains(expected), "{bug:?}: {text}");
+    }
+}
+
+#[test]
+fn each_rule_of_membership_is_needed() {
+    fn fails(bug: Bug, message: &str, schedule: impl FnOnce() + std::panic::UnwindSafe) {
+        switch(Some(bug));
+        let panic = std::panic::catch_unwind(schedule).expect_err(message);
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or(panic.downcast_ref::<&str>().copied()).expect("a message");
+        assert!(text.starts_with(message), "{bug:?}: {text}");
+    }
+    for kind in [CopyKind::Alone, CopyKind::SameLine, CopyKind::Recovered] {
+        fails(Bug::CopyTrusted, "i45_", || World::copy_runs_beside_the_ensemble(0, kind, true));
+    }
+    fails(Bug::FileAddressesIgnored, "it does not join", World::member_joins_from_behind_nat);
+    for variant in [false, true] {
+        fails(Bug::ReconfigUnchecked, "it leads without", || {
+            World::only_voter_lacks_the_reconfig(variant)
+        });
+        fails(Bug::RecoveryIgnored, "the old members serve", || World::old_members_return(variant));
+        fails(Bug::ForeignListAdopted, "the old membership", || {
+            World::old_member_has_a_newer_membership(variant)
+        });
     }
 }
 

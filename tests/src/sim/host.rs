@@ -246,7 +246,7 @@ impl World {
 
     /// A configuration is in force at a server.
     fn take_members(&mut self, server: usize, members: &Members, kept: bool) {
-        let held = self.monitor.on_members(server, members);
+        let held = self.monitor.on_members(server, &self.with_first_hosts(members));
         if self.hold(held) {
             self.counts.count(Fault::Reconfig.name());
         }
@@ -263,6 +263,9 @@ impl World {
     }
 
     fn carry_out_on_net(&mut self, server: usize, effect: &Effect, bytes: &[u8]) {
+        if self.pass_to_copy(server, effect, bytes) {
+            return;
+        }
         let boot = self.servers[server].boots;
         let end = |peer: PeerId| End { server, boot, peer };
         match effect {
@@ -374,14 +377,11 @@ impl World {
     }
 
     fn dial(&mut self, from: End, addresses: &[(String, u16)], port: Port) {
-        let host = addresses.first().map_or("", |(host, _)| host);
-        let number: Option<usize> = host.strip_prefix("host").and_then(|n| n.parse().ok());
-        let to = number.filter(|number| (1..=self.servers.len()).contains(number));
-        let Some(number) = to else {
+        let Some(server) = self.resolve(from.server, addresses) else {
             return self.net.send(&mut self.rng, self.now_ms, false, from, Packet::Closed);
         };
         self.net.dialing.insert(from);
-        self.try_dial(from, DialAttempt { server: number - 1, port, retries: 0 });
+        self.try_dial(from, DialAttempt { server, port, retries: 0 });
     }
 
     fn try_dial(&mut self, from: End, attempt: DialAttempt) {

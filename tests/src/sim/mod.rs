@@ -47,6 +47,7 @@ pub use fingerprint::Fingerprint;
 pub use holds::HOLD_EVENTS;
 use invariants::{Broken, Monitor};
 use net::{End, Net, Packet};
+pub use operator::CopyKind;
 pub use plan::{Fault, Plan, Story};
 
 /// Lines of the trace that are kept.

@@ -94,6 +94,10 @@ pub enum Fault {
     EditInOrder,
     /// One peer port of a server silently drops new connections.
     Firewall,
+    /// Servers get new addresses, or one is put behind NAT.
+    MoveHost,
+    /// Another server runs on a copy of a member's disk.
+    CopyDisk,
 }
 
 /// What the operator does in a run.
@@ -111,7 +115,7 @@ pub enum Story {
 
 impl Fault {
     /// Every kind.
-    pub const ALL: [Fault; 43] = [
+    pub const ALL: [Fault; 45] = [
         Fault::Crash,
         Fault::CrashMidStep,
         Fault::Power,
@@ -155,6 +159,8 @@ impl Fault {
         Fault::Abandon,
         Fault::EditInOrder,
         Fault::Firewall,
+        Fault::MoveHost,
+        Fault::CopyDisk,
     ];
 
     /// The kinds that a [`Story`] is made of.
@@ -166,7 +172,8 @@ impl Fault {
 
     /// Whether the operator causes it.
     pub fn is_of_operator(self) -> bool {
-        self == Fault::EditInOrder || Fault::OF_OPERATORS.contains(&self)
+        matches!(self, Fault::EditInOrder | Fault::MoveHost | Fault::CopyDisk)
+            || Fault::OF_OPERATORS.contains(&self)
     }
 
     /// For reports.
@@ -215,6 +222,8 @@ impl Fault {
             Fault::Abandon => "abandoned connection",
             Fault::EditInOrder => "edit during an order",
             Fault::Firewall => "unreachable port",
+            Fault::MoveHost => "moved host",
+            Fault::CopyDisk => "copied disk",
         }
     }
 }
@@ -300,7 +309,18 @@ impl Plan {
         if Rng::new(seed ^ 0xf17e).one_in(4) {
             plan.faults.push(Fault::Firewall);
         }
-        Plan { logs_authors: seed % 5 == 3, ..plan }
+        Plan { logs_authors: seed % 5 == 3, ..plan.with_other_hosts(seed) }
+    }
+
+    /// In some runs disks are copied. Hosts also move, unless other faults write their first addresses.
+    pub fn with_other_hosts(mut self, seed: u64) -> Plan {
+        if !self.certified && !self.is_witnessed() && Rng::new(seed ^ 0xc0b1).one_in(3) {
+            self.faults.push(Fault::CopyDisk);
+            if self.story == Story::None && !self.reconfigs {
+                self.faults.push(Fault::MoveHost);
+            }
+        }
+        self
     }
 
     /// In every third run with changing lists, the operator also edits files while an order is pending.

@@ -19,7 +19,8 @@ fn passes(seed: u64) {
 #[test]
 fn four_hundred_ensembles_keep_their_promises() {
     let (mut counts, mut reads, mut watches, mut unknown) = (Counts::default(), 0, 0, 0);
-    let plain = (1..=200).map(|seed| (Plan::without_operator(seed).with_holds(seed), seed));
+    let plain = (1..=200)
+        .map(|seed| (Plan::without_operator(seed).with_holds(seed).with_other_hosts(seed), seed));
     let operated = (1..).map(|seed| (Plan::of(seed), seed)).filter(|it| it.0.story != Story::None);
     for (plan, seed) in plain.chain(operated.take(200)) {
         let outcome = trial::run_plan(plan, seed, false);

@@ -68,10 +68,13 @@ impl World {
 
     fn edit_file(&mut self, server: usize, list: &Members) {
         let state = &mut self.servers[server];
-        if state.disk.stored.list.is_none() {
+        let Some(stored) = &state.disk.stored.list else {
             // An empty server whose file lists no member with data would begin a new ensemble.
             return;
-        }
+        };
+        // With reconfigEnabled the operator edits the dynamic file, or by mistake writes server lines.
+        let is_versioned = self.plan.reconfigs && (self.healed || self.now_ms % 3 != 0);
+        let list = &list.with_version(if is_versioned { stored.committed.version } else { 0 });
         (state.member().members, state.member().proposed) = (list.clone(), None);
         self.note(|| format!("S{} has the edited file", server + 1));
         if self.rng.one_in(2) {
@@ -112,7 +115,7 @@ impl World {
         true
     }
 
-    fn order(&mut self, server: usize, order: &Order) {
+    pub(super) fn order(&mut self, server: usize, order: &Order) {
         self.note(|| format!("S{} gets {order:?}", server + 1));
         self.operator.orders += 1;
         self.step(server, Event::Order { number: self.operator.orders, order });

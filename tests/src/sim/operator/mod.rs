@@ -9,6 +9,9 @@ mod boot;
 mod lists;
 mod damage;
 mod restores;
+mod addresses;
+mod copies;
+mod schedules;
 
 use std::collections::VecDeque;
 
@@ -17,6 +20,7 @@ use zk_core::{Event, Members};
 use super::World;
 use super::disk::Loss;
 use super::plan::Fault;
+pub use copies::CopyKind;
 
 /// What the operator remembers.
 #[derive(Default)]
@@ -26,6 +30,8 @@ pub(super) struct Operator {
     edits: VecDeque<(usize, Members)>,
     edits_at_ms: i64,
     orders: i64,
+    names: addresses::HostNames,
+    copy_links: copies::CopyLinks,
     image: Option<restores::Image>,
     /// Disks may hold different histories, so a member may rightly refuse to join.
     has_forked: bool,
@@ -44,6 +50,8 @@ impl World {
             Fault::Standalone => self.run_alone(server),
             Fault::Restore => self.restore(server),
             Fault::Recover => self.recover(server),
+            Fault::MoveHost => self.move_hosts(server),
+            Fault::CopyDisk => self.copy_server(server),
             other => unreachable!("{other:?} is no operator's"),
         };
         if is_done {

@@ -112,7 +112,7 @@ impl World {
         true
     }
 
-    fn put_image(&mut self, server: usize, list: &Members, image: (Disk, Cluster)) {
+    pub(super) fn put_image(&mut self, server: usize, list: &Members, image: (Disk, Cluster)) {
         self.empty_disk(server, list);
         self.put_disk(server, image);
     }

@@ -18,3 +18,4 @@ mod duplicate_ids;
 mod disks;
 mod holds;
 mod scenarios;
+mod membership;

@@ -1,0 +1,93 @@
+//! Hosts get new addresses, and a server behind NAT knows the others by different ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zk_core::{Event, Members};
+
+use crate::sim::{World, line};
+
+#[derive(Default)]
+pub(super) struct HostNames {
+    /// How often each server has moved. Its earlier names lead nowhere.
+    moves: BTreeMap<usize, usize>,
+    /// The servers that reach the others only by their outer names.
+    pub behind_nat: BTreeSet<usize>,
+}
+
+impl HostNames {
+    fn name(&self, server: usize, seen_from: usize) -> String {
+        let is_outer = server != seen_from && self.behind_nat.contains(&seen_from);
+        let name = format!("{}{}", if is_outer { "outer" } else { "host" }, server + 1);
+        match self.moves.get(&server) {
+            Some(moves) => format!("{name}-{moves}"),
+            None => name,
+        }
+    }
+}
+
+/// The same membership, with the host that `name` gives each server.
+pub(super) fn with_hosts(members: &Members, name: impl Fn(usize) -> String) -> Members {
+    let lines = members.servers.keys().map(|sid| {
+        let server = *sid as usize - 1;
+        line(server, false).replace(&format!("host{sid}"), &name(server))
+    });
+    let hosts = Members::parse(&Vec::from_iter(lines).join("\n")).expect("the lines are right");
+    members.with_addresses(&hosts, |_| true)
+}
+
+impl World {
+    /// The server to which one of these addresses leads for `from`.
+    pub(in crate::sim) fn resolve(
+        &self,
+        from: usize,
+        addresses: &[(String, u16)],
+    ) -> Option<usize> {
+        let names = &self.operator.names;
+        addresses
+            .iter()
+            .find_map(|(host, _)| (0..self.servers.len()).find(|to| names.name(*to, from) == *host))
+    }
+
+    /// A membership as the invariants compare it. Once hosts have moved, servers may differ in addresses.
+    pub(in crate::sim) fn with_first_hosts(&self, members: &Members) -> Members {
+        let names = &self.operator.names;
+        if names.moves.is_empty() && names.behind_nat.is_empty() {
+            return members.clone();
+        }
+        with_hosts(members, |server| format!("host{}", server + 1))
+    }
+
+    /// Writes the present addresses into a server's file, and returns its membership.
+    pub(super) fn update_addresses(&mut self, server: usize) -> Members {
+        let file = &mut self.servers[server].member().members;
+        *file = with_hosts(file, |other| self.operator.names.name(other, server));
+        file.clone()
+    }
+
+    /// One server or all of them get new addresses, or one is put behind NAT. The others learn of it one
+    /// by one, through a reload or a restart.
+    pub(super) fn move_hosts(&mut self, server: usize) -> bool {
+        let moving = if self.rng.one_in(4) { self.shuffled() } else { vec![server] };
+        if self.rng.one_in(3) {
+            self.operator.names.behind_nat.insert(server);
+        }
+        for server in &moving {
+            self.note(|| format!("S{} moves", server + 1));
+            self.shut_down(*server);
+            *self.operator.names.moves.entry(*server).or_default() += 1;
+        }
+        for server in self.shuffled() {
+            let file = self.update_addresses(server);
+            let is_paused = self.servers[server].paused_until_ms > self.now_ms;
+            if moving.contains(&server) || is_paused || self.rng.one_in(2) {
+                self.shut_down(server);
+                self.start_within(server, 300);
+            } else {
+                self.step(server, Event::FileRead { members: &file });
+            }
+            let pause_ms = *self.rng.pick(&[0, 100, 1_000]);
+            self.pass(pause_ms);
+        }
+        true
+    }
+}

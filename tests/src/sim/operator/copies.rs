@@ -1,0 +1,217 @@
+//! A server runs on a copy of a member's disk, beside the original ensemble.
+//!
+//! The copy can dial the members, but no address leads to it. Its disk and its connections have no faults.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use zk_core::{Cluster, Config, Effect, Effects, Event, Members, PeerId, Port, Replica};
+
+use super::addresses::with_hosts;
+use crate::sim::disk::Disk;
+use crate::sim::invariants::broken;
+use crate::sim::net::End;
+use crate::sim::{World, line};
+
+/// How often the copy acts, in ms.
+const STEP_MS: i64 = 10;
+
+/// The configuration file of a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyKind {
+    /// It lists only itself, on another host.
+    Alone,
+    /// It lists only itself, with the line of the original.
+    SameLine,
+    /// It lists all members on other hosts, as when all disks are copied.
+    WholeEnsemble,
+    /// It was recovered, and still lists the original members.
+    Recovered,
+}
+
+impl CopyKind {
+    /// Every kind.
+    pub const ALL: [CopyKind; 4] =
+        [CopyKind::Alone, CopyKind::SameLine, CopyKind::WholeEnsemble, CopyKind::Recovered];
+}
+
+/// The connections between the copy and the members.
+#[derive(Default)]
+pub(super) struct CopyLinks {
+    /// The copy's end and the port, by the member's end.
+    ends: BTreeMap<End, (PeerId, Port)>,
+    /// What the members have sent; `None` closes the connection.
+    inbox: VecDeque<(PeerId, Option<Vec<u8>>)>,
+    count: u64,
+}
+
+struct CopiedServer {
+    original: usize,
+    kind: CopyKind,
+    config: Config,
+    disk: Disk,
+    replica: Replica,
+}
+
+impl World {
+    /// Runs a copy of any kind. In half of the cases the original is down meanwhile.
+    pub(super) fn copy_server(&mut self, server: usize) -> bool {
+        let is_ready = (0..self.servers.len()).all(|it| self.is_healthy(it))
+            && self.settled_list().is_some_and(|list| list.is_voter(server as i64 + 1));
+        if is_ready {
+            if self.rng.one_in(2) {
+                self.shut_down(server);
+                self.start_within(server, 4_000);
+            }
+            let kind = *self.rng.pick(&CopyKind::ALL);
+            self.run_copy(server, kind, 3_000);
+        }
+        is_ready
+    }
+
+    /// Runs a server on a copy of a member's disk for `ms`.
+    ///
+    /// # Panics
+    /// When the copy has an effect on the ensemble.
+    pub fn run_copy(&mut self, original: usize, kind: CopyKind, ms: i64) {
+        self.note(|| format!("a copy of S{} starts, {kind:?}", original + 1));
+        let mut copy = self.boot_copy(original, kind);
+        for _ in 0..ms / STEP_MS {
+            while let Some((peer, bytes)) = self.operator.copy_links.inbox.pop_front() {
+                let event = match &bytes {
+                    Some(bytes) => Event::PeerBytes { peer, bytes },
+                    None => Event::PeerClosed { peer },
+                };
+                self.step_copy(&mut copy, event);
+            }
+            self.step_copy(&mut copy, Event::Tick);
+            self.pass(STEP_MS);
+        }
+        self.operator.copy_links.inbox.clear();
+        for end in std::mem::take(&mut self.operator.copy_links.ends).into_keys() {
+            self.step_member(end, Event::PeerClosed { peer: end.peer });
+        }
+    }
+
+    fn boot_copy(&self, original: usize, kind: CopyKind) -> CopiedServer {
+        let state = &self.servers[original];
+        let mut config = state.config.clone();
+        let mut disk = state.disk.image();
+        let member = config.ensemble.as_mut().expect("it is in an ensemble");
+        member.fresh_cluster = u128::MAX - self.now_ms as u128;
+        member.proposed = None;
+        let alone = Members::parse(&line(original, false)).expect("the line is right");
+        let elsewhere = |server| format!("copy{server}");
+        member.members = match kind {
+            CopyKind::Alone => with_hosts(&alone, elsewhere),
+            CopyKind::SameLine => alone.with_addresses(&member.members, |_| true),
+            CopyKind::WholeEnsemble => with_hosts(&member.members, elsewhere),
+            CopyKind::Recovered => {
+                disk = disk.recovered(&state.config, disk.epochs().accepted + 1_000);
+                member.cluster = Cluster { id: member.fresh_cluster, agreed: true };
+                member.members.with_version(0)
+            }
+        };
+        disk.stored.configure(&mut config);
+        let loaded = disk.load(&config).expect("the original is healthy");
+        let replica = Replica::new(config.clone(), loaded, self.now_of(original));
+        CopiedServer { original, kind, config, disk, replica }
+    }
+
+    fn step_copy(&mut self, copy: &mut CopiedServer, event: Event<'_>) {
+        let mut effects = Effects::new();
+        copy.replica.step(self.now_of(copy.original), event, &mut effects);
+        for effect in &effects.list {
+            let end_of = |peer: &PeerId| {
+                let mut ends = self.operator.copy_links.ends.iter();
+                ends.find(|(_, (own, _))| own == peer).map(|(end, _)| *end)
+            };
+            match effect {
+                Effect::Dial { peer, addresses, port } => {
+                    let to = self.resolve(copy.original, addresses);
+                    self.connect_copy(copy, *peer, to, *port);
+                }
+                Effect::SendPeer { peer, bytes } => {
+                    let Some(end) = end_of(peer) else { continue };
+                    let bytes = &effects.bytes[bytes.clone()];
+                    self.step_member(end, Event::PeerBytes { peer: end.peer, bytes });
+                }
+                Effect::ClosePeer { peer } => {
+                    let Some(end) = end_of(peer) else { continue };
+                    self.operator.copy_links.ends.remove(&end);
+                    self.step_member(end, Event::PeerClosed { peer: end.peer });
+                }
+                other => _ = copy.disk.carry_out_at_once(other, &effects.bytes),
+            }
+        }
+        while let Some(done) = copy.disk.finish(&copy.config) {
+            done.tell(|event| self.step_copy(copy, event));
+        }
+    }
+
+    fn connect_copy(
+        &mut self,
+        copy: &mut CopiedServer,
+        peer: PeerId,
+        to: Option<usize>,
+        port: Port,
+    ) {
+        if to.is_some() && matches!(copy.kind, CopyKind::Alone | CopyKind::WholeEnsemble) {
+            self.i45_a_copy_has_no_effect("a copy on other hosts dials the original");
+        }
+        let links = &mut self.operator.copy_links;
+        let runs = |to: &usize| {
+            self.servers[*to].replica.is_some() && self.servers[*to].paused_until_ms <= self.now_ms
+        };
+        let Some(server) = to.filter(runs) else { return links.inbox.push_back((peer, None)) };
+        links.count += 1;
+        let end =
+            End { server, boot: self.servers[server].boots, peer: PeerId(u64::MAX - links.count) };
+        links.ends.insert(end, (peer, port));
+        self.step_member(end, Event::PeerAccepted { peer: end.peer, port });
+        self.step_copy(copy, Event::PeerConnected { peer });
+    }
+
+    fn step_member(&mut self, end: End, event: Event<'_>) {
+        let trouble = |world: &World| world.servers[end.server].replica.as_ref()?.trouble();
+        if self.servers[end.server].boots == end.boot {
+            let was_sound = trouble(self).is_none();
+            self.step(end.server, event);
+            if was_sound && let Some((_, why)) = trouble(self) {
+                self.i45_a_copy_has_no_effect(&why);
+            }
+        }
+    }
+
+    /// Takes a member's effect if it concerns a connection of the copy.
+    pub(in crate::sim) fn pass_to_copy(
+        &mut self,
+        server: usize,
+        effect: &Effect,
+        bytes: &[u8],
+    ) -> bool {
+        let (Effect::SendPeer { peer, .. } | Effect::ClosePeer { peer }) = effect else {
+            return false;
+        };
+        let end = End { server, boot: self.servers[server].boots, peer: *peer };
+        let links = &mut self.operator.copy_links;
+        let Some(&(to, port)) = links.ends.get(&end) else { return false };
+        match effect {
+            Effect::SendPeer { .. } if port == Port::Quorum => {
+                self.i45_a_copy_has_no_effect("a leader answers the copy")
+            }
+            Effect::SendPeer { bytes: range, .. } => {
+                links.inbox.push_back((to, Some(bytes[range.clone()].to_vec())))
+            }
+            _ => {
+                links.ends.remove(&end);
+                links.inbox.push_back((to, None));
+            }
+        }
+        true
+    }
+
+    /// 45: a copy on other hosts dials no member, no leader admits a copy, and no member believes one.
+    fn i45_a_copy_has_no_effect(&self, violation: &str) -> ! {
+        self.fail(broken("i45_a_copy_has_no_effect", violation.to_owned()))
+    }
+}

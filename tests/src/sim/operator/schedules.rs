@@ -1,0 +1,175 @@
+//! Scripted schedules in which stored memberships, files and addresses disagree.
+//!
+//! Each one panics if its rule does not hold. `tests/bugs.rs` runs them with that rule removed.
+
+use zk_core::order::Order;
+use zk_core::replica::Trouble;
+use zk_core::{Cluster, Members};
+
+use super::copies::CopyKind;
+use crate::sim::disk::Disk;
+use crate::sim::{Plan, Story, World, line};
+
+fn voters(servers: &[usize]) -> Members {
+    let lines = Vec::from_iter(servers.iter().map(|server| line(*server, false)));
+    Members::parse(&lines.join("\n")).expect("the lines are right")
+}
+
+impl World {
+    /// Three voters that have agreed on the ensemble's id.
+    fn operated(spares: usize, reconfigs: bool) -> World {
+        let plan =
+            Plan { spares, reconfigs, story: Story::Forks, wipes: true, ..Plan::quiet(3, 0) };
+        let mut world = World::scripted_from(plan, 1);
+        world.attach(0, 0);
+        world.pass(2_000);
+        world
+    }
+
+    fn order_voters(&mut self, servers: &[usize]) {
+        let leader = self.newest_leader().expect("the ensemble serves");
+        self.order(leader, &Order::Members { text: voters(servers).text, version: -1 });
+        self.pass(3_000);
+        assert!(self.has_voters(leader, servers), "the order has failed");
+    }
+
+    fn has_voters(&self, server: usize, servers: &[usize]) -> bool {
+        let overview = self.servers[server].replica.as_ref().and_then(|it| it.overview());
+        overview.is_some_and(|it| it.members.same_roles(&voters(servers)))
+    }
+
+    fn stays_out(&self, server: usize) -> bool {
+        let trouble = self.servers[server].replica.as_ref().and_then(|it| it.trouble());
+        !self.serves(server) && trouble.is_some_and(|(trouble, _)| trouble == Trouble::Diverged)
+    }
+
+    fn recovered_disk(&self, epoch_leap: i64) -> (Disk, Cluster) {
+        let first = &self.servers[0];
+        let epoch = first.disk.epochs().accepted + epoch_leap;
+        (first.disk.recovered(&first.config, epoch), Cluster { id: u128::MAX, agreed: true })
+    }
+
+    /// A copy runs beside its original, then in its absence, and then beside a member without a quorum.
+    pub fn copy_runs_beside_the_ensemble(original: usize, kind: CopyKind, reconfigs: bool) {
+        let mut world = World::operated(0, reconfigs);
+        world.order_voters(&[0, 1, 2]);
+        let stopped = [original, (original + 1) % 3];
+        world.run_copy(original, kind, 3_000);
+        for server in stopped {
+            assert!(world.is_healthy((original + 2) % 3), "the copy has stopped the service");
+            world.shut_down(server);
+            world.run_copy(original, kind, 3_000);
+        }
+        stopped.into_iter().for_each(|server| world.restart(server));
+        world.all_serve();
+        assert!((0..3).all(|server| world.has_voters(server, &[0, 1, 2])));
+    }
+
+    /// An empty server behind NAT joins a membership that has a version, and restarts.
+    pub fn member_joins_from_behind_nat() {
+        let mut world = World::operated(0, false);
+        world.order_voters(&[0, 1, 2]);
+        world.shut_down(0);
+        world.empty_disk(0, &voters(&[0, 1, 2]));
+        world.operator.names.behind_nat.insert(0);
+        world.update_addresses(0);
+        for _ in 0..2 {
+            world.restart(0);
+            assert!(world.pass_until(10_000, |it| it.serves(0)), "it does not join through NAT");
+            world.shut_down(0);
+        }
+    }
+
+    /// The last voter gets a disk from before the others were removed, and hears of that from them.
+    pub fn only_voter_lacks_the_reconfig(reconfigs: bool) {
+        let mut world = World::operated(0, reconfigs);
+        let image = (world.servers[0].disk.image(), world.servers[0].member().cluster);
+        world.order_voters(&[0]);
+        world.shut_down(0);
+        world.put_image(0, &voters(&[0, 1, 2]), image);
+        for _ in 0..2 {
+            world.restart(0);
+            world.pass(10_000);
+            assert!(world.stays_out(0), "it leads without the reconfig");
+            world.shut_down(0);
+        }
+    }
+
+    /// After a reconfig to five voters, the first three get their first files again. Returns whether
+    /// that has removed the other two.
+    pub fn first_files_return(reconfigs: bool) -> bool {
+        let mut world = World::operated(2, reconfigs);
+        let five = [0, 1, 2, 3, 4];
+        world.order_voters(&five);
+        for file in [&five[..], &five[..3]] {
+            for server in 0..3 {
+                world.shut_down(server);
+                world.servers[server].member().members = voters(file);
+                world.restart(server);
+                world.all_serve();
+            }
+        }
+        world.pass(5_000);
+        !world.has_voters(0, &five)
+    }
+
+    /// In a mixed ensemble, a new voter has stored the membership that the others had before their edit.
+    pub fn new_voter_restarts_in_a_mixed_ensemble() {
+        let mut world = World::operated(1, false);
+        world.order_voters(&[0, 1, 2]);
+        [2, 3].into_iter().for_each(|server| world.shut_down(server));
+        let stored = world.servers[3].disk.stored.list.as_mut().expect("it has followed");
+        stored.without_list.insert(3);
+        world.start(3);
+        assert!(world.has_voters(3, &[0, 1, 2, 3]), "it ignores its file");
+    }
+
+    /// Two old members return after a recovery, perhaps at first without a route to the recovered server.
+    /// Later the operator discards the recovery.
+    pub fn old_members_return(is_partitioned: bool) {
+        let mut world = World::operated(2, false);
+        let new = voters(&[0, 3, 4]);
+        (0..5).for_each(|server| world.shut_down(server));
+        world.put_image(0, &new, world.recovered_disk(1_000));
+        [3, 4].into_iter().for_each(|server| world.empty_disk(server, &new));
+        [0, 3, 4].into_iter().for_each(|server| world.restart(server));
+        world.all_serve();
+        if is_partitioned {
+            world.net.cut.extend([(0, 1), (1, 0), (0, 2), (2, 0)]);
+        }
+        [1, 2].into_iter().for_each(|server| world.restart(server));
+        world.pass(20_000);
+        world.mend();
+        world.pass(10_000);
+        assert!(world.stays_out(1) && world.stays_out(2), "the old members serve");
+        assert!(world.is_healthy(0));
+        [0, 3, 4].into_iter().for_each(|server| world.shut_down(server));
+        world.pass(10_000);
+        assert!(world.stays_out(1), "an outage of the new ensemble revives the old one");
+        world.empty_disk(0, &voters(&[0, 1, 2]));
+        world.restart(0);
+        world.all_serve();
+    }
+
+    /// An old member returns after a recovery, with a membership that the recovered server never had.
+    /// Either its version is above the epoch of the recovery, or the old ensemble had no id.
+    pub fn old_member_has_a_newer_membership(has_id: bool) {
+        let mut world = World::operated(0, false);
+        let recovered = world.recovered_disk(if has_id { 1 } else { 1_000 });
+        for _ in 0..2 {
+            (0..3).for_each(|server| world.shut_down(server));
+            (0..3).for_each(|server| world.restart(server));
+            world.pass(5_000);
+        }
+        world.order_voters(&[0, 2]);
+        (0..3).for_each(|server| world.shut_down(server));
+        if !has_id {
+            world.servers[2].member().cluster = Cluster::default();
+        }
+        world.put_image(0, &voters(&[0, 1, 2]), recovered);
+        [0, 2].into_iter().for_each(|server| world.restart(server));
+        world.pass(20_000);
+        assert!(world.has_voters(0, &[0, 1, 2]), "the old membership was adopted");
+        assert!(!world.serves(2));
+    }
+}
