@@ -98,10 +98,13 @@ cp "$work/inventory.yml" "$work/three.yml"
 without() { sed "/^    zk[$1]:/d" "$work/three.yml" > "$work/inventory.yml"; } # without DIGITS
 began=$SECONDS
 without 23
+# The leader is removed, so it must verify that the edit comes from the real zk1.
+host_exec zk1 zkctl cluster move-leader 3 > /dev/null
 secure shrink only || fail "it did not shrink"
 members_are 1
 host_exec zk2 systemctl stop zk-agent
 host_exec zk3 sh -c 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
+host_exec zk1 zkctl create /shrunk > /dev/null || fail "zk1 takes no write without the removed servers"
 without 0
 secure grow only || fail "it did not grow"
 members_are '1 2 3'

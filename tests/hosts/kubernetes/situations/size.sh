@@ -18,6 +18,11 @@ rollback_() {
     resize 3
     helm -n "$space" rollback zk 1 || fault "helm rollback fails"
     settles "back to 1"
+    has_voters 1 || fault "$(voters) voters after the rollback to 1"
+    # The rollback of a shrink brings the removed servers back on their old volumes.
+    helm -n "$space" rollback zk 2 || fault "the second helm rollback fails"
+    settles "back to 3"
+    within 10 has_voters 3 || fault "$(voters) voters after the rollback to 3"
     judge
 }
 

@@ -17,19 +17,19 @@ fn three() -> (Ensemble, usize) {
 }
 
 /// Creates a znode, and waits until these servers have it.
-fn write(ensemble: &Ensemble, through: &[usize], path: &str) {
+pub(super) fn write(ensemble: &Ensemble, through: &[usize], path: &str) {
     ensemble.first_write(through, path);
     compare::assert_equal_trees(&Vec::from_iter(through.iter().map(|at| ensemble.address(*at))));
 }
 
-fn edit_list(ensemble: &Ensemble, at: usize, list: &[Member]) {
+pub(super) fn edit_list(ensemble: &Ensemble, at: usize, list: &[Member]) {
     let path = ensemble.servers[at].home().join("zoo.cfg");
     let text = fs::read_to_string(&path).unwrap();
     let kept = text.lines().filter(|line| !line.starts_with("server.")).map(str::to_owned);
     fs::write(path, Vec::from_iter(kept.chain(list.iter().map(Member::line))).join("\n")).unwrap();
 }
 
-fn voters(ensemble: &Ensemble, at: usize) -> Option<usize> {
+pub(super) fn voters(ensemble: &Ensemble, at: usize) -> Option<usize> {
     let mntr = four_letter::try_ask(ensemble.address(at), "mntr")?;
     mntr.lines().find_map(|line| line.strip_prefix("zk_quorum_size\t")?.parse().ok())
 }

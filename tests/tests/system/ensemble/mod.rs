@@ -14,6 +14,7 @@ mod large;
 mod liveness;
 mod local_sessions;
 mod logs;
+mod membership;
 mod namespaces;
 mod quorum_sasl;
 mod quorum_tls;

@@ -50,8 +50,8 @@ const RUNS_OUT: &str = "3";
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ran {
-    exit: i32,
-    out: String,
+    pub exit: i32,
+    pub out: String,
     pub error: String,
 }
 
