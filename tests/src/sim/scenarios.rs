@@ -18,6 +18,7 @@ pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (disk_stall_expires_no_waiting_client, Bug::WaitCounted, "no handshake"),
     (reads_pass_a_stalled_disk, Bug::WaitsForOwnDisk, "stale read"),
     (unreachable_winner_is_skipped, Bug::UnreachableWins, "no other leader"),
+    (two_unreachable_servers_are_skipped, Bug::UnreachableWins, "no other leader"),
     (newest_server_is_not_skipped, Bug::UnreachableWins, "the cause is not logged"),
     (minority_leader_joins_the_real_one, Bug::MinorityLeaderWaits, "still waiting"),
     (repairs::repair_outlasts_an_old_acknowledgement, Bug::RepairEndsEarly, "it votes"),
@@ -182,6 +183,15 @@ fn unreachable_winner_is_skipped() {
             world.conclude();
         }
     }
+}
+
+fn two_unreachable_servers_are_skipped() {
+    let mut world = World::scripted(5, 0, 1);
+    (0..5).for_each(|server| world.stop(server, Loss::Process));
+    (3..5).for_each(|server| world.firewall(server, Port::Quorum));
+    (0..5).rev().for_each(|server| world.restart(server));
+    assert!(world.pass_until(20_000, |world| world.serves(4)), "no other leader");
+    world.conclude();
 }
 
 /// Only the unreachable server has the last write, so the ensemble waits until the network heals.

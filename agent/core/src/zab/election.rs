@@ -249,8 +249,8 @@ impl Election {
     ///
     /// It abstains until it hears of another candidate that is at least as current as itself, and then
     /// votes for that one. If there is none, it becomes a candidate again after a short time.
-    pub fn withdraw(&mut self, now_ms: i64) {
-        self.withdrawn_until_ms = Some(now_ms + WITHDRAWN_MS);
+    pub fn withdraw(&mut self) {
+        self.withdrawn_until_ms = Some(i64::MAX);
     }
 
     /// Whether a withdrawn server may support this vote without putting its own transactions at risk.
@@ -436,7 +436,11 @@ impl Election {
         if heard.state == State::Looking && !heard.vote.is_for_non_voter(electorate) && !repairs {
             self.note(&heard, electorate, out);
         }
-        if heard.state == State::Looking && self.withdrawn_until_ms.is_some() {
+        if heard.state == State::Looking
+            && let Some(until_ms) = &mut self.withdrawn_until_ms
+        {
+            // The others may keep dialing this server for a long time, so the wait begins only now.
+            *until_ms = (now_ms + WITHDRAWN_MS).min(*until_ms);
             if !self.may_replace_own(&heard.vote, electorate) {
                 return;
             }

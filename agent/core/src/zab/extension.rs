@@ -31,6 +31,8 @@ pub const OPERATIONS: u32 = 128;
 pub const HOLDS: u32 = 256;
 /// The leader logs each resume of a session, so its learners may hold their clients.
 pub const RESUMES: u32 = 512;
+/// The leader sends confirmations to learners with [`HOLDS`] even if it logs no resumes.
+pub const CONFIRMS: u32 = 1024;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent this long is considered hung, in ms.
@@ -41,7 +43,7 @@ pub const LATE_MS: i64 = 300;
 const MAGIC: &[u8; 4] = b"zkag";
 /// The extensions of this version.
 const SUPPORTED: u32 =
-    PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS | HOLDS;
+    PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS | HOLDS | CONFIRMS;
 /// Bytes of a mark with an id.
 const MARK_BYTES: usize = 25;
 

@@ -175,3 +175,19 @@ fn j33_a_cut_over_a_damaged_log() {
     }
     assert!(refused > 3 && made > 3, "{refused} cuts were refused, {made} were made");
 }
+
+/// Goal: a client that dies while it waits for one member's hung disk loses its session.
+#[test]
+fn j34_a_hung_observer_keeps_no_lock() {
+    let mut world = World::scripted_with(|plan| {
+        plan.observers = 1;
+        plan.waits_for_disk = true;
+    });
+    let leader = world.leader();
+    world.attach(0, 3);
+    world.stall_disk(3, HANG_MS);
+    world.create(0, "/lock", 1);
+    world.abandon(0);
+    assert!(world.pass_until(500, |world| world.has(leader, "/lock")));
+    assert!(world.pass_until(16_000, |world| !world.has(leader, "/lock")));
+}

@@ -149,13 +149,15 @@ impl Clients {
         let is_response = has_response(frames);
         let is_delayed = self.delayed.contains(id);
         if self.conns[id].phase == Phase::Closing {
-            // A final response, such as the one to closeSession, makes no client trust its session.
-            let is_final = self.delayed.outputs.get(&id).is_none_or(|it| !it.frames.is_empty());
-            if is_final {
-                self.send_delayed(cx, id);
-                cx.push(effect);
+            let has_overflowed = is_delayed && self.delayed.frames_of(id).is_empty();
+            if has_overflowed {
+                return;
             }
-            return;
+            // A final response, such as the one to closeSession, makes no client trust its session.
+            if is_response || !is_delayed {
+                self.send_delayed(cx, id);
+                return cx.push(effect);
+            }
         }
         if !is_delayed && self.try_lease(cx, pipeline, duty, id, is_response) {
             return cx.push(effect);
@@ -201,7 +203,8 @@ impl Clients {
             return true;
         }
         // A watch event alone must not keep the session of a silent client alive.
-        let needs_renewal = is_response || conn.lease.has_unconfirmed_activity();
+        let is_unreported = duty != Duty::Leads && conn.lease.has_unconfirmed_activity();
+        let needs_renewal = is_response || is_unreported;
         if needs_renewal && !is_renewed(conn, now_ms) {
             let is_alive = self.touch(pipeline, id);
             if !is_alive || duty != Duty::Leads {

@@ -36,8 +36,8 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// second before it connects again.
 const RECONNECT_MS: i64 = 1_200;
 const TOO_MANY_REQUESTS: &str = "too many requests wait";
-const TIME_IS_OVER: &str = "agent.holdMs, or a third of the session timeout, has passed since the \
-                            last contact with a leader";
+const TIME_IS_OVER: &str = "agent.holdMs, or the time that the session timeout allows, has passed \
+                            since the last contact with a leader";
 
 /// What a member knows of the leader under which it has served.
 #[derive(Clone, Copy, Debug)]

@@ -6,6 +6,7 @@
 use zk_wire::Zxid;
 
 use super::Clients;
+use super::lease::trust_ms;
 use crate::bugs::{self, Bug};
 use crate::conn::{Handshake, Phase};
 use crate::replica::cx::Cx;
@@ -37,8 +38,13 @@ impl Clients {
         if !is_busy || before != waiting_at || bugs::on(Bug::WaitCounted) {
             return;
         }
+        // The other servers keep working then, so a dead client's locks must not last as long as the stall.
+        let is_local_stall = pipeline.applied() < pipeline.committed();
         for id in self.conns.ids() {
             let Some(conn) = self.conns.get(id) else { continue };
+            if is_local_stall && conn.lease.heard_ms + trust_ms(conn) < cx.now.mono_ms {
+                continue;
+            }
             if conn.phase == Phase::Opening && conn.handshake == Handshake::Accepted {
                 // A client cannot ping before this response, and its library would give the session up.
                 // Its requests still wait for the writes of its earlier connections.

@@ -77,6 +77,14 @@ pub struct Attempts {
     pub sets_aside: bool,
 }
 
+impl Attempts {
+    /// Whether this server withdraws from elections. One failure may only mean that the others have
+    /// elected another server.
+    pub fn seems_unreachable(&self) -> bool {
+        self.unreached > 1 && !bugs::on(Bug::UnreachableWins)
+    }
+}
+
 #[derive(Debug)]
 pub struct Peers {
     pub me: Sid,

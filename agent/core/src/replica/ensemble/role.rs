@@ -199,6 +199,9 @@ impl Role {
         if host.peers.custody.may_serve_readers() && host.pipeline.comparison().difference == 0 {
             host.clients.on_election_begun(&host.cx);
         }
+        if host.peers.attempts.seems_unreachable() {
+            host.peers.voting.election.withdraw();
+        }
         let (now_ms, candidate) = (host.now_ms(), candidate(host));
         let Peers { me, voting, members, custody, .. } = &mut *host.peers;
         if let Some(leader) = voting.designated.take() {

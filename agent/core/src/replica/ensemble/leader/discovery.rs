@@ -21,8 +21,6 @@ use crate::zab::packet::{PROTOCOL, Packet, kind};
 /// How long a new leader waits for the next voter to connect, in ms. The others may have elected another
 /// server. The wait doubles with each failure in a row, up to `initLimit`, so slow connections succeed.
 const CONNECT_MS: i64 = 2_000;
-/// After this many such failures the server withdraws from the next election.
-const UNREACHED_MAX: u32 = 2;
 /// How long a leader that does not serve yet waits for another voter after one that it needs has left, in
 /// ms. A server that is looking follows no leader without a quorum, so this one may block the election.
 /// The wait doubles each time, or a voter that always leaves could keep a slow one from ever joining.
@@ -161,10 +159,9 @@ impl Leader {
             return leave("this server lacks the reconfig that created its membership");
         }
         host.peers.attempts.unreached += 1;
-        if host.peers.attempts.unreached < UNREACHED_MAX || bugs::on(Bug::UnreachableWins) {
+        if !host.peers.attempts.seems_unreachable() {
             return leave("this server was elected, but no quorum connected to it in time");
         }
-        host.peers.voting.election.withdraw(host.cx.now.mono_ms);
         let missing = Vec::from_iter(&host.peers.known().voters() - &self.quorums.reported);
         leave(format!(
             "this server was elected again, but servers {missing:?} did not connect to its quorum \

@@ -40,13 +40,19 @@ impl Leader {
     /// Sends each learner the newest time, on its own clock, at which this leader had both a quorum and
     /// that learner's report of active sessions.
     pub(super) fn send_confirmations(&mut self, host: &mut Host) {
-        self.last_confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
+        let confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
+        // Otherwise a report that merely travels faster would look like a new confirmation.
+        let has_advanced = confirmed_ms > self.last_confirmed_ms;
+        self.last_confirmed_ms = confirmed_ms;
         host.clients.on_leader_confirmed(&host.cx, self.last_confirmed_ms);
         let holds = |f: &Follower| f.serves() && f.supports(extension::HOLDS);
         for (peer, follower) in self.learners.iter().filter(|(_, f)| holds(f)) {
-            let at_ms = follower.reported.map_or(i64::MIN, |(their_ms, arrived_ms)| {
-                their_ms.saturating_sub((arrived_ms - self.last_confirmed_ms).max(0))
-            });
+            let at_ms = match follower.reported {
+                Some((their_ms, arrived_ms)) if has_advanced => {
+                    their_ms.saturating_sub((arrived_ms - confirmed_ms).max(0))
+                }
+                _ => i64::MIN,
+            };
             host.cx.send_message(*peer, &Message::Confirmed(at_ms));
         }
     }

@@ -148,7 +148,8 @@ impl Learner {
     /// answered a sync.
     pub(super) fn serve_clients(&mut self, host: &mut Host) {
         self.confirmed_ms = host.now_ms();
-        host.clients.begin_lease(&host.cx, self.extensions & extension::HOLDS != 0);
+        let leader_confirms = self.extensions & (extension::RESUMES | extension::CONFIRMS) != 0;
+        host.clients.begin_lease(&host.cx, leader_confirms);
         if host.clients.on_joined(&mut host.cx, host.pipeline, self.epoch) {
             let active = host.clients.begin_synced_report(&host.cx, host.pipeline);
             Following { learner: self, peers: host.peers }.report_and_sync(&mut host.cx, active);
