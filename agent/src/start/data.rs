@@ -8,8 +8,10 @@ use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered, Replica};
 use zk_wire::Zxid;
 
 use super::{Failure, chance, system};
-use crate::disk::directory::identity::Identity;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::identity::{Identity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
+use crate::disk::directory::whole::has_new_log_disk;
 use crate::disk::directory::{aside, provenance};
 use crate::disk::recovery::load::{Loaded, load, without_data};
 use crate::disk::{DataDir, Disk, DiskError, EXIT_REFUSED, LogPosition};
@@ -33,7 +35,13 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     // A standalone server has no id; Apache's server shows 0 for it.
     let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
     let (wall_ms, pause) = (clock::now().wall_ms, || std::thread::sleep(LOCK_PAUSE));
-    let mut dir = DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, pause)?;
+    let folders = Folders::new(&settings.data_dir, logs);
+    let mut dir = match DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, pause) {
+        Err(DiskError::History { .. }) if may_repair_log(&folders, &config, wall_ms)? => {
+            DataDir::open_for_repair(folders, server_id, wall_ms)?
+        }
+        opened => opened?,
+    };
     let mut stored = provenance::load(dir.data())?;
     let before = stored.provenance.clone();
     let Some((recovered, position, loaded)) = verify(settings, &config, &mut dir, &mut stored)?
@@ -79,6 +87,15 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
 }
 
+/// Whether this is a member with a new log disk that may fetch its data from the others.
+fn may_repair_log(folders: &Folders, config: &Config, wall_ms: i64) -> Result<bool, DiskError> {
+    if !has_new_log_disk(folders)? {
+        return Ok(false);
+    }
+    let epochs = load_epochs(&folders.data.join("epochs"))?.unwrap_or_default();
+    Ok(provenance::load(&folders.data)?.on_damage(config, epochs, wall_ms).is_ok())
+}
+
 /// `None`: the files are to be set aside.
 fn verify(
     settings: &Settings,
@@ -90,7 +107,13 @@ fn verify(
     if let Some((epoch, (id, _))) = recovered_epoch.zip(ensemble) {
         stored.on_recovered(epoch, id as u64);
     }
-    let cause = match load(dir, config) {
+    let loaded = if has_new_log_disk(dir.folders())? {
+        let detail = format!("{} holds no log, but this server had one", dir.logs().display());
+        Err(DiskError::Damaged { detail, remedy: "mount dataLogDir".to_owned() })
+    } else {
+        load(dir, config)
+    };
+    let cause = match loaded {
         Err(error) if error.is_damage() && config.ensemble.is_some() => error.cause(),
         Err(error) => return Err(error.into()),
         Ok((state, position, loaded)) => {

@@ -52,7 +52,7 @@ pub struct Extent {
     pub zxid: Zxid,
     /// The log has a segment.
     pub has_log: bool,
-    /// Where the log was. No check depends on it, so that directories can be moved whole.
+    /// Where the log was. No refusal depends on it, so that directories can be moved whole.
     pub log_dir: Option<PathBuf>,
 }
 

@@ -27,7 +27,7 @@ use super::aside;
 use super::extent::{Extent, WAS_CUT};
 use super::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX};
 use super::identity::Identity;
-use super::whole::check_folders;
+use super::whole::{check_folders, has_new_log_disk};
 use crate::disk::error::{Context, DiskError, Result};
 pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
@@ -63,10 +63,29 @@ impl DataDir {
         server_id: i64,
         wall_ms: i64,
     ) -> Result<DataDir> {
-        let folders = Folders::new(data_dir, log_dir);
+        DataDir::open_checked(Folders::new(data_dir, log_dir), server_id, wall_ms, check_folders)
+    }
+
+    /// As [`DataDir::open`], but accepts a [new log disk](has_new_log_disk). The caller must not load the
+    /// data then, only replace it with a leader's.
+    ///
+    /// # Errors
+    /// As [`DataDir::open`].
+    pub fn open_for_repair(folders: Folders, server_id: i64, wall_ms: i64) -> Result<DataDir> {
+        DataDir::open_checked(folders, server_id, wall_ms, |folders| {
+            if has_new_log_disk(folders)? { Ok(()) } else { check_folders(folders) }
+        })
+    }
+
+    fn open_checked(
+        folders: Folders,
+        server_id: i64,
+        wall_ms: i64,
+        check: fn(&Folders) -> Result<()>,
+    ) -> Result<DataDir> {
         let locks = folders.lock()?;
         aside::finish(&folders)?;
-        check_folders(&folders)?;
+        check(&folders)?;
         let Folders { data, logs, .. } = &folders;
         let path = data.join("identity");
         let found = Identity::load(&path)?;

@@ -8,7 +8,7 @@ use std::path::Path;
 use zk_wire::Zxid;
 
 use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT, generation_of};
-use super::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX};
+use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX};
 use super::identity::Identity;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, names};
@@ -97,6 +97,24 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
         ),
         _ => Ok(()),
     }
+}
+
+/// Whether the only fault is that `dataLogDir` is empty at its usual path, as after its disk was replaced.
+///
+/// # Errors
+/// When a file cannot be read.
+pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
+    let Some(Extent { has_log: true, log_dir: Some(recorded), .. }) = Extent::load(&folders.data)?
+    else {
+        return Ok(false);
+    };
+    let Some(identity) = Identity::load(&folders.data.join("identity"))? else { return Ok(false) };
+    // An interrupted repair has left the identity there.
+    let found = Identity::load(&folders.logs.join("identity"))?;
+    Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
+        && names(&folders.logs)?.iter().all(|name| name == LOCK || name == "identity")
+        && found.is_none_or(|found| found.cluster == identity.cluster)
+        && !exists(&folders.data.join(MOVING))?)
 }
 
 /// Refuses our own folder as `dataDir`.

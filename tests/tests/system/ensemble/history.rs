@@ -244,6 +244,36 @@ fn a_damaged_last_write_does_not_vote() {
     write(&ensemble, &[0, 1, 2], "/precious/child");
 }
 
+/// Goal: a member with a new log disk repairs itself, also across a restart. A changed path and a second
+/// loss are refused.
+#[test]
+fn a_member_with_a_new_log_disk_repairs_itself() {
+    let disks = tempfile::tempdir().unwrap();
+    let setting = |name: usize| format!("dataLogDir={}/{name}", disks.path().display());
+    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
+    let mut ensemble = Ensemble::start_with(&members, |at, options| options.line(&setting(at)));
+    ensemble.wait_serving(3);
+    write(&ensemble, &[0, 1, 2], "/precious");
+    ensemble.servers.iter_mut().for_each(|server| _ = server.terminate());
+    let replace_disk = || fs::remove_dir_all(disks.path().join("0/zk-agent")).unwrap();
+    replace_disk();
+    ensemble.servers[0].respawn();
+    ensemble.servers[0].wait_line("repair: begun");
+    ensemble.servers.iter_mut().for_each(|server| server.respawn());
+    ensemble.servers[0].wait_line("repair: done");
+    ensemble.servers[0].terminate();
+    ensemble.servers[0].respawn();
+    ensemble.wait_serving(3);
+    write(&ensemble, &[0, 1, 2], "/precious/child");
+    ensemble.servers[0].terminate();
+    replace_disk();
+    ensemble.servers[1].configure(&setting(9));
+    for server in &mut ensemble.servers[..2] {
+        server.respawn();
+        server.wait_line("mount or correct dataLogDir");
+    }
+}
+
 #[test]
 fn orders_are_refused_on_the_admin_port() {
     let (ensemble, _) = three();
