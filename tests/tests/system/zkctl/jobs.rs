@@ -165,6 +165,7 @@ fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
     // The old members return too early, and are a quorum of their own.
     (2..=3).for_each(|n| hosts.start(n));
     assert_eq!(hosts.znodes(2), "later saved");
+    hosts.until(1, "zkctl cluster status 2>&1 | grep 'just restored or recovered'", 0);
     has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "its data may be newer (it serves in a quorum");
     (1..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0)));
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
@@ -253,6 +254,11 @@ fn health_points_out_old_members_that_serve_beside_a_recovered_ensemble() {
     hosts.until(2, "zkctl health", 0);
     hosts.start(1);
     (4..=5).for_each(|n| drop(hosts.job(n, &format!("init @1 @4 @5 --id {}", n - 2), 0)));
+    // The old members stop once they reach the recovered one. After a restart without it they cannot know.
+    (2..=3).for_each(|n| hosts.until(n, "zkctl health", 12));
+    (4..=5).for_each(|n| hosts.until(n, "zkctl health", 0));
+    (1..=3).for_each(|n| hosts.stop(n));
+    (2..=3).for_each(|n| hosts.start(n));
     let all = "@1:$PORT,@2:$PORT,@3:$PORT,@4:$PORT,@5:$PORT";
     hosts.until(1, &format!("zkctl -s {all} health | grep -c 'leads too' | grep -x 2"), 0);
 }
