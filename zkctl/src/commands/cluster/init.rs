@@ -170,7 +170,9 @@ fn of_member(
     // Settings that were copied from a member come without data and `myid`.
     let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid >> 32 == 0 && !serves;
     let has_own_znodes = stored.zxid >> 32 == 0 && stored.znodes > 0;
-    let is_refused = || local.running().is_some_and(|it| it.trouble.is_some());
+    // Old members that return early refuse the recovered host too, but its data is the one to keep.
+    let holds_recovery = is_just_recovered(stored.zxid) && lead < -EPOCH_LEAP / 2;
+    let is_refused = || !holds_recovery && local.running().is_some_and(|it| it.trouble.is_some());
     let state = if serves { "it serves in a quorum; " } else { "" };
     let newest = format!("{state}newest write: {}", date(stored.time_ms));
     let successor = successor(stored, serves, others).filter(|_| !is_recovered);
