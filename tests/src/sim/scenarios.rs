@@ -149,17 +149,20 @@ fn disk_stall_expires_no_waiting_client() {
     }
 }
 
-/// In each role a server leads its disk by at most a second, and survives a power loss in that state.
+/// In each role a server leads its disk by at most `syncLimit`, and survives a power loss in that state.
 fn reads_pass_a_stalled_disk() {
     for slow in 0..4 {
         let mut world = World::scripted(3, 1, 1);
         let writer = world.followers().into_iter().find(|server| *server != slow);
         world.attach(0, writer.expect("there are two followers"));
         world.pass(500);
-        world.stall_disk(slow, 4_000);
+        world.stall_disk(slow, 9_000);
         world.fill(0, "early", 1);
         assert!(world.pass_until(100, |world| world.has(slow, "/early0")), "stale read at {slow}");
-        world.pass(1_000);
+        world.pass(3_000);
+        world.fill(0, "middle", 1);
+        assert!(world.pass_until(100, |world| world.has(slow, "/middle0")), "stale read at {slow}");
+        world.pass(2_000);
         world.fill(0, "late", 1);
         world.pass(100);
         assert!(!world.has(slow, "/late0"));

@@ -19,16 +19,14 @@ fn restart_the_leader(world: &mut World) {
 #[test]
 fn j30_a_disk_that_hangs() {
     for server in 0..3 {
-        let mut world = World::scripted_with(|plan| (plan.clients, plan.patient) = (2, true));
+        let mut world = World::scripted_with(|plan| { plan.clients = 2; plan.patient = true; plan.waits_for_disk = true; });
         world.attach(0, server);
         world.fill(0, "n", 2);
         world.stall_disk(server, HANG_MS);
-        world.fill(0, "ahead", 1);
-        world.pass(1_000);
         world.create(0, "/waits", 0);
-        // In all, a little longer than syncLimit.
-        world.pass(4_500);
-        assert!(!world.has(server, "/waits"), "memory is at most a second ahead of the disk");
+        // A little longer than syncLimit.
+        world.pass(5_500);
+        assert!(!world.has(server, "/waits"), "it is beyond the limit");
         let leader = world.leader();
         assert_ne!(leader, server, "who cannot write does not lead");
         world.attach(1, leader);
@@ -68,7 +66,7 @@ fn j30_a_disk_stops_between_two_writes() {
 /// steps down as soon as a sync has waited for that disk.
 #[test]
 fn j30_a_slow_leader_keeps_its_followers_clients() {
-    let mut world = World::scripted(3, 0, 1);
+    let mut world = World::scripted_with(|plan| plan.waits_for_disk = true);
     let (leader, follower) = (world.leader(), world.followers()[0]);
     world.attach(0, follower);
     let epoch = world.logged(leader).epoch();
@@ -80,11 +78,9 @@ fn j30_a_slow_leader_keeps_its_followers_clients() {
     assert_eq!((world.leader(), world.logged(leader).epoch()), (leader, epoch));
     assert!(world.has(leader, "/n2-1"));
     world.stall_disk(leader, HANG_MS);
-    world.fill(0, "ahead", 1);
-    world.pass(1_000);
     world.fill(0, "m", 1);
     world.send(0, Request::Sync);
-    world.pass(1_500);
+    world.pass(2_500);
     assert_ne!(world.leader(), leader);
     world.pass(HANG_MS);
     world.conclude();

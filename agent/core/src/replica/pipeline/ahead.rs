@@ -8,12 +8,18 @@ use std::collections::VecDeque;
 use zk_wire::{Op, Zxid};
 
 use super::Pipeline;
+use crate::config::Config;
 use crate::replica::cx::Cx;
 
-/// When the disk is this far behind, further transactions wait for it. In ms.
-const AHEAD_MS_MAX: i64 = 1_000;
-/// The same limit in bytes of transactions.
+/// When the disk is this far behind, further transactions wait for it.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
+
+/// The same limit in time is `syncLimit`, after which a leader drops a stalled follower. With a shorter
+/// limit the follower would keep serving an old tree, where ZooKeeper's stays current.
+fn ahead_ms_max(config: &Config) -> i64 {
+    let sync_ticks = config.ensemble.as_ref().map_or(0, |member| member.sync_ticks);
+    i64::from(config.tick_ms) * i64::from(sync_ticks)
+}
 
 /// Transactions that were applied together before they were durable here.
 #[derive(Debug)]
@@ -46,7 +52,7 @@ impl Pipeline {
         let now_ms = cx.now.mono_ms;
         let mut last = self.durable;
         let oldest = self.ahead.batches.front();
-        let is_stalled = oldest.is_some_and(|batch| now_ms - batch.applied_ms >= AHEAD_MS_MAX);
+        let is_stalled = oldest.is_some_and(|batch| now_ms - batch.applied_ms >= ahead_ms_max(cx.config));
         if is_stalled || !self.disk_has_room || self.snapshot_waits_for_log() {
             return last;
         }
