@@ -55,14 +55,15 @@ fn leave_out_local(history: &mut History) {
 /// Gives each call its number as its xid, and each txn that of its call: clients may repeat xids. A txn
 /// belongs to the newest call with its session and xid at the time when it was made, because a session is
 /// let in only after the writes of its earlier connections. What those send later is refused unanswered.
-fn number_by_calls(history: &mut History) {
+/// `never_executed` are the calls on connections that were closed while they waited for that.
+fn number_by_calls(history: &mut History, never_executed: &BTreeSet<u64>) {
     let mut calls: BTreeMap<(i64, i32), Vec<(i64, i32)>> = BTreeMap::new();
     let mut answered = BTreeSet::new();
     for entry in &mut history.entries {
         match &mut entry.event {
             Event::Invoke { call, session, cxid, request } => {
                 let xid = std::mem::replace(cxid, *call as i32);
-                if request.is_write() {
+                if request.is_write() && !never_executed.contains(call) {
                     calls.entry((*session, xid)).or_default().push((entry.at_ms, *cxid));
                 }
             }
@@ -179,7 +180,8 @@ impl World {
             leave_out_local(&mut history);
         }
         if self.plan.restless {
-            number_by_calls(&mut history);
+            let never_executed = self.holds.parked_calls.values().flatten().copied().collect();
+            number_by_calls(&mut history, &never_executed);
         }
         history
     }

@@ -5,9 +5,8 @@ use zk_core::{ConnId, Event, PeerId, Replica};
 
 use super::World;
 use super::client::{Phase, Taken};
-use super::holds::Opened;
 use super::net::{End, Packet};
-use crate::history::Request;
+use crate::history::{self, Entry, Request};
 
 impl World {
     pub(super) fn deliver_to_client(&mut self, to: End, packet: Packet) {
@@ -36,9 +35,8 @@ impl World {
             Taken::Fine => {}
             Taken::Say => {
                 self.count_session(client, to.server);
-                let epoch = self.servers[to.server].disk.epochs().current;
-                let opened = Opened { at_ms: self.now_ms, server: to.server, conn, epoch };
-                self.holds.on_opened(self.clients[client].session, opened);
+                self.holds.parked_calls.insert((to.server, conn), Vec::new());
+                self.follow_handshakes(to.server);
                 if !self.clients[client].is_early {
                     self.greet(client);
                 }
@@ -117,6 +115,13 @@ impl World {
 
     fn say(&mut self, client: usize, frame: Vec<u8>) {
         let Some((server, conn)) = self.clients[client].at else { return };
+        if let Some(calls) = self.holds.parked_calls.get_mut(&(server, conn))
+            && let Some(Entry { event: history::Event::Invoke { call, session, .. }, .. }) =
+                self.record.entries.last()
+            && *session == self.clients[client].session
+        {
+            calls.push(*call);
+        }
         let to = self.client_end(server, conn);
         self.net.send(&mut self.rng, self.now_ms, true, to, Packet::ToServer(conn, frame));
     }

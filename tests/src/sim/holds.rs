@@ -25,7 +25,7 @@ struct Pause {
     conns: BTreeMap<u32, (i64, i64)>,
 }
 
-/// A handshake that was answered.
+/// A connection that has begun to execute requests.
 #[derive(Debug)]
 pub(super) struct Opened {
     pub at_ms: i64,
@@ -44,6 +44,8 @@ pub(super) struct Holds {
     epochs: BTreeMap<i64, (usize, i64)>,
     /// The handshakes of each session.
     opened: BTreeMap<i64, Vec<Opened>>,
+    /// Connections whose handshake is answered but whose requests wait, with the calls made on them.
+    pub parked_calls: BTreeMap<(usize, u32), Vec<u64>>,
 }
 
 impl Holds {
@@ -106,6 +108,21 @@ impl World {
             conns,
         };
         self.holds.pauses.insert(server, pause);
+    }
+
+    /// Records the connections of a server that have begun to execute requests.
+    pub(super) fn follow_handshakes(&mut self, server: usize) {
+        let state = &self.servers[server];
+        let parked = self.holds.parked_calls.range((server, 0)..(server + 1, 0));
+        let opened = parked.filter_map(|((_, conn), _)| {
+            let status = state.replica.as_ref()?.conn_status(ConnId(*conn))?;
+            status.is_open.then_some((*conn, status.session))
+        });
+        for (conn, session) in Vec::from_iter(opened) {
+            self.holds.parked_calls.remove(&(server, conn));
+            let epoch = state.disk.epochs().current;
+            self.holds.on_opened(session, Opened { at_ms: self.now_ms, server, conn, epoch });
+        }
     }
 
     /// Called after each step.

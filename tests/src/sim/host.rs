@@ -102,6 +102,7 @@ impl World {
         self.steps += 1;
         self.fingerprint.mix((server as u64) << 48 ^ self.now_ms as u64);
         self.fingerprint.mix_effects(&effects);
+        self.follow_handshakes(server);
         let lives = self.carry_out(server, &effects);
         effects.clear();
         self.effects = effects;

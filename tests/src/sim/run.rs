@@ -124,6 +124,12 @@ impl World {
         self.end_partitions();
     }
 
+    /// A replaced leader serves until its silent followers time out, so serving alone is not enough.
+    fn all_serve_one_epoch(&self) -> bool {
+        let epoch = self.servers[0].disk.epochs().current;
+        self.servers.iter().all(|server| server.serving && server.disk.epochs().current == epoch)
+    }
+
     /// 27: a healthy ensemble serves, and every client gets answers.
     fn i27_everything_comes_together(&mut self) -> Held {
         let before: Vec<u64> = self.clients.iter().map(|client| client.answered).collect();
@@ -131,7 +137,7 @@ impl World {
             client.next_ms = client.next_ms.min(self.now_ms + 2_000);
         }
         let together = self.pass_until(RECOVERY_MS, |world| {
-            let served = world.servers.iter().all(|server| server.serving);
+            let served = world.all_serve_one_epoch();
             let mut moved = world.clients.iter().zip(&before);
             // A client that only watches sends no requests.
             served && moved.all(|(c, before)| c.mirror.is_some() || c.answered > before + ANSWERS)
@@ -148,8 +154,8 @@ impl World {
     /// 29: in a whole ensemble every request is answered within a while, or its connection is closed.
     /// Most clients give up before: it is for those that never do.
     pub(super) fn i29_every_request_ends(&mut self) -> Held {
-        let serves = |s: &super::Server| s.serving && s.paused_until_ms <= self.now_ms;
-        if !self.healed || !self.servers.iter().all(serves) {
+        let is_paused = |server: &super::Server| server.paused_until_ms > self.now_ms;
+        if !self.healed || !self.all_serve_one_epoch() || self.servers.iter().any(is_paused) {
             self.whole_since_ms = None;
             return Ok(());
         }

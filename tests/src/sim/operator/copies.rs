@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use zk_core::zab::packet::kind;
 use zk_core::{Cluster, Config, Effect, Effects, Event, Members, PeerId, Port, Replica};
 
 use super::addresses::with_hosts;
@@ -196,8 +197,12 @@ impl World {
         let links = &mut self.operator.copy_links;
         let Some(&(to, port)) = links.ends.get(&end) else { return false };
         match effect {
-            Effect::SendPeer { .. } if port == Port::Quorum => {
-                self.i45_a_copy_has_no_effect("a leader answers the copy")
+            // A refusal is a LEADERINFO too.
+            Effect::SendPeer { bytes: range, .. }
+                if port == Port::Quorum
+                    && !bytes[range.clone()].starts_with(&kind::LEADERINFO.to_be_bytes()) =>
+            {
+                self.i45_a_copy_has_no_effect("a leader admits the copy")
             }
             Effect::SendPeer { bytes: range, .. } => {
                 links.inbox.push_back((to, Some(bytes[range.clone()].to_vec())))

@@ -32,21 +32,25 @@ pub(super) struct Witness {
 }
 
 fn writes(tree: &DataTree) -> Writes {
+    writes_through(tree, Zxid(i64::MAX))
+}
+
+fn writes_through(tree: &DataTree, last: Zxid) -> Writes {
     let found = tree.in_slots(0, u32::MAX).0.filter_map(|number| {
         let write = u64::from_be_bytes(tree.data(number)?.try_into().ok()?);
         Some((tree.node(number).stat.czxid, write))
     });
-    let mut found = Vec::from_iter(found);
+    let mut found = Vec::from_iter(found.filter(|(czxid, _)| *czxid <= last.0));
     found.sort_unstable();
     found.into_iter().map(|(_, write)| write).collect()
 }
 
 impl World {
-    fn served_by(&self, server: usize) -> Option<Writes> {
+    fn served_tree(&self, server: usize) -> Option<&DataTree> {
         let state = &self.servers[server];
         let replica =
             state.replica.as_ref().filter(|_| state.serving && self.plan.is_witnessed())?;
-        Some(writes(replica.tree()))
+        Some(replica.tree())
     }
 
     pub(in crate::sim) fn witness_if_due(&mut self) {
@@ -59,7 +63,7 @@ impl World {
     /// 32: of any two trees that members serve, at any times, one continues the other.
     pub(in crate::sim) fn i32_one_history_is_served(&mut self, server: usize) {
         let is_member = self.servers[server].disk.stored.list.is_some();
-        let Some(own) = self.served_by(server).filter(|_| is_member) else { return };
+        let Some(own) = self.served_tree(server).filter(|_| is_member).map(writes) else { return };
         self.i33_what_was_served_stays(server, &own);
         let served = &mut self.operator.witness.served;
         if own.starts_with(served) {
@@ -82,7 +86,9 @@ impl World {
 
     pub(super) fn promise_served(&mut self, server: usize) {
         self.i32_one_history_is_served(server);
-        let own = self.served_by(server);
+        // Unlike a real one, this stop does not wait for the disk.
+        let durable = self.servers[server].disk.durable_last();
+        let own = self.served_tree(server).map(|tree| writes_through(tree, durable));
         self.operator.witness.promised.extend(own.map(|own| (server, own)));
     }
 

@@ -19,7 +19,11 @@ fn restart_the_leader(world: &mut World) {
 #[test]
 fn j30_a_disk_that_hangs() {
     for server in 0..3 {
-        let mut world = World::scripted_with(|plan| { plan.clients = 2; plan.patient = true; plan.waits_for_disk = true; });
+        let mut world = World::scripted_with(|plan| {
+            plan.clients = 2;
+            plan.patient = true;
+            plan.waits_for_disk = true;
+        });
         world.attach(0, server);
         world.fill(0, "n", 2);
         world.stall_disk(server, HANG_MS);

@@ -2,7 +2,7 @@
 
 use std::ops::{Index, IndexMut};
 
-use crate::conn::{Conn, ConnStats};
+use crate::conn::{Conn, ConnStats, Phase};
 use crate::ids::{Client, ConnId};
 use crate::time::Now;
 
@@ -59,8 +59,10 @@ impl Conns {
     }
 
     pub fn status(&self, id: ConnId) -> Option<ConnStatus<'_>> {
-        let &Conn { session, timeout_ms, outstanding, paused, ref stats, .. } = self.get(id)?;
-        Some(ConnStatus { session, timeout_ms, outstanding, paused, stats })
+        let &Conn { session, timeout_ms, outstanding, paused, phase, ref stats, .. } =
+            self.get(id)?;
+        let is_open = matches!(phase, Phase::Open | Phase::Listing);
+        Some(ConnStatus { session, timeout_ms, outstanding, paused, is_open, stats })
     }
 }
 
@@ -89,6 +91,8 @@ pub struct ConnStatus<'a> {
     pub outstanding: u32,
     /// Whether reading from it is paused.
     pub paused: bool,
+    /// Whether its requests are executed. In a stall that begins after the handshake.
+    pub is_open: bool,
     /// Its counters.
     pub stats: &'a ConnStats,
 }

@@ -52,7 +52,8 @@ impl Pipeline {
         let now_ms = cx.now.mono_ms;
         let mut last = self.durable;
         let oldest = self.ahead.batches.front();
-        let is_stalled = oldest.is_some_and(|batch| now_ms - batch.applied_ms >= ahead_ms_max(cx.config));
+        let is_stalled =
+            oldest.is_some_and(|batch| now_ms - batch.applied_ms >= ahead_ms_max(cx.config));
         if is_stalled || !self.disk_has_room || self.snapshot_waits_for_log() {
             return last;
         }
