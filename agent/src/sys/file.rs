@@ -228,11 +228,11 @@ pub fn dir_bytes(dir: &Path) -> u64 {
     entries.filter_map(|entry| entry.metadata().ok()).map(|meta| meta.len()).sum()
 }
 
-/// Lowers the priority of the calling thread by `nice` steps (0 to 19), and keeps it from taking
-/// the processor of the thread that wakes it. Both are hints, so errors do not matter.
-pub fn lower_thread_priority(nice: i32) {
-    // SAFETY: no memory is passed. On Linux "process 0" is the calling thread.
-    let _ = unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, nice) };
+/// Lowers the priority of the calling thread by adding `steps` to its nice value, which stops at 19,
+/// and keeps it from preempting the thread that wakes it. Both are hints, so errors do not matter.
+pub fn lower_thread_priority(steps: i32) {
+    // SAFETY: no memory is passed. On Linux each thread has its own nice value.
+    let _ = unsafe { libc::nice(steps) };
     // SAFETY: the struct holds only numbers, for which zero is valid; the call only reads it.
     let _ = unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed()) };
 }
@@ -244,7 +244,8 @@ mod tests {
     #[test]
     fn a_lowered_thread_is_scheduled_as_a_batch() {
         let lowered = std::thread::spawn(|| {
-            lower_thread_priority(19);
+            // The steps add up, and 40 of them reach the limit from any initial value.
+            (0..4).for_each(|_| lower_thread_priority(10));
             std::fs::read_to_string("/proc/thread-self/stat").unwrap()
         });
         let stat = lowered.join().unwrap();
