@@ -124,7 +124,7 @@ def parse() -> Settings:
     add("--configs", type=parse_configs, default=CONFIGS, help="servers to measure; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
     add("--suites", type=parse_suites, default="matrix", help=f"some of '{SUITES}'")
-    add("--out", type=Path, default=host.WORK / "matrix.txt", help="file for the raw results, overwritten")
+    add("--out", type=Path, default=host.WORK / "raw-results.txt", help="file for the raw results, overwritten")
     add("--smoke", action="store_true", help=f"divide sizes and times by {SMOKE_DIVISOR}, to test the benchmark")
     add("--check", action="store_true", help="only check the options")
     settings = Settings(**vars(parser.parse_args()))
