@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# setup.sh [apache|kafka|gate] - installs what the tests need: Debian's packages, and the rest below $ZKPEER (/opt/zkpeer).
-#   apache   Java, Maven, and the jars of pom.xml in zk39/
-#   kafka    that, and Kafka
-#   gate     apache, and what the gate needs
-#   none     everything but the cluster, which `setup.sh kubernetes` installs
+# setup.sh [PART] - installs what the tests need: Debian's packages, and the rest below $ZKPEER (/opt/zkpeer).
+#   apache      Java, Maven, and the jars of pom.xml in zk39/
+#   kafka       that, and Kafka
+#   gate        apache, and what the gate needs
+#   comparison  what faults/chaos/compare.sh needs
+#   none        everything but the cluster, which `setup.sh kubernetes` installs
 # It installs only what is missing or has changed. Needs root; the first two do not, given java, mvn and a writable ZKPEER.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -87,7 +88,18 @@ jars() { # jars POM
     kill $! || true
     wait $! || true
     $serves || fail "Apache's server does not start: $(tail "$work/log")"
-    mv -f "$work/zk39.jsa" "$ZKPEER"
+    mv -f "$work/zk39.jsa" "$PWD.jsa"
+}
+
+# The same jars, with another release of ZooKeeper.
+release_jars() { # release_jars POM RELEASE
+    sed "/>org.apache.zookeeper</s|<version>.*</version>|<version>$2</version>|" "$1" > "$work/pom.xml"
+    jars "$work/pom.xml"
+}
+
+go_program() { # go_program FILE..: the sources, go.mod and go.sum
+    cp "$@" .
+    "$ZKPEER/go/env/bin/go" build -buildvcs=false .
 }
 
 # An application with the dependencies that its release names.
@@ -184,6 +196,16 @@ kubernetes() {
     folder kubernetes conda_forge kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 coredns=1.8.4
 }
 
+comparison() {
+    packages javac=default-jdk-headless mvn=maven iproute2 nftables util-linux mount e2fsprogs gcc libkrb5-dev \
+        python3-dev python3-venv python3-pip
+    folder zk396 release_jars "$here/pom.xml" 3.9.6
+    # Debian 12's Go is too old for the benchmark's etcd.
+    folder go conda_forge go-nocgo=1.26.3
+    folder porcupine go_program "$here"/faults/chaos/porcupine/{main.go,go.mod,go.sum}
+    folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
+}
+
 everything() {
     gate
     local clients=(javac=default-jdk-headless go=golang-go golang-github-samuel-go-zookeeper-dev python3-dev zsh fish
@@ -193,11 +215,9 @@ everything() {
     local hosts=(docker.io docker-compose debootstrap systemd-container ansible cloud-init prometheus)
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
-    # Debian 12's Go is too old for the benchmark's etcd.
-    folder go conda_forge go-nocgo=1.26.3
+    comparison
     folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
-    folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
     folder root-trixie host_root trixie locales
@@ -211,7 +231,7 @@ everything() {
 }
 
 case $* in
-apache | kafka | gate | kubernetes) "$1" ;;
+apache | kafka | gate | comparison | kubernetes) "$1" ;;
 '') everything ;;
-*) fail "usage: tests/setup.sh [apache|kafka|gate|kubernetes]" ;;
+*) fail "usage: tests/setup.sh [apache|kafka|gate|comparison|kubernetes]" ;;
 esac

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use zk_agent::disk::EXIT_DISK;
 
-use super::net::Net;
-use super::node::Node;
+use super::net::{self, Net, PORTS};
+use super::node::{CLIENT_PORT, Node};
 use crate::ensemble::certificate::{Left, Witness};
 use crate::{four_letter, wait};
 
@@ -37,7 +37,10 @@ impl Cluster {
         duration: Duration,
     ) -> Cluster {
         let net = Net::new(count, seed);
-        let nodes = (1..=count).map(|number| Node::new(home, number, count, duration)).collect();
+        let nodes: Vec<_> = (1..=count).map(|number| Node::new(home, number, duration)).collect();
+        for node in &nodes {
+            node.configure(&settings(node, count));
+        }
         let (witness, next_look) = (Witness::default(), Instant::now());
         let mut cluster = Cluster { net, nodes, witness, seen: vec![0; count], next_look, binary };
         cluster.numbers().for_each(|number| cluster.revive(number));
@@ -180,4 +183,17 @@ impl Cluster {
         let left: Vec<Left> = self.nodes.iter().map(|node| Left::of(&node.data_dir())).collect();
         std::mem::take(&mut self.witness).finish(&left)
     }
+}
+
+fn settings(node: &Node, count: usize) -> String {
+    let servers = (1..=count)
+        .map(|to| format!("server.{to}={}:{}:{}\n", net::address(to), PORTS[0], PORTS[1]));
+    // Snapshots are taken often, and the log below them stays: it is the certificate.
+    format!(
+        "tickTime=1000\ninitLimit=10\nsyncLimit=4\nclientPort={CLIENT_PORT}\n\
+         clientPortAddress={}\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
+         snapCount=5000\nautopurge.snapRetainCount=100000\nenforceQuota=true\n{}",
+        node.address().ip(),
+        servers.collect::<String>()
+    )
 }

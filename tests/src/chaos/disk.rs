@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::tool::run;
+use super::tool::{run, text};
 
 /// The smallest filesystem: space for a few log segments and their snapshots.
 const BYTES_MIN: u64 = 640 << 20;
@@ -46,15 +46,30 @@ impl Disk {
         run("mount", &["-o", "loop", text(&self.image), text(&self.place)]);
     }
 
+    /// Makes everything durable that has been written so far.
+    pub fn sync(&self) {
+        run("sync", &["-f", text(&self.place)]);
+    }
+
     /// Simulates a power cut.
     pub fn cut_power(&self) {
-        run("python3", &["-c", SHUTDOWN, text(&self.place)]);
+        run("python3", &["-S", "-c", SHUTDOWN, text(&self.place)]);
     }
 
     /// Restores the power; no process may be using the disk.
     pub fn power_on(&self) {
         run("umount", &[text(&self.place)]);
         self.mount();
+    }
+
+    /// The file from which `tests/faults/chaos/slow_disk.c` reads the latency.
+    pub fn latency_file(&self) -> PathBuf {
+        self.image.with_file_name("latency")
+    }
+
+    /// Delays each sync of a server that has preloaded `slow_disk.c`.
+    pub fn set_latency_ms(&self, latency_ms: u64) {
+        std::fs::write(self.latency_file(), latency_ms.to_string()).expect("a file of our own");
     }
 
     /// Fills the disk completely.
@@ -86,8 +101,4 @@ impl Drop for Disk {
     fn drop(&mut self) {
         let _ = std::process::Command::new("umount").arg(&self.place).output();
     }
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().expect("a path of our own is text")
 }

@@ -7,8 +7,10 @@
 pub mod tool;
 pub mod proxy;
 pub mod net;
+pub mod switch;
 pub mod disk;
 pub mod node;
 pub mod cluster;
 pub mod recipes;
 pub mod run;
+pub mod compare;

@@ -40,18 +40,22 @@ pub struct Net {
 }
 
 impl Net {
-    /// Makes it.
-    pub fn new(count: usize, seed: u64) -> Net {
+    /// Creates the namespaces and the bridge without proxies, so servers connect to each other directly.
+    pub(super) fn direct(count: usize) -> Net {
         run("ip", &["link", "set", "lo", "up"]);
-        run("ip", &["link", "add", "hub", "type", "bridge"]);
+        run("ip", &["link", "add", "hub", "address", "02:00:00:00:00:fe", "type", "bridge"]);
         run("ip", &["link", "set", "hub", "up"]);
         run("ip", &["address", "add", "10.0.0.254/24", "dev", "hub"]);
+        (1..=count).for_each(add_namespace);
+        Net { count, faults: Vec::new() }
+    }
+
+    /// Creates the network with a proxy for each pair of servers.
+    pub fn new(count: usize, seed: u64) -> Net {
+        let mut net = Net::direct(count);
         run("ip", &["route", "add", "local", "10.1.0.0/16", "dev", "lo"]);
-        for number in 1..=count {
-            add_namespace(number, count);
-        }
-        let mut net = Net { count, faults: Vec::new() };
         for (from, to) in net.pairs() {
+            nft(from, &[&redirection(address(to), via(from, to))]);
             let faults = Arc::new(Faults::default());
             for port in PORTS {
                 let via = SocketAddrV4::new(via(from, to), port);
@@ -127,14 +131,27 @@ fn via(from: usize, to: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 1, from as u8, to as u8)
 }
 
-fn nft(number: usize, arguments: &[&str]) {
+/// The nft command that redirects a server's outgoing peer connections.
+pub(super) fn redirection(dialed: Ipv4Addr, actual: Ipv4Addr) -> String {
+    let [quorum, election] = PORTS;
+    let ports = format!("tcp dport {{ {quorum}, {election} }}");
+    format!("add rule ip chaos turn ip daddr {dialed} {ports} dnat to {actual}")
+}
+
+/// The bridge port of a server.
+pub(super) fn device(number: usize) -> String {
+    format!("v{number}")
+}
+
+pub(super) fn nft(number: usize, arguments: &[&str]) {
     let name = name(number);
     let all: Vec<&str> = ["netns", "exec", &name, "nft"].iter().chain(arguments).copied().collect();
     run("ip", &all);
 }
 
-fn add_namespace(number: usize, count: usize) {
-    let (name, device) = (name(number), format!("v{number}"));
+pub(super) fn add_namespace(number: usize) {
+    let name = name(number);
+    let device = device(number);
     run("ip", &["netns", "add", &name]);
     let veth = ["link", "add", &device, "type", "veth", "peer", "name", "eth0", "netns", &name];
     run("ip", &veth);
@@ -145,27 +162,16 @@ fn add_namespace(number: usize, count: usize) {
     };
     inside(&["link", "set", "lo", "up"]);
     inside(&["address", "add", &format!("{}/24", address(number)), "dev", "eth0"]);
-    inside(&["link", "set", "eth0", "up"]);
+    // With a fixed hardware address, the neighbors' ARP entries stay valid if the namespace is recreated.
+    inside(&["link", "set", "eth0", "address", &format!("02:00:00:00:00:{number:02x}"), "up"]);
     inside(&["route", "add", "default", "via", "10.0.0.254"]);
-    let mut turned = String::new();
-    for to in (1..=count).filter(|to| *to != number) {
-        turned += &format!(
-            "ip daddr {} tcp dport {{ {}, {} }} dnat to {}\n",
-            address(to),
-            PORTS[0],
-            PORTS[1],
-            via(number, to)
-        );
-    }
-    let rules = format!(
-        "table ip chaos {{\n\
-         set dropped {{\ntype ipv4_addr\n}}\n\
-         set refused {{\ntype ipv4_addr\n}}\n\
-         chain turn {{\ntype nat hook output priority -100\n{turned}}}\n\
-         chain cut {{\ntype filter hook output priority 0\n\
+    let rules = "table ip chaos {\n\
+         set dropped {\ntype ipv4_addr\n}\n\
+         set refused {\ntype ipv4_addr\n}\n\
+         chain turn {\ntype nat hook output priority -100\n}\n\
+         chain cut {\ntype filter hook output priority 0\n\
          ip daddr @dropped drop\n\
          ip daddr @refused meta l4proto tcp reject with tcp reset\n\
-         ip daddr @refused drop\n}}\n}}\n"
-    );
-    feed("ip", &["netns", "exec", &name, "nft", "-f", "-"], &rules);
+         ip daddr @refused drop\n}\n}\n";
+    feed("ip", &["netns", "exec", &name, "nft", "-f", "-"], rules);
 }

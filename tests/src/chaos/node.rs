@@ -1,5 +1,6 @@
 //! A server: its disk, its process, and what may be done to them.
 
+use std::ffi::OsStr;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,15 +8,15 @@ use std::time::Duration;
 use zk_agent::disk::EXIT_DISK;
 
 use super::disk::Disk;
-use super::net::{self, PORTS};
-use super::tool::run;
+use super::net;
 
 use crate::manager::Manager;
 use crate::process::Process;
 
-const CLIENT_PORT: u16 = 2181;
+/// The port for clients.
+pub const CLIENT_PORT: u16 = 2181;
 
-/// A server of ours in its namespace.
+/// A server in its namespace.
 #[derive(Debug)]
 pub struct Node {
     number: usize,
@@ -27,35 +28,27 @@ pub struct Node {
 }
 
 impl Node {
-    /// Makes its disk and settings below `home`; it doesn't run yet.
-    pub fn new(home: &Path, number: usize, count: usize, duration: Duration) -> Node {
+    /// Makes its disk below `home`; it doesn't run yet.
+    pub fn new(home: &Path, number: usize, duration: Duration) -> Node {
         let home = home.join(number.to_string());
         std::fs::create_dir_all(&home).expect("a directory of our own");
         let disk = Disk::new(&home, duration);
         let node = Node { number, manager: Manager::new(&home), home, disk, process: None };
         node.write_id();
-        let (data, address) = (node.data_dir(), net::address(number));
-        let servers = (1..=count).map(|to| {
-            let place = if to == number { address } else { net::address(to) };
-            format!("server.{to}={place}:{}:{}\n", PORTS[0], PORTS[1])
-        });
-        // Snapshots are taken often, and the log below them stays: it is the certificate.
-        let text = format!(
-            "tickTime=1000\ninitLimit=10\nsyncLimit=4\ndataDir={}\nclientPort={CLIENT_PORT}\n\
-             clientPortAddress={address}\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
-             snapCount=5000\nautopurge.snapRetainCount=100000\nenforceQuota=true\n{}",
-            data.display(),
-            servers.collect::<String>()
-        );
-        std::fs::write(node.home.join("zoo.cfg"), text).expect("a file of our own");
         node
+    }
+
+    /// Replaces its configuration file with these settings and its `dataDir`.
+    pub fn configure(&self, settings: &str) {
+        let text = format!("dataDir={}\n{settings}", self.data_dir().display());
+        std::fs::write(self.home.join("zoo.cfg"), text).expect("a file of our own");
     }
 
     fn write_id(&self) {
         std::fs::create_dir_all(self.data_dir()).expect("a directory of our own");
         let id = format!("{}\n", self.number);
         std::fs::write(self.data_dir().join("myid"), id).expect("a file of our own");
-        run("sync", &["-f", self.data_dir().to_str().expect("text")]);
+        self.disk.sync();
     }
 
     /// Where its data is.
@@ -75,12 +68,17 @@ impl Node {
 
     /// Starts it, unless it runs.
     pub fn start(&mut self, binary: &Path) {
+        self.launch(&[binary.as_os_str(), OsStr::new("--config")]);
+    }
+
+    /// Starts any server, unless one runs. The configuration file is appended to the command line.
+    pub fn launch(&mut self, command_line: &[impl AsRef<OsStr>]) {
         if self.process.is_some() {
             return;
         }
         let mut command = self.manager.command("nsenter", self.manager.take());
         command.arg(format!("--net=/run/netns/{}", net::name(self.number)));
-        command.arg(binary).arg("--config").arg(self.home.join("zoo.cfg"));
+        command.args(command_line).arg(self.home.join("zoo.cfg"));
         self.process = Some(Process::spawn(&mut command, &self.home.join("output")));
     }
 
@@ -92,13 +90,20 @@ impl Node {
 
     /// Stops it in order, if it runs, and starts it with the connections that it hands over.
     pub fn restart(&mut self, binary: &Path) {
-        if self.runs() {
-            self.signal("CONT");
-            self.signal("TERM");
-            let status = self.process.take().expect("it runs").wait_exit();
+        if let Some(status) = self.terminate() {
             assert!(status.success() || status.code() == Some(EXIT_DISK), "{}", self.output());
             self.start(binary);
         }
+    }
+
+    /// Stops it with SIGTERM, if it runs. The service manager keeps the connections that it hands over.
+    pub fn terminate(&mut self) -> Option<std::process::ExitStatus> {
+        if !self.runs() {
+            return None;
+        }
+        self.signal("CONT");
+        self.signal("TERM");
+        Some(self.process.take()?.wait_exit())
     }
 
     /// SIGSTOP or SIGCONT.

@@ -1,6 +1,7 @@
 //! Runs system programs.
 
 use std::io::Write;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Runs a program; returns its output.
@@ -27,4 +28,9 @@ pub fn feed(program: &str, arguments: &[&str], text: &str) {
     input.write_all(text.as_bytes()).expect("it reads");
     drop(input);
     assert!(child.wait().expect("it ends").success(), "{program} {arguments:?}: {text}");
+}
+
+/// Returns a path as an argument for [`run`].
+pub fn text(path: &Path) -> &str {
+    path.to_str().expect("a path of our own is text")
 }

@@ -1,6 +1,7 @@
 //! `zk-test COMMAND ...`: long tests and measurements. Each command reads the arguments after its name.
 
 mod chaos;
+mod compare;
 mod corpus;
 mod diff;
 mod sim;
@@ -23,6 +24,8 @@ Tests:
       real servers at full speed, which must not grow
   chaos [--servers N] [--seconds N] [--seed N]
       real servers under faults; start it by tests/faults/chaos/run.sh
+  compare --results DIR [--seed N] [--schedules N] [--servers 3|5] [--jobs N] [--run ENSEMBLES]
+      the same faults on ZooKeeper, the previous release and this build; start it by tests/faults/chaos/compare.sh
   corpus DIR
       writes the first inputs of the fuzz targets
 
@@ -54,6 +57,7 @@ fn main() -> ExitCode {
         "diff" => diff::main(),
         "soak" => soak::main(),
         "chaos" => chaos::main(),
+        "compare" => compare::main(),
         "corpus" => corpus::main(),
         "many-sessions" => bench::many_sessions::command::main(),
         "failover" => bench::failover::main(),

@@ -1,0 +1,73 @@
+//! Checks the register's history with Porcupine. The model is in `tests/faults/chaos/porcupine`.
+
+use std::path::Path;
+
+use super::history::{RegisterCall, RegisterResult};
+use crate::chaos::tool::{run, text};
+use crate::tools;
+
+/// Writes the history to `file`, and returns whether it is linearizable.
+///
+/// # Panics
+/// When Porcupine cannot decide in time.
+pub fn check(calls: &[RegisterCall], file: &Path) -> bool {
+    std::fs::write(file, calls.iter().map(encode).collect::<String>()).expect("a file of our own");
+    let checker = tools::installed(tools::peer_root().join("porcupine/linearizable"));
+    match run(text(&checker), &[text(file)]).trim() {
+        "Ok" => true,
+        "Illegal" => false,
+        other => panic!("Porcupine returned {other} for {}", file.display()),
+    }
+}
+
+fn encode(call: &RegisterCall) -> String {
+    let result = match call.result {
+        RegisterResult::Read { value, version } => {
+            format!(r#""read","value":{value},"version":{version}"#)
+        }
+        RegisterResult::Written { value, expected, version } => {
+            format!(r#""written","value":{value},"expected":{expected},"version":{version}"#)
+        }
+        RegisterResult::Rejected { expected } => format!(r#""rejected","expected":{expected}"#),
+        RegisterResult::Unknown { value, expected } => {
+            format!(r#""unknown","value":{value},"expected":{expected}"#)
+        }
+    };
+    format!("{{\"start\":{},\"end\":{},\"kind\":{result}}}\n", call.span_ms.start, call.span_ms.end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RegisterResult::*;
+    use super::*;
+    use crate::scratch::Scratch;
+
+    /// Checks calls that start 10 ms apart.
+    fn accepts(duration_ms: u64, results: &[RegisterResult]) -> bool {
+        let call = |(start, &result)| RegisterCall { span_ms: start..start + duration_ms, result };
+        let calls: Vec<_> = (0..).step_by(10).zip(results).map(call).collect();
+        check(&calls, &Scratch::new("porcupine").path().join("history"))
+    }
+
+    #[test]
+    #[ignore = "needs Porcupine"]
+    fn planted_violations_are_found() {
+        let write = Written { value: 7, expected: -1, version: 1 };
+        let unknown = Unknown { value: 7, expected: -1 };
+        let old = Read { value: 0, version: 0 };
+        let new = Read { value: 7, version: 1 };
+        assert!(accepts(5, &[old, write, new, Rejected { expected: 0 }]));
+        assert!(accepts(15, &[write, old]), "a concurrent read");
+        assert!(accepts(5, &[unknown, old, new]), "a late write");
+        assert!(accepts(5, &[unknown, old]), "a write that never arrived");
+        assert!(!accepts(5, &[write, old]), "a stale synced read");
+        assert!(!accepts(5, &[unknown, new, old]), "a write that was rolled back");
+        assert!(!accepts(5, &[new]), "a value that nobody wrote");
+        assert!(!accepts(15, &[write, write]), "two writes with one version");
+        assert!(!accepts(5, &[write, Rejected { expected: 1 }]), "a wrong rejection");
+        assert!(
+            !accepts(5, &[Written { value: 7, expected: 3, version: 1 }]),
+            "an ignored condition"
+        );
+    }
+}

@@ -1,0 +1,148 @@
+//! Decides from the stored trials of a schedule whether this build has a bug, and which trial is needed next.
+
+use std::fmt;
+
+use super::measures::{JudgingRule, MEASURES};
+use super::programs::TestSubject;
+use super::results::ScheduleTrials;
+
+/// A result is repeatably worse if each of this many trials of this build is worse than every trial of the baseline.
+const BUILD_TRIALS: usize = 4;
+/// The baseline is repeated too, because its first result may have been luck.
+const BASELINE_TRIALS: usize = 3;
+
+/// A figure of this build that is unsafe, or worse than a baseline's.
+#[derive(Debug)]
+pub struct BuildFinding {
+    /// The index of the episode.
+    pub episode: usize,
+    /// The ensemble that needs another trial; `None` if the finding is a confirmed bug.
+    pub needs_trial: Option<TestSubject>,
+    key: &'static str,
+    values: Vec<u64>,
+    baseline: Option<(TestSubject, Vec<u64>)>,
+}
+
+impl fmt::Display for BuildFinding {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = if self.needs_trial.is_some() { "unconfirmed" } else { "BUG" };
+        write!(out, "{status}: {} {:?}", self.key, self.values)?;
+        match &self.baseline {
+            Some((subject, values)) => write!(out, ", {} {values:?}", subject.name()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns the confirmed and unconfirmed findings of a schedule.
+pub fn findings(trials: &ScheduleTrials) -> Vec<BuildFinding> {
+    let episodes = trials[&TestSubject::Build].iter().map(Vec::len).max().unwrap_or(0);
+    let mut findings = Vec::new();
+    for episode in 0..episodes {
+        for measure in MEASURES {
+            let key = measure.key;
+            let values = values_of(trials, TestSubject::Build, episode, key);
+            match measure.rule {
+                JudgingRule::MustBeZero if values.iter().any(|value| *value > 0) => {
+                    findings.push(BuildFinding {
+                        episode,
+                        needs_trial: None,
+                        key,
+                        values,
+                        baseline: None,
+                    });
+                }
+                JudgingRule::Margin(margin) => {
+                    for baseline in [TestSubject::ZooKeeper, TestSubject::Previous] {
+                        findings.extend(compare(trials, baseline, episode, key, margin));
+                    }
+                }
+                JudgingRule::MustBeZero | JudgingRule::Informational => {}
+            }
+        }
+    }
+    findings
+}
+
+/// Returns the ensembles that have no trial yet, followed by those that a finding needs repeated.
+pub fn needed_trials(trials: &ScheduleTrials) -> Vec<TestSubject> {
+    let missing = TestSubject::ALL.into_iter().filter(|subject| trials[subject].is_empty());
+    missing.chain(findings(trials).iter().filter_map(|finding| finding.needs_trial)).collect()
+}
+
+fn compare(
+    trials: &ScheduleTrials,
+    baseline: TestSubject,
+    episode: usize,
+    key: &'static str,
+    margin: u64,
+) -> Option<BuildFinding> {
+    let values = values_of(trials, TestSubject::Build, episode, key);
+    let baseline_values = values_of(trials, baseline, episode, key);
+    if *values.iter().min()? <= baseline_values.iter().max()? + margin {
+        return None;
+    }
+    let required = [(TestSubject::Build, BUILD_TRIALS), (baseline, BASELINE_TRIALS)];
+    let incomplete = required.into_iter().find(|(subject, count)| trials[subject].len() < *count);
+    let needs_trial = incomplete.map(|(subject, _)| subject);
+    Some(BuildFinding {
+        episode,
+        needs_trial,
+        key,
+        values,
+        baseline: Some((baseline, baseline_values)),
+    })
+}
+
+fn values_of(trials: &ScheduleTrials, subject: TestSubject, episode: usize, key: &str) -> Vec<u64> {
+    trials[&subject]
+        .iter()
+        .filter_map(|trial| trial.get(episode))
+        .map(|figures| figures[key])
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::TestSubject::*;
+    use super::*;
+
+    /// Judges one figure's values on ZooKeeper, the previous release and this build.
+    fn judge(key: &str, values: [&[u64]; 3]) -> Vec<Option<TestSubject>> {
+        let trial = |value: &u64| {
+            vec![
+                MEASURES
+                    .map(|it| (it.key.to_owned(), if it.key == key { *value } else { 0 }))
+                    .into(),
+            ]
+        };
+        let trials = values.map(|values| values.iter().map(trial).collect());
+        let findings = findings(&TestSubject::ALL.into_iter().zip(trials).collect());
+        findings.iter().map(|finding| finding.needs_trial).collect()
+    }
+
+    #[test]
+    fn one_unsafe_trial_is_a_bug_whatever_the_baselines_do() {
+        for key in ["lost_writes", "lock_overlaps", "not_linearizable"] {
+            assert_eq!(judge(key, [&[5], &[5], &[0, 1, 0]]), [None]);
+            assert_eq!(judge(key, [&[5], &[5], &[0]]), []);
+        }
+    }
+
+    #[test]
+    fn a_worse_figure_is_a_bug_only_if_it_repeats() {
+        let key = "expired_sessions";
+        assert_eq!(judge(key, [&[1], &[9], &[2]]), [Some(Build)]);
+        assert_eq!(judge(key, [&[1], &[9], &[2, 1]]), []);
+        assert_eq!(judge(key, [&[1], &[9], &[2, 3, 2, 2]]), [Some(ZooKeeper)]);
+        assert_eq!(judge(key, [&[1, 2], &[9], &[2, 3, 2, 2]]), []);
+        assert_eq!(judge(key, [&[1, 0, 1], &[9], &[2, 3, 2, 2]]), [None]);
+        assert_eq!(judge(key, [&[9], &[1, 0, 1], &[2, 3, 2, 2]]), [None]);
+    }
+
+    #[test]
+    fn the_wait_of_a_held_client_is_allowed() {
+        assert_eq!(judge("outage_ms", [&[1000], &[9000], &[4000]]), []);
+        assert_eq!(judge("outage_ms", [&[1000], &[9000], &[4001]]), [Some(Build)]);
+    }
+}
