@@ -101,6 +101,13 @@ impl<'a> EnsembleDeployment<'a> {
         serving.map(|number| self.address(*number)).collect()
     }
 
+    /// The epoch of the server that was last seen leading, if it serves.
+    pub fn epoch(&self) -> Option<u64> {
+        let status = four_letter::try_ask(self.nodes[self.ranking[0] - 1].address(), "srvr")?;
+        let zxid = four_letter::field(&status, "Zxid")?.strip_prefix("0x")?;
+        Some(u64::from_str_radix(zxid, 16).ok()? >> 32)
+    }
+
     /// Returns how often a member has exited by itself since the last call.
     pub fn take_exits(&mut self) -> u64 {
         std::mem::take(&mut self.exits)

@@ -16,6 +16,8 @@ pub enum JudgingRule {
     MustBeZero,
     /// It must not repeatably exceed another ensemble's figure by more than this margin.
     Margin(u64),
+    /// The same, but only for trials without an election, because a new leader renews all sessions.
+    MarginUnderOneLeader(u64),
     Informational,
 }
 
@@ -49,7 +51,11 @@ pub const MEASURES: [EpisodeMeasure; 13] = {
             "Seconds without service for the average client",
             Margin(HOLD_MS),
         ),
-        measure("hung_session_ms", "Seconds until hung clients' sessions expired", Margin(HOLD_MS)),
+        measure(
+            "hung_session_ms",
+            "Seconds until hung clients' sessions expired",
+            MarginUnderOneLeader(HOLD_MS),
+        ),
         measure("exits", "Unplanned server exits", Margin(0)),
         measure("operator_needed", "Episodes that needed an operator", Margin(0)),
         measure("unrecovered", "Episodes that a full restart did not repair", Margin(0)),

@@ -51,6 +51,7 @@ fn run_episode(
     );
     let context = Arc::new(EpisodeContext::new(number));
     let workload = EpisodeWorkload::start(&context, deployment.addresses(), episode.client_seed);
+    let first_epoch = deployment.epoch();
     for step in &episode.steps {
         println!("{:>7} {step:?}", context.now_ms());
         deployment.apply(*step);
@@ -77,6 +78,7 @@ fn run_episode(
         linearizable::check(&history.register, &output.join(format!("register-{number}.log")));
     let mut figures = measures::of_history(&history, &lost);
     figures.insert("not_linearizable".into(), u64::from(!is_linearizable));
+    figures.insert("had_election".into(), u64::from(deployment.epoch() != first_epoch));
     figures.insert("exits".into(), deployment.take_exits());
     figures.insert("operator_needed".into(), u64::from(needs_operator || !is_usable));
     figures.insert("unrecovered".into(), u64::from(!is_usable));

@@ -39,6 +39,8 @@ pub fn findings(trials: &ScheduleTrials) -> Vec<BuildFinding> {
     let episodes = trials[&TestSubject::Build].iter().map(Vec::len).max().unwrap_or(0);
     let mut findings = Vec::new();
     for episode in 0..episodes {
+        let mut own = trials[&TestSubject::Build].iter().filter_map(|trial| trial.get(episode));
+        let had_election = own.any(|figures| figures.get("had_election") == Some(&1));
         for measure in MEASURES {
             let key = measure.key;
             let values = values_of(trials, TestSubject::Build, episode, key);
@@ -52,7 +54,8 @@ pub fn findings(trials: &ScheduleTrials) -> Vec<BuildFinding> {
                         baseline: None,
                     });
                 }
-                JudgingRule::Margin(margin) => {
+                JudgingRule::MarginUnderOneLeader(_) if had_election => {}
+                JudgingRule::Margin(margin) | JudgingRule::MarginUnderOneLeader(margin) => {
                     for baseline in [TestSubject::ZooKeeper, TestSubject::Previous] {
                         findings.extend(compare(trials, baseline, episode, key, margin));
                     }
@@ -107,8 +110,8 @@ mod tests {
     use super::TestSubject::*;
     use super::*;
 
-    /// Judges one figure's values on ZooKeeper, the previous release and this build.
-    fn judge(key: &str, values: [&[u64]; 3]) -> Vec<Option<TestSubject>> {
+    /// Returns trials with one figure's values on ZooKeeper, the previous release and this build.
+    fn trials_with(key: &str, values: [&[u64]; 3]) -> ScheduleTrials {
         let trial = |value: &u64| {
             vec![
                 MEASURES
@@ -117,8 +120,11 @@ mod tests {
             ]
         };
         let trials = values.map(|values| values.iter().map(trial).collect());
-        let findings = findings(&TestSubject::ALL.into_iter().zip(trials).collect());
-        findings.iter().map(|finding| finding.needs_trial).collect()
+        TestSubject::ALL.into_iter().zip(trials).collect()
+    }
+
+    fn judge(key: &str, values: [&[u64]; 3]) -> Vec<Option<TestSubject>> {
+        findings(&trials_with(key, values)).iter().map(|finding| finding.needs_trial).collect()
     }
 
     #[test]
@@ -138,6 +144,14 @@ mod tests {
         assert_eq!(judge(key, [&[1, 2], &[9], &[2, 3, 2, 2]]), []);
         assert_eq!(judge(key, [&[1, 0, 1], &[9], &[2, 3, 2, 2]]), [None]);
         assert_eq!(judge(key, [&[9], &[1, 0, 1], &[2, 3, 2, 2]]), [None]);
+    }
+
+    #[test]
+    fn only_an_election_excuses_a_late_expiry() {
+        let mut trials = trials_with("hung_session_ms", [&[7000], &[20_000], &[20_000]]);
+        assert_eq!(needed_trials(&trials), [Build]);
+        trials.get_mut(&Build).unwrap()[0][0].insert("had_election".into(), 1);
+        assert_eq!(needed_trials(&trials), []);
     }
 
     #[test]
