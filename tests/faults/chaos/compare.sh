@@ -20,5 +20,8 @@ gcc -O2 -Wall -Werror -shared -fPIC -o "$work/slow_disk.so" "$here/slow_disk.c"
 javac -proc:none -cp "$ZKPEER/zk396/*" -d "$work" "$here/CuratorAdapter.java"
 
 export ZKPEER ZK_AGENT_BIN=$work/zk-agent ZK_TEST_BIN=$work/zk-test CHAOS_SCRIPTS=$here CHAOS_PROGRAMS=$work
-# The disk images are kept in memory, so that only the schedule makes a disk slow.
-TMPDIR=/dev/shm "$ZK_TEST_BIN" compare "$@"
+# The disk images are kept in memory, so that only the schedule makes a disk slow. The mount is private, so the
+# memory is freed even if the run is killed.
+mkdir "$work/disks"
+# shellcheck disable=SC2016
+TMPDIR=$work/disks unshare --mount sh -c 'mount -t tmpfs none "$TMPDIR" && exec "$@"' sh "$ZK_TEST_BIN" compare "$@"
