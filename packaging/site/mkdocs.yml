@@ -1,5 +1,5 @@
-# The site of the manual: packaging/site/build.sh. Paths are those of the repository; packaging/site/hooks.py adds the
-# pages outside docs/ and the files that pages link to.
+# Configuration of the documentation site, which packaging/site/build.sh builds. Page paths are relative to the repository
+# root. packaging/site/hooks.py adds the pages outside docs/ and the files that pages link to.
 site_name: zk-agent
 site_description: A ZooKeeper-compatible coordination server
 docs_dir: ../../docs
@@ -10,7 +10,7 @@ hooks:
   - hooks.py
 theme:
   name: readthedocs
-  # It would be loaded from another host.
+  # The theme would load highlight.js from a third-party host.
   highlightjs: false
   navigation_depth: 2
 extra_css:
@@ -22,28 +22,36 @@ validation:
   anchors: warn
 nav:
   - Overview: README.md
-  - First steps:
+  - Documentation index: docs/README.md
+  - Getting started:
       - Tutorial: docs/TUTORIAL.md
       - Examples: docs/examples/README.md
-      - Glossary: docs/GLOSSARY.md
-  - How to:
-      - Connect Kafka, Solr, HBase: docs/APPLICATIONS.md
-      - Operate: docs/OPERATING.md
+      - Production checklist: docs/PRODUCTION.md
+  - How-to guides:
+      - Operating an ensemble: docs/OPERATING.md
+      - Containers, Kubernetes and Ansible: docs/DEPLOY.md
+      - Connect applications: docs/APPLICATIONS.md
+      - Migrate from ZooKeeper: docs/MIGRATION.md
+      - Security: docs/SECURITY.md
+      - Monitoring: docs/MONITORING.md
+      - Upgrade guide: docs/VERSIONS.md
       - History and undelete: docs/HISTORY.md
-      - Repair failures: docs/FAILURES.md
-      - Secure: docs/SECURITY.md
-      - Monitor: docs/MONITORING.md
-      - Deploy: docs/DEPLOY.md
-      - Migrate from Apache: docs/MIGRATION.md
+      - Troubleshooting: docs/FAILURES.md
+      - Disaster recovery: docs/RECOVERY.md
   - Reference:
       - zkctl: docs/ZKCTL.md
       - Settings: docs/SETTINGS.md
-      - Admin port: docs/ADMIN.md
-      - systemd: docs/SYSTEMD.md
-      - Libraries: docs/LIBRARIES.md
-      - Compatibility: docs/COMPATIBILITY.md
+      - Ensemble reference: docs/ENSEMBLE.md
+      - Storage: docs/STORAGE.md
+      - TLS and authentication: docs/AUTHENTICATION.md
+      - The admin port: docs/ADMIN.md
+      - Running under systemd: docs/SYSTEMD.md
+      - Client libraries: docs/LIBRARIES.md
+      - Differences from ZooKeeper: docs/COMPATIBILITY.md
       - Performance: docs/PERFORMANCE.md
-      - Versions and support: docs/VERSIONS.md
+  - Concepts:
+      - Guarantees: docs/GUARANTEES.md
+      - Glossary: docs/GLOSSARY.md
   - For contributors:
       - Contributing: .github/CONTRIBUTING.md
       - Architecture: docs/ARCHITECTURE.md
