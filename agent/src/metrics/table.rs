@@ -149,72 +149,89 @@ metrics! {
             ttl_node_created_count ttl_node_deleted_count;
     }
     own {
-        zk_agent_build_info: Gauge(version, revision) "The version of the program.";
-        zk_agent_role: Gauge(role) "1 for the server's current role.";
-        zk_agent_ready: Gauge() "1 if clients can read and write here.";
-        zk_agent_check_ok: Gauge(check) "1 for each check of /health/ready that passes.";
-        zk_agent_server_id: Gauge() "The server's id; 0 for a standalone server.";
+        zk_agent_build_info: Gauge(version, revision)
+            "The server's version and source revision, as labels.";
+        zk_agent_role: Gauge(role) "1 for the role that the server currently has.";
+        zk_agent_ready: Gauge() "1 if clients can read and write through this server.";
+        zk_agent_check_ok: Gauge(check) "1 for each readiness check (/health/ready) that passes.";
+        zk_agent_server_id: Gauge() "The server ID, or 0 for a standalone server.";
         zk_agent_epoch: Gauge() "The current epoch.";
         zk_agent_member_up: Gauge(sid, voter)
-            "On the leader: 1 for each other member that has caught up.";
+            "1 for each member that has caught up with the leader. Reported by the leader.";
         zk_agent_member_lag_transactions: Gauge(sid)
-            "On the leader: txns that a follower has not acknowledged.";
+            "The number of transactions that a follower has not yet acknowledged. Reported by the \
+             leader.";
         zk_agent_member_lag_seconds: Gauge(sid)
-            "On the leader: how long a follower has owed an acknowledgement.";
+            "How long the leader has been waiting for a follower's acknowledgment. Reported by \
+             the leader.";
         zk_agent_commit_seconds: Histogram(stage)
-            "A txn's time until it is durable here (log), from then until it is applied (quorum), and both.";
-        zk_agent_log_sync_seconds: Histogram() "One synced write of the log.";
+            "Commit latency by stage. The log stage lasts until the transaction is on this \
+             server's disk, the quorum stage lasts from then until it is applied, and total \
+             covers both.";
+        zk_agent_log_sync_seconds: Histogram()
+            "The time taken to write and sync the transaction log.";
         zk_agent_read_seconds: Histogram()
-            "From the poll that found a read to the end of its turn.";
-        zk_agent_requests_total: Counter(op) "Requests of this server's clients.";
+            "Read latency, from when the event loop detects the request to the end of that loop \
+             iteration.";
+        zk_agent_requests_total: Counter(op) "Client requests to this server, by operation.";
         zk_agent_slow_requests_total: Counter()
             "Requests that took agent.slowRequestMs or longer.";
         zk_agent_long_lists_total: Counter()
-            "Warnings in the log of a list of children near jute.maxbuffer.";
+            "Warnings logged because a child list is approaching the jute.maxbuffer size limit.";
         zk_agent_client_refusals_total: Counter(cause)
-            "Connections and oversized requests that were refused.";
-        zk_agent_hold_seconds: Histogram() "How long clients were held through an election or a start.";
+            "Rejected connections and oversized requests, by cause.";
+        zk_agent_hold_seconds: Histogram()
+            "How long clients were kept connected and waiting during an election or a restart.";
         zk_agent_held_connections_total: Counter(result)
-            "Connections that this process has held, and released or closed.";
-        zk_agent_loop_turn_seconds: Histogram() "The work of one turn of the loop.";
-        zk_agent_loop_stalls_total: Counter() "Turns that began 500 ms late or more.";
-        zk_agent_loop_stall_seconds_total: Counter() "How late they began.";
+            "Connections kept open during an election or a restart, by whether they then resumed \
+             (released) or were closed.";
+        zk_agent_loop_turn_seconds: Histogram() "The processing time of one event loop iteration.";
+        zk_agent_loop_stalls_total: Counter()
+            "Event loop iterations that started at least 500 ms late.";
+        zk_agent_loop_stall_seconds_total: Counter() "The total delay caused by event loop stalls.";
         zk_agent_admin_loop_seconds: Histogram()
-            "One piece of the loop's work for the admin port.";
-        zk_agent_admin_requests_total: Counter(command, code) "Requests over HTTP.";
-        zk_agent_memory_bytes: Gauge(kind) "Memory by what it holds.";
-        zk_agent_memory_limit_bytes: Gauge() "The memory limit of the control group.";
-        zk_agent_log_queue_bytes: Gauge() "Bytes of txns that are not on disk yet.";
+            "The time that the event loop spends on each step of an admin request.";
+        zk_agent_admin_requests_total: Counter(command, code)
+            "HTTP requests, by command and status code.";
+        zk_agent_memory_bytes: Gauge(kind) "Memory usage by category.";
+        zk_agent_memory_limit_bytes: Gauge() "The cgroup memory limit.";
+        zk_agent_log_queue_bytes: Gauge()
+            "The size of the transactions that are waiting to be written to disk.";
         zk_agent_disk_free_bytes: Gauge(dir)
-            "Free space on the filesystem of dataDir and of dataLogDir.";
-        zk_agent_disk_size_bytes: Gauge(dir) "The size of those filesystems.";
-        zk_agent_last_snapshot_timestamp_seconds: Gauge() "When the newest snapshot was written.";
-        zk_agent_history_seconds: Gauge() "How far back the history of this server reaches.";
+            "Free space on the file systems that contain dataDir and dataLogDir.";
+        zk_agent_disk_size_bytes: Gauge(dir)
+            "The total size of the file systems that contain dataDir and dataLogDir.";
+        zk_agent_last_snapshot_timestamp_seconds: Gauge()
+            "The Unix time at which the latest snapshot was written.";
+        zk_agent_history_seconds: Gauge() "How far back this server's change history goes.";
         zk_agent_snapshot_failures_total: Counter() "Snapshots that could not be written.";
         zk_agent_repairs_total: Counter()
-            "Times that this server has replaced damaged files or a wrong tree.";
+            "How many times this server has repaired damaged files or inconsistent data.";
         zk_agent_tls_certificate_expiry_seconds: Gauge(use, role)
-            "Unix time at which the first certificate of this role expires.";
+            "The earliest certificate expiry for each role (leaf, issuer or trust), as a Unix \
+             time.";
         zk_agent_tls_peer_certificate_expiry_seconds: Gauge(sid)
-            "Unix time at which the certificate expires that a member showed last.";
+            "The expiry of the certificate that each member last presented, as a Unix time.";
         zk_agent_tls_reloads_total: Counter(use, result) "Reloads of the certificate files.";
         zk_agent_tls_last_reload_success: Gauge(use)
-            "0 while the certificate files are refused and older certificates are in use.";
+            "0 if the last certificate reload failed and the previous certificates are still in \
+             use, otherwise 1.";
         zk_agent_tls_handshakes_total: Counter(port, version, result)
-            "TLS handshakes that have ended.";
+            "Successful and failed TLS handshakes.";
         zk_agent_tls_handshake_seconds: Histogram(port)
-            "Duration of successful TLS handshakes, with the waits for the other side.";
+            "The duration of successful TLS handshakes, including time spent waiting for the \
+             peer.";
         zk_agent_sasl_total: Counter(mechanism, result)
-            "SASL exchanges of clients that have ended.";
-        process_cpu_seconds_total: Counter() "Processor time.";
-        process_max_fds: Gauge() "The limit of open files.";
-        process_open_fds: Gauge() "Open files.";
+            "Successful and failed SASL authentication attempts by clients.";
+        process_cpu_seconds_total: Counter() "The CPU time used by the process.";
+        process_max_fds: Gauge() "The maximum number of open file descriptors.";
+        process_open_fds: Gauge() "The number of open file descriptors.";
         process_resident_memory_bytes: Gauge() "Resident memory.";
         process_virtual_memory_bytes: Gauge() "Virtual memory.";
-        process_start_time_seconds: Gauge() "When the process began.";
+        process_start_time_seconds: Gauge() "The Unix time at which the process started.";
         jvm_memory_bytes_used: Gauge(area) "Resident memory.";
-        jvm_memory_bytes_max: Gauge(area) "The memory limit of the control group; -1 without one.";
+        jvm_memory_bytes_max: Gauge(area) "The cgroup memory limit, or -1 if there is none.";
         jvm_memory_used_bytes: Gauge(area) "Resident memory.";
-        jvm_memory_max_bytes: Gauge(area) "The memory limit of the control group; -1 without one.";
+        jvm_memory_max_bytes: Gauge(area) "The cgroup memory limit, or -1 if there is none.";
     }
 }

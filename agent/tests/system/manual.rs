@@ -6,7 +6,24 @@ use zk_agent::commands::line::HELP;
 use zk_agent::metrics::table::{Family, OWN};
 use zk_agent::settings::keys::{self, Key, Part, Preset, SECTIONS, Support, ValueType};
 
-const HEAD: &str = "| key | default | what it does |\n|---|---|---|\n";
+const HEAD: &str = "| Setting | Default | Description |\n|---|---|---|\n";
+
+/// Describes the TLS keys of another port, which share one row.
+const STORE_FAMILY: &str = "The TLS settings from `ssl.keyStore.location` through \
+    `ssl.context.supplier.class` are also available with this prefix. Use `ssl.quorum.` for \
+    connections between servers, and `metricsProvider.ssl.` for the metrics port";
+
+const UNUSED_HEAD: &str = "
+<a id=\"keys-without-an-effect\"></a>
+
+### Settings that have no effect
+
+zk-agent accepts the following ZooKeeper settings but ignores them. It logs a warning for each one
+that you set, unless the setting is a Boolean and its value is `false`.
+
+| Settings | Reason |
+|---|---|
+";
 
 /// The keys that most operators set.
 const USUAL: &str = "dataDir dataLogDir clientPort clientPortAddress secureClientPort tickTime initLimit syncLimit \
@@ -21,16 +38,17 @@ fn row(key: &Key, name: &str, about: &str) -> String {
     let range = match key.value_type {
         ValueType::Int { least, most, .. } if least > i64::MIN => {
             match most < i64::from(i32::MAX) {
-                true => format!(" ({least} to {most})"),
-                false => format!(" ({least} or more)"),
+                true => format!(" Range: {least} to {most}."),
+                false => format!(" Minimum: {least}."),
             }
         }
         _ => String::new(),
     };
-    let marks = [key.reloads.then_some(" *reload*"), key.is_ours.then_some(" *own*")];
+    let marks =
+        [key.reloads.then_some(" *(reloadable)*"), key.is_ours.then_some(" *(zk-agent only)*")];
     let marks: String = marks.into_iter().flatten().collect();
     let default = if default == ".*" { "`.*`" } else { default };
-    format!("| `{name}`{marks} | {default} | {about}{range} |\n")
+    format!("| `{name}`{marks} | {default} | {about}.{range} |\n")
 }
 
 fn other_keys() -> String {
@@ -44,8 +62,7 @@ fn other_keys() -> String {
         for key in rows.filter(|key| key.support == Support::Honoured && is_other(key)) {
             if matches!(part, Part::PeerStores | Part::MetricsStores) {
                 let family = key.name.replace("keyStore.location", "*");
-                text +=
-                    &row(&key, &family, "each key from `ssl.keyStore.location` on, for this port");
+                text += &row(&key, &family, STORE_FAMILY);
                 break;
             }
             text += &row(&key, key.name, key.about);
@@ -59,9 +76,9 @@ fn other_keys() -> String {
             None => unused.push((reason, vec![key.name])),
         }
     }
-    text += "\n### Keys without an effect\n\nThey get a warning, unless they are switches that are `false`.\n\n";
+    text += UNUSED_HEAD;
     for (reason, names) in unused {
-        text += &format!("- `{}`: {reason}\n", names.join("`, `"));
+        text += &format!("| `{}` | {reason} |\n", names.join("`, `"));
     }
     text
 }
@@ -73,7 +90,7 @@ fn metrics() -> String {
             if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
         Some(format!("| `{}{labels}` | {help} |\n", name.strip_prefix("zk_agent_")?))
     });
-    format!("| metric | meaning |\n|---|---|\n{}", rows.collect::<String>())
+    format!("| Metric | Description |\n|---|---|\n{}", rows.collect::<String>())
 }
 
 /// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.

@@ -7,162 +7,204 @@ use super::unused::JVM;
 #[rustfmt::skip]
 pub const ACCESS: &[Key] = &[
     text("skipACL").default("no").usual().decides(Access).does(
-        "exactly `yes` switches all permission checks off"),
+        "Turns off all ACL checks if the value is exactly `yes`"),
     guard("enforce.auth.enabled").decides(Access).strict().does(
-        "a connection must hold one of the schemes below"),
+        "Requires every client to authenticate with one of the schemes in `enforce.auth.schemes`"),
     text("enforce.auth.schemes").decides(Access).strict().does(
-        "comma list of digest, sasl, x509, ip, world; one that is not available is refused"),
+        "A comma-separated list of the accepted schemes: `digest`, `sasl`, `x509`, `ip` or \
+         `world`. The server refuses to start if a listed scheme is not available"),
     switch("DigestAuthenticationProvider.enabled").default("true").decides(Access).does(
-        "the digest scheme"),
+        "Enables the `digest` authentication scheme"),
     secret("DigestAuthenticationProvider.superDigest").decides(Access).does(
-        "super:base64, the identity that may do everything"),
+        "The digest identity of the superuser, who bypasses all ACLs. It has the form \
+         `super:BASE64`, as printed by `zkctl digest super`"),
     text("DigestAuthenticationProvider.digestAlg").default("SHA1").decides(Access).does(
-        "MD5, SHA1, SHA-224 to SHA-512, SHA3-224 to SHA3-512"),
+        "The hash algorithm for digest identities: MD5, SHA1, SHA-224 to SHA-512, or SHA3-224 to \
+         SHA3-512"),
     text("ensembleAuthName").decides(Access).does(
-        "names that the ensemble scheme accepts; needs an authProvider line"),
+        "The ensemble names that the `ensemble` scheme accepts. The scheme must be enabled with \
+         an `authProvider.*` setting"),
     switch("audit.enable").usual().decides(Access).does(
-        "a log line for each change ([SYSTEMD](SYSTEMD.md#the-journal))"),
+        "Writes an [audit log](SYSTEMD.md#audit-log) entry for each change"),
     text("4lw.commands.whitelist").default("srvr").reloads().decides(Access).does(
-        "comma list of four-letter words, `*` for all; srvr and self are always in"),
+        "A comma-separated list of the allowed four-letter words, or `*` to allow all of them. \
+         `srvr` and `self` are always allowed"),
     text("authProvider.*").decides(Access).does(
-        "`EnsembleAuthenticationProvider` and `SASLAuthenticationProvider` add their schemes"),
+        "Enables an authentication scheme by its ZooKeeper class name. \
+         `EnsembleAuthenticationProvider` adds the `ensemble` scheme, and \
+         `SASLAuthenticationProvider` adds the `sasl` scheme"),
 ];
 
 #[rustfmt::skip]
 pub const LOGINS: &[Key] = &[
     text("java.security.auth.login.config").reloads().decides(Access).does(
-        "the JAAS file with the users, or the keytab, of SASL ([SECURITY](SECURITY.md#users))"),
-    switch("fips-mode").decides(Access).does("`true` refuses a start with DIGEST-MD5"),
-    text("java.security.krb5.conf").derived("`$KRB5_CONFIG`, or /etc/krb5.conf").decides(Access)
-        .does("the settings of Kerberos"),
-    text("java.security.krb5.realm").derived("as in that file").reloads().decides(Access).does(
-        "the realm whose principals the rule `DEFAULT` shortens"),
+        "The JAAS file that defines the [SASL users](SECURITY.md#users) or names the Kerberos \
+         keytab"),
+    switch("fips-mode").decides(Access).does(
+        "If this is `true`, the server refuses to start when DIGEST-MD5 is configured"),
+    text("java.security.krb5.conf").derived("`$KRB5_CONFIG` or `/etc/krb5.conf`").decides(Access)
+        .does(
+        "The Kerberos configuration file. The server refuses to start with Kerberos if this \
+         setting names a missing file"),
+    text("java.security.krb5.realm").derived("taken from `krb5.conf`").reloads().decides(Access)
+        .does(
+        "The default Kerberos realm. The `DEFAULT` rule of `security.auth_to_local` maps \
+         principals in this realm to short names"),
 ];
 
 #[rustfmt::skip]
 pub const SASL: &[Key] = &[
     text("sasl.serverconfig").default("Server").reloads().decides(Access).does(
-        "the section of the JAAS file"),
+        "The section of the JAAS file that is used to authenticate clients"),
     text("sasl.users").reloads().decides(Access).ours().does(
-        "a file with lines `name:password`, beside the JAAS file or without one; blanks \
-         belong to the password. A changed file is loaded within 5 s, unless a line is invalid"),
+        "A file with one `name:password` line for each user. It works with or without a JAAS \
+         file. Spaces count as part of the password. The server picks up changes within 5 \
+         seconds, unless the file contains an invalid line"),
     guard("sessionRequireClientSASLAuth").decides(Access).strict().does(
-        "a client must authenticate by SASL before anything else"),
+        "Requires clients to authenticate with SASL before they send any other request"),
     switch("allowSaslFailedClients").usual().decides(Access).does(
-        "a client that fails SASL stays connected, without an identity"),
-    text("superUser").decides(Access).does("a user of SASL that may do everything"),
+        "Lets a client stay connected, without a SASL identity, after its authentication fails"),
+    text("superUser").decides(Access).does(
+        "The name of a SASL user who bypasses all ACLs"),
     secret("SASLAuthenticationProvider.superPassword").reloads().decides(Access).does(
-        "password of the user `super`, whom each ACL of the scheme `sasl` lets in"),
+        "The password of the SASL user `super`, who matches every ACL entry that uses the `sasl` \
+         scheme"),
     text("letAnySaslUserDoX").decides(Access).does(
-        "a name: each user of SASL matches an ACL `sasl:` with it"),
+        "A user name that acts as a wildcard. A `sasl` ACL entry with this name matches every \
+         user who has authenticated with SASL"),
     switch("kerberos.removeHostFromPrincipal").usual().reloads().decides(Access).does(
-        "`bob/host@REALM` becomes `bob@REALM`"),
+        "Removes the host from a client's principal, so that `bob/host@REALM` becomes `bob@REALM`"),
     switch("kerberos.removeRealmFromPrincipal").usual().reloads().decides(Access).does(
-        "`bob@REALM` becomes `bob`"),
+        "Removes the realm from a client's principal, so that `bob@REALM` becomes `bob`"),
     text("security.auth_to_local").default("DEFAULT").reloads().decides(Access).does(
-        "rules that map principals to names, with [Java's patterns](../common/secure/README.md#patterns)"),
-    text("superUser.*").decides(Access).does("further users of SASL that may do everything"),
+        "The rules that map Kerberos principals to user names. They use [Java regular \
+         expressions](AUTHENTICATION.md#patterns)"),
+    text("superUser.*").decides(Access).does(
+        "The names of additional SASL users who bypass all ACLs"),
 ];
 
 #[rustfmt::skip]
 pub const PEER_SASL: &[Key] = &[
     flag("quorum.auth.enableSasl").usual().decides(Access).does(
-        "SASL between servers: this server accepts it, and the JAAS file needs sections for it \
-         ([SECURITY](SECURITY.md#between-servers))"),
+        "Accepts [SASL authentication from other servers](SECURITY.md#between-servers). The JAAS \
+         file must contain the sections for server-to-server authentication"),
     flag("quorum.auth.learnerRequireSasl").usual().decides(Access).does(
-        "this server authenticates to the servers that it connects to; needs `enableSasl`"),
+        "Makes this server authenticate when it connects to other servers. Requires \
+         `quorum.auth.enableSasl`"),
     flag("quorum.auth.serverRequireSasl").usual().decides(Access).does(
-        "servers that connect to this one must authenticate; needs `learnerRequireSasl`"),
+        "Rejects connections from servers that do not authenticate. Requires \
+         `quorum.auth.learnerRequireSasl`"),
     text("quorum.auth.learner.saslLoginContext").default("QuorumLearner").usual().reloads()
         .decides(Access).does(
-        "the section of the JAAS file for servers that this one connects to"),
+        "The section of the JAAS file for outgoing connections to other servers"),
     text("quorum.auth.server.saslLoginContext").default("QuorumServer").usual().reloads()
         .decides(Access).does(
-        "the section for servers that connect to this one"),
+        "The section of the JAAS file for incoming connections from other servers"),
     text("quorum.auth.kerberos.servicePrincipal").default("zkquorum/localhost").usual().reloads()
         .decides(Access).does(
-        "the service that this server connects to; `_HOST` is replaced by the other server's \
-         host"),
+        "The Kerberos service principal of the other servers. `_HOST` is replaced with the host \
+         name of the server being contacted"),
 ];
 
 #[rustfmt::skip]
 pub const CLIENT_TLS: &[Key] = &[
     switch("client.portUnification").usual().decides(Access).does(
-        "`clientPort` accepts clients with TLS, too"),
-    text("ssl.authProvider").default("x509").decides(Access).does("any other scheme is refused"),
+        "Accepts both TLS and plaintext connections on `clientPort`"),
+    text("ssl.authProvider").default("x509").decides(Access).does(
+        "The authentication scheme for client certificates. Only `x509` is accepted"),
     text("ssl.x509.clientCertIdType").default("subject").decides(Access).does(
-        "`SAN`: a client's id is an alternative name of its certificate, as in forks of \
-         ZooKeeper: [SECURITY](SECURITY.md#acls)"),
-    int("ssl.x509.clientCertIdSanMatchType", 0..=8).derived("required with `SAN`").decides(Access).does(
-        "the type of that name: 1 e-mail, 2 DNS, 6 URI, 7 IP address"),
+        "The part of a client certificate that becomes the [client's \
+         identity](AUTHENTICATION.md#certificate-identities). Set it to `SAN` to use a subject \
+         alternative name, as some ZooKeeper forks do"),
+    int("ssl.x509.clientCertIdSanMatchType", 0..=8).derived("required with `SAN`").decides(Access)
+        .does(
+        "The type of subject alternative name to use: 1 for an email address, 2 for a DNS name, 6 \
+         for a URI or 7 for an IP address"),
     text("ssl.x509.clientCertIdSanMatchRegex").default(".*").decides(Access).does(
-        "exactly one name of the type has to contain a match"),
+        "A regular expression that selects the subject alternative name. Exactly one name of the \
+         chosen type must contain a match"),
     text("ssl.x509.clientCertIdSanExtractRegex").default(".*").decides(Access).does(
-        "the id is the first match of this in that name"),
+        "A regular expression that extracts the client's identity from the selected name. The \
+         first match is used"),
     int("ssl.x509.clientCertIdSanExtractMatcherGroupIndex", 0..=99).default("0").decides(Access)
-        .does("or this group of the match"),
+        .does(
+        "The capture group of `ssl.x509.clientCertIdSanExtractRegex` that contains the identity. \
+         Group 0 is the entire match"),
     int("netty.server.outstandingHandshake.limit", LONGS).default("-1").does(
-        "concurrent TLS handshakes; further clients are refused; 0 or less for no limit"),
+        "The maximum number of concurrent TLS handshakes. Additional connections are refused. A \
+         value of 0 or less removes the limit"),
     switch("netty.server.earlyDropSecureConnectionHandshakes").does(
-        "no handshake is begun while clients are not served"),
+        "Drops new TLS connections before the handshake while the server is not serving clients"),
     text("X509AuthenticationProvider.superUser").decides(Access).does(
-        "the subject of the certificate whose client may do everything, such as \
-         `CN=root,O=Example`"),
+        "The certificate subject of a client that bypasses all ACLs, such as `CN=root,O=Example`"),
 ];
 
 #[rustfmt::skip]
 pub const PEER_TLS: &[Key] = &[
     flag("sslQuorum").usual().decides(Access).does(
-        "dial the other servers by TLS, and accept only TLS from them unless `portUnification` \
-         is on"),
+        "Uses TLS to connect to the other servers. Incoming server connections must also use TLS, \
+         unless `portUnification` is on"),
     flag("portUnification").usual().decides(Access).does(
-        "accept servers with and without TLS, on both ports; used while TLS is introduced"),
+        "Accepts both TLS and plaintext connections on the quorum and election ports. Use this \
+         while you roll out TLS"),
     text("ssl.quorum.members").default("true").decides(Access).ours().does(
-        "which certificates are accepted as members: `true` for one that names its host in the \
-         server list, `warn` for any with a warning, `false` for any of a trusted issuer, those \
-         of clients too"),
+        "Controls whether a member's certificate must name the host in its `server.N` line. \
+         `true` rejects a mismatch, and `warn` only logs it. `false` accepts any certificate from \
+         a trusted CA, including client certificates"),
 ];
 
 /// The keys that each family of TLS has after its prefix.
+#[rustfmt::skip]
 macro_rules! stores {
     ($family:literal) => {
         &[
-            text(concat!($family, "keyStore.location"))
-                .does("this server's certificate and key: JKS, PKCS12 or PEM"),
-            secret(concat!($family, "keyStore.password")).does("its password"),
-            text(concat!($family, "keyStore.passwordPath"))
-                .does("a file with the password; it wins"),
-            text(concat!($family, "keyStore.type")).does("the content of the file decides"),
-            text(concat!($family, "trustStore.location")).does("the certificates that are trusted"),
-            secret(concat!($family, "trustStore.password")).does("its password"),
-            text(concat!($family, "trustStore.passwordPath"))
-                .does("a file with the password; it wins"),
-            text(concat!($family, "trustStore.type")).does("the content of the file decides"),
-            text(concat!($family, "clientAuth"))
-                .default("need")
-                .does("whether the other side must show a certificate: need, want or none"),
-            text(concat!($family, "protocol"))
-                .derived("TLS 1.2 and 1.3")
-                .does("the version of TLS"),
-            text(concat!($family, "enabledProtocols")).does("several versions; it wins"),
-            text(concat!($family, "ciphersuites"))
-                .derived("all")
-                .does("a list, with commas between"),
-            switch(concat!($family, "clientHostnameVerification"))
-                .does("a client's certificate must name the host that it connects from"),
-            text(concat!($family, "hostnameVerification"))
-                .default("true")
-                .does("false turns that off; between servers it means `ssl.quorum.members=false`"),
-            text(concat!($family, "crlFile"))
-                .ours()
-                .does("a file with lists of revoked certificates"),
-            switch(concat!($family, "crl")).does("true is refused without that file"),
-            switch(concat!($family, "ocsp")).does("true is refused"),
-            text(concat!($family, "context.supplier.class")).does("any class is refused"),
-            switch(concat!($family, "allowReverseDnsLookup"))
-                .no_effect("names are never looked up by address"),
-            text(concat!($family, "handshakeDetectionTimeoutMillis"))
-                .no_effect("the first byte of a connection shows whether it has TLS"),
+            text(concat!($family, "keyStore.location")).does(
+                "The key store that contains this server's certificate and private key, in JKS, \
+                 PKCS#12 or PEM format"),
+            secret(concat!($family, "keyStore.password")).does(
+                "The key store password"),
+            text(concat!($family, "keyStore.passwordPath")).does(
+                "A file that contains the key store password. It overrides `keyStore.password`"),
+            text(concat!($family, "keyStore.type")).does(
+                "Not needed, because the server detects the key store format from the file's \
+                 contents"),
+            text(concat!($family, "trustStore.location")).does(
+                "The trust store that contains the trusted certificates"),
+            secret(concat!($family, "trustStore.password")).does(
+                "The trust store password"),
+            text(concat!($family, "trustStore.passwordPath")).does(
+                "A file that contains the trust store password. It overrides \
+                 `trustStore.password`"),
+            text(concat!($family, "trustStore.type")).does(
+                "Not needed, because the server detects the trust store format from the file's \
+                 contents"),
+            text(concat!($family, "clientAuth")).default("need").does(
+                "Whether a client certificate is required (`need`), optional (`want`) or not \
+                 requested (`none`)"),
+            text(concat!($family, "protocol")).derived("TLS 1.2 and 1.3").does(
+                "The TLS version to use"),
+            text(concat!($family, "enabledProtocols")).does(
+                "A comma-separated list of the allowed TLS versions. It overrides `protocol`"),
+            text(concat!($family, "ciphersuites")).derived("all").does(
+                "A comma-separated list of the allowed cipher suites"),
+            switch(concat!($family, "clientHostnameVerification")).does(
+                "Requires a client's certificate to name the host that the client connects from"),
+            text(concat!($family, "hostnameVerification")).default("true").does(
+                "Setting this to `false` turns off `clientHostnameVerification`. With the \
+                 `ssl.quorum.` prefix, `false` also changes the default of `ssl.quorum.members` \
+                 to `false`"),
+            text(concat!($family, "crlFile")).ours().does(
+                "A file that contains certificate revocation lists (CRLs)"),
+            switch(concat!($family, "crl")).does(
+                "Requires revocation checking. If this is `true`, `crlFile` must also be set"),
+            switch(concat!($family, "ocsp")).does(
+                "OCSP is not supported, so the value `true` is rejected"),
+            text(concat!($family, "context.supplier.class")).does(
+                "Java classes cannot be loaded, so any value is rejected"),
+            switch(concat!($family, "allowReverseDnsLookup")).no_effect(
+                "the server never performs reverse DNS lookups"),
+            text(concat!($family, "handshakeDetectionTimeoutMillis")).no_effect(
+                "TLS is detected from the first byte of a connection"),
             text(concat!($family, "tcnative.engine")).no_effect(JVM),
         ]
     };

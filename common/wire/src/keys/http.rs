@@ -5,65 +5,81 @@ use super::key::{INTS, Key, LONGS, PORTS, flag, guard, int, switch, text};
 
 #[rustfmt::skip]
 pub const ADMIN: &[Key] = &[
-    switch("admin.enableServer").derived("true if another `admin.` key is set").does(
-        "the admin port: [ADMIN](ADMIN.md). Apache's 3.9 has it on by default"),
+    switch("admin.enableServer").derived("true if any other `admin.*` setting is present").does(
+        "Enables the [admin port](ADMIN.md). ZooKeeper 3.9 enables it by default"),
     text("admin.serverAddress").default("127.0.0.1").usual().decides(Access).does(
-        "where it listens. Apache's default is all addresses"),
+        "The address on which the admin port listens. ZooKeeper listens on all addresses by \
+         default"),
     int("admin.serverPort", PORTS).default("8080").usual().does(
-        "if it is in use, a standalone server exits with 4; a member logs that and keeps trying"),
+        "The admin port number. If the port is in use, a standalone server exits with code 4, \
+         while an ensemble member logs the problem and keeps retrying"),
     int("admin.idleTimeout", INTS).default("30000").does(
-        "ms for which a connection may be silent; 0 for no limit"),
-    text("admin.commandURL").default("/commands").does("the path of Apache's commands"),
+        "How long an admin connection may be idle, in milliseconds. A value of 0 removes the \
+         limit"),
+    text("admin.commandURL").default("/commands").does(
+        "The URL path under which ZooKeeper's admin commands are served"),
     switch("admin.portUnification").usual().decides(Access).does(
-        "HTTP and HTTPS on that port, with the stores of `ssl.quorum.*`, or else of `ssl.*`"),
-    guard("admin.forceHttps").usual().decides(Access).does("only HTTPS"),
+        "Accepts both HTTP and HTTPS on the admin port. HTTPS uses the `ssl.quorum.*` key store \
+         and trust store if they are set, and otherwise the `ssl.*` stores"),
+    guard("admin.forceHttps").usual().decides(Access).does(
+        "Accepts only HTTPS on the admin port"),
     guard("admin.needClientAuth").usual().reloads().decides(Access).does(
-        "callers by HTTPS must show a certificate, which gives them an x509 id"),
+        "Requires HTTPS callers to present a certificate, which gives them an `x509` identity"),
     switch("admin.snapshot.enabled").default("true").usual().decides(Access).does(
-        "the command `snapshot`"),
+        "Enables the `snapshot` admin command"),
     switch("admin.restore.enabled").default("true").usual().decides(Access).does(
-        "the command `restore`"),
+        "Enables the `restore` admin command"),
     int("admin.rateLimiterIntervalInMS", LONGS).at_least(0).default("300000").does(
-        "the least time between two restores; between two snapshots a thousandth of it, as in \
-         Apache's server"),
+        "The minimum interval between two `restore` commands, in milliseconds. As in ZooKeeper, \
+         the minimum interval between `snapshot` commands is one thousandth of this value"),
     text("admin.openRootAcl").default("local").usual().decides(Access).ours().does(
-        "`allow` makes every caller an administrator while the ACL of `/` is open, as in \
-         Apache's server"),
+        "Controls who is an administrator while the ACL of `/` is open to everyone. `local` \
+         limits this to trusted callers on this host. `allow` makes every caller an \
+         administrator, as ZooKeeper does"),
     flag("admin.authRequired").usual().decides(Access).ours().does(
-        "every request needs READ on `/`, but for the probes and the console's files and login; \
-         while `/` is open to all, that is no protection"),
+        "Requires READ permission on `/` for every request, except for health probes, the \
+         console's static files and its login. This gives no protection while the ACL of `/` is \
+         open to everyone"),
     text("admin.trustedProxies").usual().decides(Access).ours().does(
-        "addresses or networks, with commas between, whose `X-Forwarded-For` is believed"),
+        "A comma-separated list of proxy addresses or networks whose `X-Forwarded-For` header is \
+         trusted"),
     text("admin.trustedUsers").usual().decides(Access).ours().does(
-        "names or numbers of users, with commas between, who are [trusted on \
-         loopback](ADMIN.md#who-may-do-what) as root is"),
+        "A comma-separated list of local user names or UIDs. Like root, these users are [trusted \
+         callers](ADMIN.md#trusted-callers) when they connect over loopback"),
     text("admin.console.enabled").default("local").usual().decides(Access).ours().does(
-        "who may use the console and read the tree: `local` for trusted callers on this host, \
-         `true` for all, `false` for none"),
+        "Controls who may use the console and read the data tree over HTTP: trusted callers on \
+         this host (`local`), everyone (`true`) or nobody (`false`)"),
     flag("admin.console.writes").usual().decides(Access).ours().does(
-        "the console may create, change and delete znodes"),
+        "Allows the console to create, change and delete znodes"),
     switch("IPAuthenticationProvider.usexforwardedfor").decides(Access).does(
-        "on the admin port, a caller's address is the last element of `X-Forwarded-For`, if a \
-         proxy of `admin.trustedProxies` sent it"),
+        "Uses the last entry of `X-Forwarded-For` as the caller's address on the admin port. This \
+         applies only to requests from a proxy in `admin.trustedProxies`"),
     text("agent.adminSocket").derived("`$RUNTIME_DIRECTORY/admin.sock`").ours().does(
-        "the admin port as a unix socket, for the server's user and root; empty for none"),
+        "The path of a Unix socket that serves the admin API to root and to the user that runs \
+         the server. An empty value disables the socket"),
 ];
 
 #[rustfmt::skip]
 pub const METRICS: &[Key] = &[
     text("metricsProvider.className").does(
-        "Apache's `PrometheusMetricsProvider` opens a port that serves only `/metrics`"),
-    text("metricsProvider.httpHost").default("0.0.0.0").usual().does("where that port listens"),
+        "Set this to the class name of ZooKeeper's `PrometheusMetricsProvider` to open a separate \
+         metrics port, which serves only `/metrics`"),
+    text("metricsProvider.httpHost").default("0.0.0.0").usual().does(
+        "The address on which the metrics port listens"),
     int("metricsProvider.httpPort", -1..=65_535).default("7000").does(
-        "its number; if it is in use, the server logs that and keeps trying"),
+        "The metrics port number. If the port is in use, the server logs the problem and keeps \
+         retrying"),
     int("metricsProvider.httpsPort", -1..=65_535).default("-1").decides(Access).does(
-        "its number with TLS, instead of `httpPort`; both protocols if the two are equal"),
+        "Serves metrics over HTTPS on this port, instead of over HTTP on `httpPort`. If the two \
+         numbers are equal, the port accepts both protocols"),
     text("metricsProvider.naming").default("3.9").ours().does(
-        "the names of metrics: `3.9`, `3.10` or `both`"),
+        "The ZooKeeper version whose metric names are used: `3.9`, `3.10` or `both`"),
     flag("metricsProvider.jvmNames").ours().does(
-        "also report resident memory and its limit as a JVM's heap, and stalls as its pauses"),
+        "Also exports metrics under JVM names. Resident memory and the memory limit are reported \
+         as the heap, and event loop stalls as JVM pauses"),
     flag("metricsProvider.ssl.need.client.auth").default("true").reloads().decides(Access).does(
-        "a scraper by HTTPS must show a certificate"),
+        "Requires HTTPS scrapers to present a client certificate"),
     flag("metricsProvider.ssl.want.client.auth").default("true").reloads().decides(Access).does(
-        "otherwise it may show one"),
+        "Asks HTTPS scrapers for an optional client certificate when \
+         `metricsProvider.ssl.need.client.auth` is `false`"),
 ];

@@ -8,187 +8,261 @@ const EPOCH_TXNS_MAX: i64 = 0xff00_0000;
 
 #[rustfmt::skip]
 pub const DATA: &[Key] = &[
-    text("dataDir").derived("required in a file").decides(Data).strict().does(
-        "where snapshots are"),
-    text("dataLogDir").derived("dataDir").decides(Data).strict().does("where the log is"),
-    switch("datadir.autocreate").default("true").does("make missing directories; false: exit 3"),
+    text("dataDir").derived("required in a configuration file").decides(Data).strict().does(
+        "The directory that stores snapshots"),
+    text("dataLogDir").derived("same as `dataDir`").decides(Data).strict().does(
+        "The directory that stores the transaction log"),
+    switch("datadir.autocreate").default("true").does(
+        "Creates missing data directories at startup. If this is `false` and a directory is \
+         missing, the server exits with code 3"),
     int("snapCount", INTS).at_least(2).default("100000").usual().does(
-        "txns between snapshots, at least 2; a snapshot is taken after 50 to 100 % of it"),
+        "The number of transactions between snapshots. The server takes each snapshot at a random \
+         point between 50% and 100% of this number. Values below 2 are treated as 2"),
     int("snapSizeLimitInKb", i64::MIN..=i64::MAX >> 10).at_least(0).default("4194304").usual().does(
-        "the same by KiB of log; 0 or less for no limit"),
+        "The amount of transaction log between snapshots, in KiB. It is randomized in the same \
+         way as `snapCount`. A value of 0 or less removes the limit"),
     int("fsync.warningthresholdms", LONGS).at_least(0).default("1000").usual().does(
-        "ms of a sync above which it is logged"),
+        "The server logs a warning when a disk sync takes longer than this many milliseconds"),
     text("forceSync").default("yes").usual().does(
-        "only `no` switches it off; then acknowledged writes can be lost in a power failure"),
+        "Syncs each write to disk before acknowledging it. Only the exact value `no` turns \
+         syncing off, in which case a power failure can lose acknowledged writes"),
     int("autopurge.snapRetainCount", INTS).at_least(3).default("3").usual().does(
-        "snapshots that are kept, at least 3"),
-    text("autopurge.purgeInterval").derived("on").does(
-        "0 or less keeps everything; otherwise old files are deleted after each snapshot, \
-         regardless of the interval (Apache's default is 0, which fills disks)"),
+        "The number of snapshots to keep. Values below 3 are treated as 3"),
+    text("autopurge.purgeInterval").derived("enabled").does(
+        "Controls whether old snapshots and log files are deleted. With any positive value, they \
+         are deleted after each snapshot, at startup and on a reload. A value of 0 or less keeps \
+         all files, which eventually fills the disk. ZooKeeper's default is 0"),
     int("agent.historyHours", 0..=87_600).default("24").usual().reloads().ours().does(
-        "hours for which the log is kept as [history](HISTORY.md), deleted data included; with 0, \
-         only what a recovery needs is kept, and txns do not name their author"),
+        "How many hours of [history](HISTORY.md) to keep, including deleted data. If this is 0, \
+         the server keeps only the files needed for recovery, and does not record who made each \
+         change"),
     int("agent.historyMaxMb", 0..=i32::MAX as i64).default("1024").usual().reloads().ours().does(
-        "MiB of log and snapshots that are kept for the history, beyond what a recovery needs"),
+        "The maximum disk space for history, in MiB. Log files and snapshots that are needed for \
+         recovery do not count toward this limit"),
     switch("digest.enabled").default("true").usual().does(
-        "txns and snapshots carry a digest of the tree"),
+        "Stores a digest (a checksum of the data tree) in transactions and snapshots"),
     switch("closeSessionTxn.enabled").default("true").does(
-        "the txn that closes a session lists its ephemerals"),
+        "Lists a session's ephemeral znodes in the transaction that closes the session"),
     int("agent.ephemeralsPerTxnMax", 0..=i32::MAX as i64).default("10000").ours().does(
-        "a session with more ephemerals ends in several txns, so that other clients need not wait; \
-         with 0, or while a member is Apache's, it always ends in one"),
-    switch("extendedTypesEnabled").derived("false, unless the data has znodes with a TTL").does(
-        "clients may create znodes with a TTL; those that exist keep theirs"),
+        "The maximum number of ephemeral znodes that one transaction deletes when a session ends. \
+         Larger sessions are closed in several transactions, so that they do not delay other \
+         clients. If this is 0, or if any member runs ZooKeeper, a single transaction is always \
+         used"),
+    switch("extendedTypesEnabled").derived("true if the data contains TTL znodes, otherwise false")
+        .does(
+        "Allows clients to create TTL znodes. Existing znodes keep their TTL regardless of this \
+         setting"),
     switch("emulate353TTLNodes").does(
-        "znodes with a TTL in the encoding of 3.5.3 keep it, whatever `extendedTypesEnabled` is"),
+        "Recognizes TTL znodes that were written in the encoding of ZooKeeper 3.5.3, regardless \
+         of `extendedTypesEnabled`"),
     int("znode.container.checkIntervalMs", 1..=i64::MAX).default("60000").does(
-        "ms between checks for empty containers and old TTL znodes"),
+        "How often the server checks for empty container znodes and expired TTL znodes, in \
+         milliseconds"),
     int("znode.container.maxPerMinute", 1..=INT_MAX).default("10000").does(
-        "deletions of them per minute"),
+        "The maximum number of container and TTL znodes that the server deletes per minute"),
     int("znode.container.maxNeverUsedIntervalMs", 0..=i64::MAX).default("0").does(
-        "ms after which a container that never had a child is deleted; 0 for never"),
-    switch("enforceQuota").usual().does("hard quotas refuse writes"),
+        "How long to keep a container znode that has never had a child, in milliseconds. A value \
+         of 0 keeps it indefinitely"),
+    switch("enforceQuota").usual().does(
+        "Rejects writes that would exceed a hard quota"),
     int("agent.treeMemoryPercent", 0..=100).default("75").usual().reloads().ours().does(
-        "the tree's share of the control group's memory limit, less 32 MiB. Writes that grow it \
-         further are refused. 0 for no bound"),
+        "The percentage of [available memory](SYSTEMD.md#memory) that the data tree may use. \
+         Available memory is the cgroup's memory limit minus 32 MiB. Writes that would grow the \
+         tree beyond this share are rejected. A value of 0 removes the limit"),
 ];
 
 #[rustfmt::skip]
 pub const CLIENTS: &[Key] = &[
     int("tickTime", 1..=INT_MAX / 20).default("3000").usual().does(
-        "the unit of all timeouts, in ms"),
-    int("clientPort", PORTS).derived("required in a file; else 2181").decides(Access).does(
-        "0 lets the kernel choose, and the chosen port is logged"),
-    text("clientPortAddress").derived("all; without a file 127.0.0.1").decides(Access).strict()
-        .does("address or name of this machine"),
+        "The length of a tick, in milliseconds. Session and ensemble timeouts are measured in \
+         ticks"),
+    int("clientPort", PORTS).derived("required (2181 without a configuration file)").decides(Access)
+        .does(
+        "The port for client connections. If this is 0, the kernel chooses a free port and the \
+         server logs it"),
+    text("clientPortAddress").derived("all addresses (127.0.0.1 without a configuration file)")
+        .decides(Access).strict().does(
+        "The local IP address or host name on which the client port listens"),
     int("secureClientPort", PORTS).derived("none").decides(Access).does(
-        "a port for clients with TLS ([SECURITY](SECURITY.md#tls))"),
-    text("secureClientPortAddress").derived("all").decides(Access).does("its address"),
-    int("maxClientCnxns", INTS).at_least(0).derived("60; without a file 0").reloads().does(
-        "connections from one address; 0 or less for no limit"),
-    int("minSessionTimeout", INTS).derived("2 ticks").does("ms; -1 for the default"),
-    int("maxSessionTimeout", INTS).derived("20 ticks").does("ms; -1 for the default"),
+        "The port for client connections over [TLS](SECURITY.md#tls)"),
+    text("secureClientPortAddress").derived("all addresses").decides(Access).does(
+        "The local IP address or host name on which `secureClientPort` listens"),
+    int("maxClientCnxns", INTS).at_least(0).derived("60 (0 without a configuration file)").reloads()
+        .does(
+        "The maximum number of connections from one IP address. A value of 0 or less removes the \
+         limit"),
+    int("minSessionTimeout", INTS).derived("2 ticks").does(
+        "The shortest session timeout that the server grants, in milliseconds. A value of -1 \
+         selects the default"),
+    int("maxSessionTimeout", INTS).derived("20 ticks").does(
+        "The longest session timeout that the server grants, in milliseconds. A value of -1 \
+         selects the default"),
     int("clientPortListenBacklog", INTS).default("-1").usual().does(
-        "length of the accept queue; 0 or less for 4096 (Java: 50); the kernel cuts it at \
-         `net.core.somaxconn`"),
+        "The length of the client port's accept queue. A value of 0 or less selects 4096, whereas \
+         ZooKeeper uses 50. The kernel caps the length at `net.core.somaxconn`"),
     int("maxCnxns", INTS).at_least(0).default("0").usual().reloads().does(
-        "connections; 0 for only the limit of open files minus 64"),
-    switch("clientTcpKeepAlive").does("the kernel probes silent connections"),
+        "The maximum total number of client connections. If this is 0, the maximum is the open \
+         file limit minus 64"),
+    switch("clientTcpKeepAlive").does(
+        "Enables TCP keepalive on client connections"),
     text("ioThreads").default("auto").usual().ours().does(
-        "threads that read and write the sockets of clients, with their TLS; 1 to 64. With 1 the \
-         loop does that itself. `auto` is 1 on up to three processors, else two fewer than the \
-         processors and at most 16, and uses the threads only for clients that had to wait for \
-         others"),
+        "The number of threads that handle client sockets and TLS, from 1 to 64. If this is 1, \
+         the main thread handles them. `auto` selects 1 on hosts with up to three CPUs, and \
+         otherwise the number of CPUs minus two, up to 16. In `auto` mode, a connection moves to \
+         an I/O thread only when clients have to wait for each other"),
     text("agent.logLevel").default("info").usual().reloads().ours().does(
-        "off, error, warn, info, debug, trace; `RUST_LOG` wins"),
+        "The log level: `off`, `error`, `warn`, `info`, `debug` or `trace`. The `RUST_LOG` \
+         environment variable overrides this setting"),
     int("agent.slowRequestMs", 0..=INT_MAX).default("200").usual().ours().does(
-        "requests that take this long are kept for `zkctl top slow`, and logged once a second; 0 \
-         for none"),
+        "The threshold for slow requests, in milliseconds. Slow requests appear in `zkctl top \
+         slow`, and at most one per second is logged. A value of 0 turns this tracking off"),
     int("agent.holdMs", 0..=60_000).default("3000").usual().reloads().ours().does(
-        "how long clients [stay connected](OPERATING.md#clients-stay-connected) through an election \
-         or a restart, and at most a third of their session timeout; 0 closes them at once, as \
-         Apache's server does. After a change from 0, clients are held once a new leader is elected"),
+        "How long the server [keeps clients connected](ENSEMBLE.md#clients-stay-connected) during \
+         an election or a restart, in milliseconds. No client waits longer than a third of its \
+         session timeout. A value of 0 disconnects clients immediately, as ZooKeeper does. \
+         Raising the value from 0 takes effect after the next leader election"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual().does(
-        "largest request in bytes; Apache's server reads it from the command line alone \
-         (`-Djute.maxbuffer`)"),
+        "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
+         option `-Djute.maxbuffer`"),
     int("nio.sessionlessCnxnTimeout", 1..=INT_MAX).default("10000").usual().does(
-        "ms in which a connection must have sent its ConnectRequest"),
+        "How long a new connection may take to send its session request (ConnectRequest), in \
+         milliseconds"),
 ];
 
 #[rustfmt::skip]
 pub const THROTTLE: &[Key] = &[
     int("globalOutstandingLimit", INTS).at_least(0).default("1000").usual().does(
-        "requests in flight above which busy connections are not read"),
+        "The limit on requests in progress. Above this limit, the server stops reading from \
+         connections that already have a request outstanding"),
     int("largeRequestMaxBytes", LONGS).at_least(0).default("104857600").does(
-        "bytes of large requests in flight; a connection that exceeds it is closed"),
+        "The maximum total size of the large requests in progress, in bytes. The server closes a \
+         connection whose request would exceed this limit"),
     int("largeRequestThreshold", INTS).default("-1").does(
-        "bytes above which a request is large; 0 or less for never"),
+        "The size in bytes above which a request counts toward `largeRequestMaxBytes`. If this is \
+         0 or less, no request counts as large"),
     int("connection_throttle_tokens", INTS).at_least(0).default("0").does(
-        "size of the token bucket in front of handshakes; 0 for none"),
-    int("connection_throttle_fill_time", INTS).at_least(1).default("1").does("ms of a fill step"),
+        "The size of the token bucket that limits the rate of new connections. A value of 0 turns \
+         connection throttling off"),
+    int("connection_throttle_fill_time", INTS).at_least(1).default("1").does(
+        "The interval between refills of the token bucket, in milliseconds"),
     int("connection_throttle_fill_count", INTS).at_least(0).default("1").does(
-        "tokens per fill step"),
+        "The number of tokens that each refill adds to the bucket"),
     int("connection_throttle_freeze_time", -1..=INT_MAX).default("-1").does(
-        "ms between updates of the drop probability; -1 for no random drops"),
+        "How often the server adjusts the probability of dropping a new connection, in \
+         milliseconds. A value of -1 turns random drops off"),
     fraction("connection_throttle_drop_increase").default("0.02").does(
-        "added to it when the bucket is empty"),
+        "How much the drop probability rises when the token bucket is empty"),
     fraction("connection_throttle_drop_decrease").default("0.002").does(
-        "subtracted when the bucket is full enough"),
+        "How much the drop probability falls when the token bucket has refilled (see \
+         `connection_throttle_decrease_ratio`)"),
     fraction("connection_throttle_decrease_ratio").default("0").does(
-        "share of used tokens that is full enough"),
+        "The drop probability falls when no more than this fraction of the bucket's tokens has \
+         been used"),
     switch("connection_throttle_weight_enabled").does(
-        "handshakes cost the weights below, and the bucket grows by the global one"),
+        "Charges each new connection a number of tokens that depends on its session type. The \
+         bucket size and the refill count are multiplied by the global session weight"),
     int("connection_throttle_global_session_weight", INTS).default("3").does(
-        "tokens for a new session"),
+        "The number of tokens that a new global session costs"),
     int("connection_throttle_local_session_weight", INTS).default("1").does(
-        "tokens for a new session with `localSessionsEnabled`; also the minimum of the other two \
-         weights"),
+        "The number of tokens that a new session costs when `localSessionsEnabled` is on. This is \
+         also the minimum for the global and renew weights"),
     int("connection_throttle_renew_session_weight", INTS).default("2").does(
-        "tokens for a resumed session"),
+        "The number of tokens that resuming a session costs"),
     int("request_throttle_max_requests", INTS).at_least(0).default("0").does(
-        "txns in flight at which all further requests wait in one queue; 0 for off"),
+        "When this many transactions are in progress, all further requests wait in a shared \
+         queue. A value of 0 turns request throttling off"),
     switch("request_throttle_drop_stale").default("true").does(
-        "waiting requests of a closed connection are dropped, even if false"),
+        "Drops stale requests from the throttle queue. Requests from closed connections are \
+         dropped even if this is `false`"),
     switch("request_stale_latency_check").does(
-        "a request that waited for longer than its session's timeout ends its connection"),
-    switch("request_stale_connection_check").default("true").does("as request_throttle_drop_stale"),
+        "Closes a connection if one of its requests has waited in the throttle queue for longer \
+         than the session timeout. Requires `request_throttle_drop_stale`"),
+    switch("request_stale_connection_check").default("true").does(
+        "Drops queued requests whose connection has closed. The server does so even if this is \
+         `false`"),
     int("throttled_op_wait_time", INTS).at_least(0).default("0").does(
-        "ms of such a wait after which a request is answered THROTTLEDOP instead; 0 for never"),
+        "How long a request may wait in the throttle queue before it fails with `THROTTLEDOP`, in \
+         milliseconds. A value of 0 removes the limit"),
 ];
 
 #[rustfmt::skip]
 pub const ENSEMBLE: &[Key] = &[
     int("initLimit", INTS).at_least(0).derived("required in an ensemble").does(
-        "ticks that connecting to the leader and catching up may take"),
+        "How long a member may take to connect to the leader and catch up, in ticks"),
     int("syncLimit", INTS).at_least(0).derived("required in an ensemble").does(
-        "ticks after which a silent server counts as gone"),
+        "How long a member may be unresponsive before it is considered down, in ticks"),
     text("dynamicConfigFile").decides(Members).strict().does(
-        "the server list in a file of its own; the end of its name is its version, in \
-         hexadecimal digits"),
+        "A separate file that contains the membership. The hexadecimal suffix of the file name is \
+         the membership version"),
     flag("standaloneEnabled").default("true").usual().decides(Members).does(
-        "false: one server line makes an ensemble, too"),
+        "Runs the server in standalone mode if the configuration lists only one server. If this \
+         is `false`, the server forms a one-member ensemble instead"),
     flag("reconfigEnabled").usual().decides(Members).does(
-        "true: the ensemble can be changed while it runs, and this file is rewritten for it \
-         ([OPERATING](OPERATING.md#add-members)); a standalone server answers reconfig with UNIMPLEMENTED"),
+        "Allows clients to [change the membership](ENSEMBLE.md#reconfiguration-by-clients) with \
+         `reconfig` while the ensemble is running. The server then rewrites its own configuration \
+         file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
     text("peerType").default("participant").decides(Members).does(
-        "the server list sets the role; a warning if they differ"),
-    int("electionAlg", LONGS).default("3").does("anything else is refused"),
+        "This server's role: `participant` or `observer`. The role in its `server.N` line takes \
+         precedence, and the server logs a warning if the two differ"),
+    int("electionAlg", LONGS).default("3").does(
+        "The leader election algorithm. Only 3 is accepted"),
     text("leaderServes").default("yes").usual().does(
-        "no: a leader accepts no clients and only serves the other servers"),
+        "Whether the leader accepts client connections. If this is `no`, the leader only \
+         coordinates the other members"),
     int("cnxTimeout", 0..=INT_MAX).default("5000").usual().does(
-        "ms to connect to another server, all its addresses together"),
+        "The timeout for connecting to another server, in milliseconds. If that server has \
+         several addresses, one timeout covers all of them"),
     int("electionPortBindRetry", INTS).default("3").usual().does(
-        "attempts to bind a port for servers, a second apart, then exit 14; 0 for unlimited"),
-    switch("tcpKeepAlive").does("the kernel probes silent connections between servers"),
+        "How many times the server tries to bind its quorum and election ports, one second apart, \
+         before it exits with code 14. If this is 0, it retries indefinitely"),
+    switch("tcpKeepAlive").does(
+        "Enables TCP keepalive on connections between servers"),
     flag("quorumListenOnAllIPs").usual().does(
-        "listen on all addresses for servers, not only on the one in the list"),
+        "Opens the quorum and election ports on all local addresses, instead of only the address \
+         in this server's `server.N` line"),
     flag("multiAddress.enabled").does(
-        "a reconfig may name several addresses of a server; in a file they are always accepted"),
+        "Allows a `reconfig` request to give a server several addresses. Multiple addresses are \
+         always accepted in the configuration file"),
     flag("localSessionsEnabled").usual().does(
-        "new sessions are known only to their server and end with it"),
+        "Creates new sessions as local sessions. A local session is known only to the server that \
+         created it, and ends when that server stops"),
     flag("localSessionsUpgradingEnabled").usual().does(
-        "such a session becomes global with its first ephemeral; else that is refused"),
-    text("oraclePath").decides(Members).does("refused in an ensemble: it gives up the quorum"),
+        "Upgrades a local session to a global session when it first creates an ephemeral znode. \
+         If this is `false`, the create request fails"),
+    text("oraclePath").decides(Members).does(
+        "Not supported, because an oracle allows writes without a quorum. An ensemble member \
+         refuses to start if this is set"),
     switch("readonlymode.enabled").usual().does(
-        "a server without a leader serves read-only clients; the word isro is answered"),
+        "Lets a server that has no leader continue to serve read-only clients. This also enables \
+         the four-letter word `isro`"),
     switch("db.autocreate").default("true").does(
-        "when a member with an empty directory votes. true: once it has heard from every other \
-         voter (Apache's votes at once); false: only after it has followed a leader. A file \
-         `initialize` in `dataLogDir` marks a new ensemble: the member votes at once and removes \
-         the file"),
+        "Controls when a member with an empty data directory may vote. If this is `true`, it \
+         votes once it has heard from every other voter, whereas ZooKeeper votes immediately. If \
+         this is `false`, it votes only after it has followed a leader. To mark a new ensemble, \
+         create a file named `initialize` in `dataLogDir`; the member then votes immediately and \
+         removes the file"),
     decimal("snapshotSizeFactor").default("0.33").does(
-        "a learner catches up from the log if that is at most this share of the database's size, \
-         or below 40 MiB; 0 for any size, below 0 for never, above 1 means 0.33"),
+        "Controls whether a lagging member catches up from the transaction log or from a full \
+         snapshot. The leader sends the log if the missing part is under 40 MiB, or no larger \
+         than this fraction of the database. A value of 0 allows any amount of log, and a \
+         negative value disables catching up from the log. Values above 1 are treated as 0.33"),
     flag("agent.repair").default("true").usual().ours().does(
-        "a member with damaged files or a wrong tree keeps its files and fetches the data from \
-         the leader, once in 24 hours"),
+        "Lets a member [repair itself](STORAGE.md#repair) if its files are damaged or its data \
+         differs from the leader's. The member keeps the old files and fetches a new copy from \
+         the leader, at most once in 24 hours"),
     flag("agent.create2InMulti").usual().ours().does(
-        "the leader proposes a create2 in a multi as such, so clients of Apache's members get \
-         its stat too. Members up to 3.7.1 and 3.8.1 would drop the whole multi"),
+        "Replicates a `create2` operation inside a multi as `create2` instead of `create`, so \
+         that clients connected to ZooKeeper members also receive the new znode's stat. Leave \
+         this off if a member runs a ZooKeeper release up to 3.7.1, or 3.8.0 or 3.8.1, because \
+         those releases drop the entire multi"),
     int("agent.epochTxnsMax", 1..=EPOCH_TXNS_MAX).default("4278190080").ours().does(
-        "txns of an epoch above which a leader whose learners are all ours begins the next one, \
-         without an election; smaller for tests"),
-    text("server.*").decides(Members).strict().does("a member: `server.N=host:2888:3888;2181`"),
-    text("group*").decides(Members).strict().does("`group.G=1:2:3` puts members into a group"),
-    text("weight*").decides(Members).strict().does("`weight.N=1` is the weight of a member's vote"),
+        "The number of transactions after which the leader starts a new epoch without an \
+         election. This applies only if all its followers and observers run zk-agent. Smaller \
+         values are meant for testing"),
+    text("server.*").decides(Members).strict().does(
+        "Defines a member of the ensemble, in the form `server.N=host:2888:3888;2181`"),
+    text("group*").decides(Members).strict().does(
+        "Assigns members to a group for hierarchical quorums, as in `group.G=1:2:3`"),
+    text("weight*").decides(Members).strict().does(
+        "Sets the weight of a member's vote, as in `weight.N=1`"),
 ];

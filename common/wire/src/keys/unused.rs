@@ -3,31 +3,32 @@
 use super::key::Support::{self, Later, NoEffect};
 use super::key::{Key, decimal, flag, long, switch, text};
 
-pub const JVM: &str = "a matter of the Java virtual machine";
+pub const JVM: &str = "specific to ZooKeeper's Java implementation";
 
 #[rustfmt::skip]
 pub const UNUSED: &[(Support, &[Key])] = &[
-    (NoEffect("log segments are allocated ahead, and grow from 1 MiB to 64 MiB with the load"), &[
+    (NoEffect("log segments are preallocated automatically, from 1 MiB to 64 MiB depending on \
+               the load"), &[
         long("preAllocSize")]),
-    (NoEffect("a log segment ends at 64 MiB at the latest, and is reused afterwards"), &[
+    (NoEffect("log segments are limited to 64 MiB and are reused"), &[
         long("txnLogSizeLimitInKb")]),
-    (NoEffect("learners catch up from 500 txns and more in memory, from the log, or get the database"),
-        &[
+    (NoEffect("members catch up from an in-memory cache of 500 or more transactions, from the \
+               log or from a snapshot, as needed"), &[
         long("commitLogCount"), long("leader.maxConcurrentDiffSyncs")]),
-    (NoEffect("the log is synced as soon as the disk is free, without a timer"), &[
+    (NoEffect("the log is synced as soon as the disk is idle, without a timer"), &[
         long("flushDelay"), long("maxWriteQueuePollTime"), long("maxBatchSize")]),
-    (NoEffect("replies are written from the tree without a cache"), &[
+    (NoEffect("replies are built directly from the data tree, without a response cache"), &[
         long("maxResponseCacheSize"), long("maxGetChildrenResponseCacheSize")]),
-    (NoEffect("observers always keep a log"), &[
+    (NoEffect("observers always write a transaction log"), &[
         flag("syncEnabled"), switch("observer.syncEnabled")]),
-    (NoEffect("our snapshots always hold their zxid"), &[
+    (NoEffect("snapshots always include their zxid"), &[
         switch("serializeLastProcessedZxid.enabled")]),
-    (NoEffect("our snapshots have a format of their own"), &[text("snapshot.compression.method")]),
-    (NoEffect("logs without a snapshot are read if they begin at the first txn, else state is lost"),
-        &[
+    (NoEffect("zk-agent uses its own snapshot format"), &[text("snapshot.compression.method")]),
+    (NoEffect("a log without a snapshot is accepted only if it starts at the first \
+               transaction, because data would otherwise be missing"), &[
         switch("snapshot.trust.empty")]),
     (Later("permissions are checked by the leader"), &[switch("enableEagerACLCheck")]),
-    (NoEffect("watches have one compact structure; there is nothing to choose"), &[
+    (NoEffect("zk-agent has a single watch implementation, which needs no tuning"), &[
         text("watchManagerName"), long("watcherCleanThreadsNum"), long("watcherCleanThreshold"),
         long("watcherCleanIntervalInSeconds"), long("maxInProcessingDeadWatchers"),
         long("bitHashCacheSize")]),
@@ -38,30 +39,33 @@ pub const UNUSED: &[(Support, &[Key])] = &[
         long("jvm.pause.warn-threshold.ms"), switch("jmx.log4j.disable"), text("jmx.log4j.mbean"),
         long("nio.directBufferBytes"), switch("netty.advancedFlowControl.enabled"),
         text("ssl.sslProvider"), text("metricsProvider.*")]),
-    (NoEffect("waiting requests continue as soon as the limit allows"), &[
+    (NoEffect("throttled requests resume as soon as the limit allows"), &[
         long("request_throttle_stall_time")]),
-    (NoEffect("stopping waits at most 4 s for requests"), &[
+    (NoEffect("shutdown waits at most 4 seconds for outstanding requests"), &[
         long("request_throttler.shutdownTimeout")]),
-    (NoEffect("the hottest paths are always counted; see zkctl top paths"), &[
+    (NoEffect("the busiest paths are always tracked, and zkctl top paths shows them"), &[
         switch("pathStats.enabled"), long("pathStats.slotCapacity"), long("pathStats.slotDuration"),
         long("pathStats.maxDepth"), decimal("pathStats.sampleRate"), long("pathStats.initialDelay"),
         long("pathStats.delay"), long("pathStats.topPathMax")]),
-    (NoEffect("the server list sets it"), &[long("electionPort")]),
-    (NoEffect("a learner gives its leader initLimit ticks"), &[
+    (NoEffect("the election port is taken from the server.N line"), &[long("electionPort")]),
+    (NoEffect("followers and observers wait initLimit ticks for the leader"), &[
         long("connectToLearnerMasterLimit")]),
-    (NoEffect("a leader waits initLimit ticks"), &[long("leader.maxTimeToWaitForEpoch")]),
-    (NoEffect("a silent connection is closed after 10 s"), &[long("quorumCnxnTimeoutMs")]),
+    (NoEffect("a new leader waits initLimit ticks for its followers"), &[
+        long("leader.maxTimeToWaitForEpoch")]),
+    (NoEffect("a new connection from another server is closed if it sends nothing for 10 \
+               seconds"), &[long("quorumCnxnTimeoutMs")]),
     (NoEffect("TCP_NODELAY is always on"), &[switch("leader.nodelay"), switch("follower.nodelay")]),
-    (NoEffect("this server uses its own retry intervals"), &[
+    (NoEffect("zk-agent uses its own retry intervals"), &[
         long("fastleader.minNotificationInterval"), long("fastleader.maxNotificationInterval"),
         long("observer.reconnectDelayMs"), long("observer.election.DelayMs"),
         long("leaderConnectDelayDuringRetryMs")]),
-    (Later("observers connect to the leader"), &[
+    (Later("observers always connect directly to the leader"), &[
         long("observerMasterPort"), long("observerMaster.sizeLimit")]),
-    (NoEffect("all addresses of a server are always tried at once"), &[
+    (NoEffect("all addresses of a server are always tried in parallel"), &[
         flag("multiAddress.reachabilityCheckEnabled"),
         long("multiAddress.reachabilityCheckTimeoutMs")]),
-    (NoEffect("one thread handles all requests; ioThreads sets the threads for sockets"), &[
+    (NoEffect("one thread handles all requests, and ioThreads sets the number of network \
+               threads"), &[
         long("quorum.cnxn.threads.size"), switch("learner.asyncSending"),
         switch("learner.closeSocketAsync"), switch("leader.closeSocketAsync"),
         switch("forward_learner_requests_to_commit_processor_disabled"),
@@ -69,28 +73,30 @@ pub const UNUSED: &[(Support, &[Key])] = &[
         long("nio.numWorkerThreads"), long("nio.shutdownTimeout"),
         long("commitProcessor.numWorkerThreads"), long("commitProcessor.maxReadBatchSize"),
         long("commitProcessor.maxCommitBatchSize"), long("commitProcessor.shutdownTimeout")]),
-    (NoEffect("the database is sent to one learner at a time"), &[
+    (NoEffect("the leader sends a snapshot to one member at a time"), &[
         long("leader.maxConcurrentSnapSyncs"), long("leader.maxConcurrentSnapshots")]),
-    (NoEffect("acknowledgements are always timed"), &[long("leader.ackLoggingFrequency")]),
-    (NoEffect("meant for Apache's own tests"), &[
+    (NoEffect("acknowledgment latency is always measured"), &[long("leader.ackLoggingFrequency")]),
+    (NoEffect("used only by ZooKeeper's own tests"), &[
         switch("forceSnapshotSync"), switch("test.allowDiscontinuousProposals"),
         long("testingonly.initialZxid"), long("controllerPort")]),
     (Later("messages between servers are not tracked"), &[
         switch("messageTracker.Enabled"), long("messageTracker.BufferSize")]),
-    (NoEffect("a setting of clients"), &[switch("sasl.client"), switch("client.secure")]),
-    (NoEffect("host names are used as written in the settings"), &[
+    (NoEffect("used only by clients"), &[switch("sasl.client"), switch("client.secure")]),
+    (NoEffect("host names are used exactly as configured"), &[
         switch("kerberos.canonicalizeHostNames")]),
-    (NoEffect("clients bring the tickets, so a server renews none"), &[
+    (NoEffect("the server only verifies the Kerberos tickets of clients, so it has no ticket \
+               to renew"), &[
         long("kerberos.minReLoginTimeMs"), text("kinit"), long("jaasLoginRenew"),
         text("java.security.krb5.kdc")]),
-    (NoEffect("a section with Kerberos is always tried at the start"), &[
+    (NoEffect("a Kerberos section in the JAAS file is always checked at startup"), &[
         switch("requireKerberosConfig")]),
-    (NoEffect("records on disk are bounded by their segment"), &[long("jute.maxbuffer.extrasize")]),
-    (NoEffect("revoked certificates are refused only by a file; set ssl.crlFile"), &[
+    (NoEffect("the size of a record on disk is limited only by its log segment"), &[
+        long("jute.maxbuffer.extrasize")]),
+    (NoEffect("revocation is checked only against a local file; set ssl.crlFile instead"), &[
         switch("com.sun.net.ssl.checkRevocation")]),
     (NoEffect("set ssl.enabledProtocols and ssl.ciphersuites instead"), &[
         text("jdk.tls.server.protocols"), text("jdk.tls.server.cipherSuites")]),
-    (NoEffect("the admin port speaks HTTP/1.1"), &[long("admin.httpVersion")]),
-    (NoEffect("changed files are always reloaded"), &[
+    (NoEffect("the admin port always uses HTTP/1.1"), &[long("admin.httpVersion")]),
+    (NoEffect("certificate files are always reloaded when they change"), &[
         flag("sslQuorumReloadCertFiles"), switch("client.certReload")]),
 ];
