@@ -17,7 +17,7 @@ fn printed(words: &[&str]) -> String {
 fn every_command_stands_in_the_man_page() {
     let page = printed(&["man"]);
     let help = printed(&["--help"]);
-    let (grouped, rest) = help.split_once("Names of zkCli.sh:").expect("a paragraph of names");
+    let (grouped, rest) = help.split_once("zkCli.sh commands:").expect("a paragraph of names");
     let grouped = grouped.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let others = rest.split("\n\n").next().expect("a paragraph").split_whitespace();
     let names: Vec<&str> = grouped.chain(others.clone()).collect();

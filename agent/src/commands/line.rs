@@ -27,45 +27,55 @@ usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
        zk-agent container [await-list [LEAVING-HOST]]
        zk-agent reload --config FILE PID
        zk-agent backup --config FILE --to DIR|- [--keep N | --before MOMENT]
-       zk-agent history [--config FILE | --data-dir DIR] PATH [-R] [--since MOMENT] [--before MOMENT]
-                        [--session ID] [-n COUNT] [--json | --data | --export]
-       zk-agent recover --config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run] [--json]
+       zk-agent history [--config FILE | --data-dir DIR] PATH [-R] [--since MOMENT]
+                        [--before MOMENT] [--session ID] [-n COUNT] [--json | --data | --export]
+       zk-agent recover --config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run]
+                        [--json]
        zk-agent set-aside --config FILE
        zk-agent move-data --config FILE [--from OLD_DATADIR] [--from-log OLD_DATALOGDIR]
        zk-agent export DIR
        zk-agent log|snapshot|verify [ARGUMENTS]
 
-Without --config it serves 127.0.0.1:2181 and keeps its data in $STATE_DIRECTORY,
+Without --config, the server listens on 127.0.0.1:2181 and stores its data in $STATE_DIRECTORY,
 $XDG_STATE_HOME/zk-agent or ~/.local/state/zk-agent.
 
-  --config FILE    read settings from FILE, in the format of Apache's zoo.cfg
-  -Dname=value     set a key of zoo.cfg that FILE does not set, such as -DclientPort=2182
-  --port PORT      the same as -DclientPort=PORT
-  --version        print the version
-  --help           print this
+options:
+  --config FILE    Read the configuration from FILE, in ZooKeeper's zoo.cfg format.
+  -Dname=value     Supply a setting that FILE does not contain, such as -DclientPort=2182.
+  --port PORT      Set the client port. This is the same as -DclientPort=PORT.
+  --version        Print the version.
+  --help           Print this help.
 
 commands:
-  container        serve with the settings of the variables ZOO_*, as in a container;
-                   await-list only waits until the servers of $ZOO_SERVERS are the voters
-  check-config     print the settings of FILE, and the lines that have no effect, or fail as
-                   the start would; --elsewhere: missing files and addresses are only warnings;
-                   --here: they are errors also without dataDir, and so are unreadable files
-  reload           check FILE, and have the server PID read it again; with the
-                   server's $RUNTIME_DIRECTORY it waits for the result
-  backup           write and check a copy of the data of a running or stopped server
-  history          list the changes of a znode, or print it as it was --before a zxid, an age
-                   or a time; the options and exit codes are those of zkctl history
-  recover          begin a new history from a backup, or from a stopped server's own data
-  set-aside        move all data of a stopped server into a folder, so that it starts empty
-  move-data        move a stopped server's files to the dataDir and dataLogDir of FILE
-  export           write the data into DIR for Apache ZooKeeper, to switch back
-  log              print the transaction log
-  snapshot         print a snapshot
-  verify           check all files of the data directory, or a backup
+  container        Run the server with settings from the ZOO_* environment variables.
+                   With await-list, only wait until the voters match $ZOO_SERVERS.
+  check-config     Validate FILE as the server would at startup, then print its settings and
+                   any lines that have no effect. With --elsewhere, missing files and addresses
+                   are only warnings. With --here, they are errors even if dataDir does not
+                   exist yet, and unreadable files are errors too.
+  reload           Validate FILE, then tell the server with process ID PID to reload it. If
+                   $RUNTIME_DIRECTORY is the server's runtime directory, wait for the result.
+  backup           Back up a running or stopped server, and verify the backup.
+  history          List the changes to a znode, or print its earlier contents. The options and
+                   exit codes are the same as for zkctl history.
+  recover          Start a new transaction history from a backup or a stopped server's data.
+  set-aside        Move a stopped server's data aside, so that the server starts empty.
+  move-data        Move a stopped server's files to the dataDir and dataLogDir set in FILE.
+  export           Write the data to DIR in ZooKeeper's format, to roll back a migration.
+  log              Print the transaction log.
+  snapshot         Print a snapshot.
+  verify           Check all files in a data directory or a backup.
 
-exit codes: 0 done or stopped; 1 unexpected error; 3 data directory not accessible;
-4 cannot listen on the admin port; 14 cannot listen on the ports for the other servers;
-74 the disk failed; 78 settings or data refused
+A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
+
+exit codes:
+  0    success, or a normal shutdown
+  1    unexpected error
+  3    the data directory is not accessible
+  4    the server cannot listen on the admin port
+  14   the server cannot listen on the quorum or election port
+  74   disk failure
+  78   the configuration or the data was rejected
 ";
 
 /// A parsed command line.

@@ -47,23 +47,23 @@ pub mod exit {
 /// The table of exit codes, as `--help` and the man page show it.
 pub const EXIT_CODES: &str = "\
 Exit codes:
-  0    done
-  1    failed
+  0    success
+  1    general failure
   2    invalid arguments
-  3    no such znode
-  4    the znode exists already
-  5    the version differs
-  6    not permitted
-  7    no server reached, or the connection was lost
-  8    timed out
-  9    not done, because it was not confirmed
-  10   a check failed: trees differ, a server is unhealthy, there is no leader
+  3    the znode does not exist
+  4    the znode already exists
+  5    the version does not match
+  6    permission denied, or authentication is required
+  7    no server could be reached, or the connection was lost
+  8    the command timed out
+  9    nothing was changed, because the action was not confirmed
+  10   a check failed (for example, subtrees differ, a server is unhealthy or there is no leader)
   11   the znode has children
-  12   the server runs without a quorum
-  13   the server serves and lags behind the leader
+  12   the server is running but has no quorum
+  13   the server is serving but lags behind the leader
   130  interrupted
   141  broken pipe
-lock and elect end with the exit code of their command.";
+The lock and elect commands return the exit code of the command that they run.";
 
 /// The result of a command or of one of its steps.
 pub type Result<T> = std::result::Result<T, Failure>;

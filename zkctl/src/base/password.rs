@@ -10,7 +10,8 @@ use super::{host, interrupt};
 /// Where the password comes from.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Password {
-    /// Take the password from the first line of this file (default: ask, or read standard input)
+    /// Read the password from the first line of this file (default: prompt for it, or read standard
+    /// input)
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<std::path::PathBuf>,
 }

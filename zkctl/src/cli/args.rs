@@ -17,7 +17,7 @@ use crate::session::conn::{SERVERS, Target};
 use crate::session::secure::{Secure, WITH_VALUE};
 use crate::tree::{copy, znode};
 
-/// The command line for ZooKeeper servers.
+/// Command-line client for zk-agent and ZooKeeper.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "zkctl", version, about, after_help = EXIT_CODES, max_term_width = 100)]
 pub struct Cli {
@@ -37,7 +37,7 @@ pub struct Line {
     /// Time limit for the command
     #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
     pub timeout: Option<f64>,
-    /// The admin port, for the commands that use it
+    /// The admin port address, for commands that use the admin API
     #[arg(long, value_name = "ADDRESS", global = true)]
     pub admin: Option<String>,
     #[command(subcommand)]
@@ -47,16 +47,16 @@ pub struct Line {
 /// Whose commands and output to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Those of zkctl.
+    /// zkctl's own commands and output.
     Zkctl,
-    /// Those of Apache's zkCli.sh, byte for byte.
+    /// The commands and output of ZooKeeper's zkCli.sh, byte for byte.
     Zkcli,
 }
 
 /// The global options.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Globals {
-    /// The servers: host:port,...; after the command, only the long form works
+    /// The servers to connect to, as host:port,... (use the long form after the command name)
     #[arg(
         short = 's',
         long = "servers",
@@ -66,7 +66,7 @@ pub struct Globals {
         value_name = "SERVERS"
     )]
     pub servers: String,
-    /// Use the servers and credentials of this context; see zkctl help context
+    /// Use the servers and credentials saved in this context (see zkctl help context)
     #[arg(long, value_name = "NAME", env = "ZKCTL_CONTEXT")]
     pub context: Option<String>,
     /// The admin port of the context, or else of `ZKCTL_ADMIN`.
@@ -75,23 +75,26 @@ pub struct Globals {
     /// Output format: table (default on a terminal), plain (default otherwise) or json
     #[arg(short = 'o', long, value_enum, global = true, hide_possible_values = true)]
     pub output: Option<Output>,
-    /// Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default
+    /// Time limit for the command, such as 5 (seconds), 500ms or 2m. For commands that process a
+    /// subtree, it applies to each request. For lock and elect, it limits the wait for the lock or
+    /// leadership. By default, lock, elect, watch and wait have no limit
     #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
     pub timeout: Option<f64>,
-    /// The admin port, for the commands that use it: host:port, a URL or a socket's path
+    /// The admin port address, for commands that use the admin API: host:port, a URL or a socket
+    /// path
     // clap does not read the variable, because health must ignore it.
     #[arg(long, value_name = "ADDRESS", global = true)]
     pub admin: Option<String>,
     /// The session timeout to request; a bare number means milliseconds
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = session_timeout)]
     pub session_timeout: i32,
-    /// An identity, such as digest:user:password; digest:@FILE reads user:password from a file,
-    /// which keeps it out of the process list
+    /// Authenticate with these credentials, such as digest:user:password. To keep the password out
+    /// of the process list, use digest:@FILE, which reads user:password from a file
     #[arg(long, value_name = "SCHEME:AUTH", env = "ZKCTL_AUTH", hide_env_values = true)]
     pub auth: Vec<String>,
     #[command(flatten)]
     pub secure: Secure,
-    /// zkcli: use the commands and output of Apache's zkCli.sh
+    /// Set this to zkcli to use the commands and output of ZooKeeper's zkCli.sh
     #[arg(
         long,
         value_enum,
@@ -188,12 +191,12 @@ pub enum Command {
     /// Create a znode
     #[command(aliases = ["mkdir", "touch"])]
     Create(create::Create),
-    /// Change the data of a znode in $VISUAL or $EDITOR
+    /// Edit the data of a znode in $VISUAL or $EDITOR
     Edit(edit::Edit),
-    /// Delete znodes; with -R also their descendants
+    /// Delete znodes, or entire subtrees with -R
     #[command(alias = "del")]
     Rm(rm::Rm),
-    /// Print the stat of a znode
+    /// Print the metadata (stat) of a znode
     #[command(alias = "exists")]
     Stat(stat::StatOf),
     /// Show and set ACLs
@@ -202,116 +205,116 @@ pub enum Command {
     /// Show and set quotas
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
-    /// Follow changes below a znode
+    /// Print changes to a znode and its descendants as they happen
     Watch(watch::Watch),
-    /// Wait until a znode exists, is gone or has given data; or for a quorum
+    /// Wait for a znode to exist, be deleted or contain given data, or wait for a quorum
     Wait(wait::Wait),
-    /// Run the writes of a file in one transaction
+    /// Run the operations in a file as one transaction
     Multi(multi::Multi),
-    /// Write a subtree as JSON lines
+    /// Export a subtree as JSON lines
     Export(export::Export),
-    /// Create the znodes of an export
+    /// Create znodes from an export file
     Import(import::Import),
-    /// List who changed a znode, or print it as it was
+    /// Show who changed a znode, or print its earlier contents
     History(history::History),
-    /// Bring deleted znodes back
+    /// Restore deleted znodes
     Undelete(undelete::Undelete),
-    /// Copy a subtree, also to other servers
+    /// Copy a subtree within an ensemble or to another ensemble
     Cp(copy::Copy),
-    /// Move a subtree, also to other servers
+    /// Move a subtree within an ensemble or to another ensemble
     Mv(copy::Copy),
-    /// Compare two subtrees, also of other servers
+    /// Compare two subtrees, which may be in different ensembles
     Diff(diff::Diff),
-    /// Add up the znodes and bytes of subtrees
+    /// Show the znode count and data size of each subtree
     Du(du::Du),
-    /// List connected sessions, or end one
+    /// List the connected sessions, or end a session
     Sessions(sessions::Sessions),
-    /// List ephemerals with their sessions
+    /// List ephemeral znodes and the sessions that own them
     Ephemerals(ephemerals::Ephemerals),
     /// Run a command while holding a lock, or show who holds it
     Lock(lock::Lock),
-    /// Run a command while being the elected leader
+    /// Join a leader election, and run a command once elected
     Elect(elect::Elect),
     /// Check the health of each server
     #[command(aliases = ["ping", "status"])]
     Health(health::Health),
-    /// Check that the ensemble keeps its quorum without a server
+    /// Check whether a server can be stopped without losing the quorum
     SafeToStop(safe_to_stop::SafeToStop),
     /// Set up, change and recover an ensemble
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Run an ensemble on this machine, to try things
+    /// Run a demo ensemble on this host
     #[command(subcommand)]
     Demo(demo::DemoCommand),
-    /// Migrate this machine's server from Apache ZooKeeper, or back
+    /// Migrate this host's server from ZooKeeper, or roll the migration back
     #[command(subcommand)]
     Migrate(migrate::MigrateCommand),
     /// Create and check TLS certificates, and enable TLS
     #[command(subcommand)]
     Tls(tls::TlsCommand),
-    /// Add and remove the users and administrators of this machine's server
+    /// Manage the users and administrators of this host's server
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Print the id of a password, for digest ACLs and superDigest
+    /// Print the digest identity for a user and password, for ACLs and superDigest
     Digest(digest::Digest),
     /// List the members of the ensemble
     Members,
-    /// Change the members of the ensemble
+    /// Change the membership with ZooKeeper's reconfig operation
     Reconfig(reconfig::Reconfig),
-    /// Print the configuration of the ensemble
+    /// Print the ensemble's dynamic configuration
     Config(config::Config),
-    /// Show the load of the servers, busy paths, subtrees, clients and hosts, or slow requests
+    /// Show server load, slow requests, or the busiest paths, subtrees, clients or hosts
     Top(top::Top),
-    /// Browse the tree, the sessions and the ensemble on a full screen
+    /// Browse znodes, sessions and servers in a full-screen terminal interface
     Ui(ui::Ui),
     /// Show or change the log level of running servers
     LogLevel(log_level::LogLevel),
-    /// Collect what a report of a problem needs
+    /// Collect diagnostics for a bug report
     #[command(subcommand)]
     Debug(debug::DebugCommand),
-    /// Save all data of a running server or ensemble into a file
+    /// Back up a running server or ensemble to a file
     Backup(backup::Backup),
-    /// Replace all data of a standalone server by a backup
+    /// Replace all data on a standalone server with a backup
     Restore(restore::Restore),
     /// Measure throughput and latency
     Bench(bench::Bench),
-    /// Send a four-letter word
+    /// Send a four-letter word, such as mntr, to the servers
     Word(word::Word),
-    /// Print the servers' statistics: word srvr
+    /// Print server statistics, using the four-letter word srvr
     #[command(alias = "info")]
     Srvr,
     /// Wait until the server has caught up with the leader
     Sync(stat::StatOf),
     /// Print the identities of the session
     Whoami,
-    /// Keep the servers and credentials of ensembles under names
+    /// Manage contexts, which are named sets of servers and credentials
     #[command(subcommand)]
     Context(context::ContextCommand),
     /// Print the version
     Version,
-    /// Print completions for a shell
+    /// Print a shell completion script
     Completions(Completions),
     /// Print the man page
     Man,
     /// Start the interactive shell
     Shell,
-    /// Delete a znode without children
+    /// Delete a znode that has no children
     Delete(rm::Delete),
     /// Delete a znode and its descendants, without confirmation
     Deleteall(stat::StatOf),
-    /// Print the ACL of a znode: acl get
+    /// Print the ACL of a znode (same as acl get)
     #[command(name = "getAcl")]
     GetAcl(acl::GetAcl),
-    /// Set the ACL of a znode: acl set
+    /// Set the ACL of a znode (same as acl set)
     #[command(name = "setAcl")]
     SetAcl(acl::SetAcl),
-    /// Limit a subtree: quota set
+    /// Set a quota on a subtree (same as quota set)
     Setquota(quota::SetQuota),
-    /// Print limits and usage: quota list
+    /// Print quotas and current usage (same as quota list)
     Listquota(quota::ListQuota),
-    /// Remove limits: quota del
+    /// Remove quota limits from a subtree (same as quota del)
     Delquota(quota::DelQuota),
-    /// List this session's ephemerals
+    /// List this session's ephemeral znodes
     #[command(name = "getEphemerals")]
     GetEphemerals(OptionalPath),
     /// Print the number of descendants of a znode
@@ -322,22 +325,22 @@ pub enum Command {
     /// Set a persistent watch; the shell prints its events
     #[command(name = "addWatch")]
     AddWatch(watch::AddWatch),
-    /// Remove watches of the session
+    /// Remove this session's watches from a znode
     Removewatches(watch::RemoveWatches),
-    /// Close the session; the next command of the shell opens a new one
+    /// Close the session; the next shell command opens a new one
     Close,
-    /// Connect to other servers (shell)
+    /// Connect to other servers (shell only)
     Connect(Connect),
-    /// Change the working znode, where relative paths start (shell)
+    /// Change the working znode, which is the base for relative paths (shell only)
     Cd(OptionalPath),
-    /// Print the working znode (shell)
+    /// Print the working znode (shell only)
     Pwd,
-    /// Run the commands of a file, up to the first one that fails (shell)
+    /// Run the commands in a file, stopping at the first failure (shell only)
     #[command(alias = "run")]
     Source(Script),
-    /// Repeat a command from the history (shell)
+    /// Repeat a command from the history (shell only)
     Redo(Redo),
-    /// Turn the printing of watch events on or off (shell)
+    /// Turn the printing of watch events on or off (shell only)
     Printwatches(Switch),
     /// Leave the shell
     #[command(alias = "exit")]
@@ -347,7 +350,7 @@ pub enum Command {
 /// Prints completions for a shell.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Completions {
-    /// bash, zsh, fish, elvish or powershell
+    /// The shell to generate completions for
     #[arg(value_enum)]
     pub shell: clap_complete::Shell,
 }
@@ -363,7 +366,7 @@ pub struct OptionalPath {
 /// Where to connect.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Connect {
-    /// host:port,... (default: the current servers)
+    /// The servers to connect to, as host:port,... (default: the current servers)
     pub servers: Option<String>,
 }
 
@@ -377,14 +380,14 @@ pub struct Script {
 /// A line of the history.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Redo {
-    /// Its number in the history
+    /// The number of the command in the history
     pub number: usize,
 }
 
 /// On or off.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Switch {
-    /// on or off; omit it to print the current setting
+    /// The new setting; omit it to print the current one
     #[arg(value_parser = ["on", "off"])]
     pub to: Option<String>,
 }

@@ -11,9 +11,9 @@ pub const GROUPS: [(&str, &str); 8] = [
     ("Subtrees", "ls tree find du export import cp mv diff ephemerals"),
     ("Changes and coordination", "history undelete watch wait lock elect"),
     ("Checking servers", "health top sessions members config srvr word sync safe-to-stop"),
-    ("Finding causes", "log-level debug bench"),
+    ("Troubleshooting", "log-level debug bench"),
     ("Setting up servers", "demo cluster reconfig tls user digest migrate backup restore"),
-    ("zkctl", "shell ui context completions man version"),
+    ("General", "shell ui context completions man version"),
     ("In the shell", "cd pwd connect source quit"),
 ];
 
@@ -32,7 +32,7 @@ pub fn grouped(table: Command, usage: &'static str) -> Command {
         text.push('\n');
     }
     let is_grouped = |name: &str| GROUPS.iter().any(|(_, all)| all.split(' ').any(|n| n == name));
-    let mut line = "Names of zkCli.sh:".to_owned();
+    let mut line = "zkCli.sh commands:".to_owned();
     for name in table.get_subcommands().map(Command::get_name).filter(|name| !is_grouped(name)) {
         if line.len() + 1 + name.len() > COLUMNS {
             text.push_str(&format!("{line}\n"));
@@ -42,7 +42,7 @@ pub fn grouped(table: Command, usage: &'static str) -> Command {
     }
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{text}{line}\n\n\
-         help COMMAND explains a command.\n\n{{all-args}}{{after-help}}"
+         Use help COMMAND for details about a command.\n\n{{all-args}}{{after-help}}"
     );
     table.override_usage(usage).help_template(template).mut_subcommands(|it| it.hide(true))
 }

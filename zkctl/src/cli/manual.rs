@@ -38,19 +38,27 @@ pub fn page() -> Result<Vec<u8>> {
         out.push(b'\n');
     }
     out.extend_from_slice(
-        b".fi\n.SH ENVIRONMENT\n.TP\n\\fBZKCTL_SERVERS\\fR\nThe servers, when \\fB\\-s\\fR is not given.\n\
-          .TP\n\\fBZKCTL_CONTEXT\\fR\nThe context, when neither \\fB\\-\\-context\\fR nor \\fB\\-s\\fR is given.\n\
-          .TP\n\\fBZKCTL_CONFIG\\fR\nThe file of contexts.\n\
-          .TP\n\\fBNO_COLOR\\fR\nUnless empty, switches colours off.\n\
-          .TP\n\\fBVISUAL\\fR, \\fBEDITOR\\fR\nThe editor of \\fBedit\\fR; vi without both.\n\
-          .TP\n\\fBZKCTL_AUTH\\fR\nAn identity, when \\fB\\-\\-auth\\fR is not given.\n\
-          .TP\n\\fBZKCTL_ADMIN\\fR\nThe admin port, when \\fB\\-\\-admin\\fR is not given; health ignores it.\n\
-          Without both: /run/zk\\-agent/admin.sock for the service of this host, else port 8080 of the servers.\n\
+        b".fi\n.SH ENVIRONMENT\n.TP\n\\fBZKCTL_SERVERS\\fR\n\
+          The servers to connect to if \\fB\\-s\\fR is not given.\n\
+          .TP\n\\fBZKCTL_CONTEXT\\fR\n\
+          The context to use if neither \\fB\\-\\-context\\fR nor \\fB\\-s\\fR is given.\n\
+          .TP\n\\fBZKCTL_CONFIG\\fR\nThe path of the contexts file.\n\
+          .TP\n\\fBNO_COLOR\\fR\nAny non-empty value turns off colored output.\n\
+          .TP\n\\fBVISUAL\\fR, \\fBEDITOR\\fR\n\
+          The editor for the \\fBedit\\fR command. If neither is set, vi is used.\n\
+          .TP\n\\fBZKCTL_AUTH\\fR\nThe credentials to use if \\fB\\-\\-auth\\fR is not given.\n\
+          .TP\n\\fBZKCTL_ADMIN\\fR\n\
+          The admin port address to use if \\fB\\-\\-admin\\fR is not given.\n\
+          The \\fBhealth\\fR command ignores this variable.\n\
+          By default, zkctl uses /run/zk\\-agent/admin.sock for the local service,\n\
+          and port 8080 for other servers.\n\
           .TP\n\\fBZKCTL_TLS\\fR, \\fBZKCTL_CA\\fR, \\fBZKCTL_USER\\fR and others\n\
-          Each option for TLS and SASL has a variable of its name.\n\
+          Each TLS and SASL option has a matching environment variable.\n\
           .SH FILES\n.TP\n\\fB~/.config/zkctl/contexts\\fR\n\
-          The contexts: a line [NAME], then lines such as servers = host:port for its global options.\n\
-          .TP\n\\fB~/.zkctl_history\\fR\nThe history of the shell, readable only by its owner.\n",
+          The contexts file. Each context starts with a [NAME] line, followed by global options\n\
+          such as servers = host:port.\n\
+          .TP\n\\fB~/.zkctl_history\\fR\n\
+          The shell's command history, which only its owner can read.\n",
     );
     Ok(out)
 }
@@ -154,7 +162,7 @@ mod tests {
         let (mut table, mut text) = (Cli::command(), String::new());
         table.build();
         for (heading, names) in GROUPS {
-            text += &format!("\n| {heading} | |\n|---|---|\n");
+            text += &format!("\n| {heading} | Description |\n|---|---|\n");
             text.extend(
                 names.split(' ').map(|name| rows(table.find_subcommand(name).unwrap(), "")),
             );
@@ -163,6 +171,6 @@ mod tests {
         let codes = EXIT_CODES.lines().filter_map(|line| line.strip_prefix("  ")?.split_once(' '));
         let codes: String =
             codes.map(|(code, text)| format!("| {code} | {} |\n", text.trim())).collect();
-        generate("ZKCTL", "exit codes", &format!("| exit code | meaning |\n|---|---|\n{codes}"));
+        generate("ZKCTL", "exit codes", &format!("| Exit code | Meaning |\n|---|---|\n{codes}"));
     }
 }

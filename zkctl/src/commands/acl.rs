@@ -26,7 +26,7 @@ pub struct GetAcl {
     /// Include all descendants
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
-    /// Print the stat too
+    /// Also print the metadata (stat)
     #[arg(short = 's', long, conflicts_with = "recursive")]
     pub stat: bool,
 }
@@ -36,15 +36,15 @@ pub struct GetAcl {
 pub struct SetAcl {
     /// The znode
     pub path: String,
-    /// scheme:id:perms,... where perms are letters of c, d, r, w and a
+    /// The new ACL, as scheme:id:perms,... where perms is any combination of c, d, r, w and a
     pub acl: String,
     /// Include all descendants
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
-    /// Only change it if the ACL still has this version
+    /// Change the ACL only if it still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = crate::tree::znode::version)]
     pub version: i32,
-    /// Print the stat
+    /// Print the updated metadata (stat)
     #[arg(short = 's', long, conflicts_with = "recursive")]
     pub stat: bool,
 }
@@ -52,9 +52,9 @@ pub struct SetAcl {
 /// Adds an identity to the session; useful in the shell.
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddAuth {
-    /// digest, or another scheme of the server
+    /// The authentication scheme, such as digest
     pub scheme: String,
-    /// For digest: user:password
+    /// The credentials, which are user:password for the digest scheme
     #[arg(default_value = "")]
     pub auth: String,
 }

@@ -15,7 +15,7 @@ pub struct Config {
     /// Print only the version and the client addresses
     #[arg(short = 'c', long)]
     pub clients: bool,
-    /// Print the stat too
+    /// Also print the metadata (stat)
     #[arg(short = 's', long)]
     pub stat: bool,
 }

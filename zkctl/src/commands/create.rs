@@ -21,22 +21,24 @@ pub struct Create {
     /// ACL of the new znode, as scheme:id:perms,... (default: open to everyone)
     #[arg(value_name = "ACL")]
     pub acl_word: Option<String>,
-    /// The ACL as an option, for a znode without data
+    /// The ACL of the new znode. Use this form if you give no DATA argument
     #[arg(long, value_name = "ACL", conflicts_with = "acl_word")]
     pub acl: Option<String>,
-    /// Ephemeral: deleted when the session ends; outside the shell, when this command ends
+    /// Create an ephemeral znode, which is deleted when the session ends. Outside the shell, the
+    /// session ends as soon as this command exits
     #[arg(short = 'e', long)]
     pub ephemeral: bool,
-    /// Sequential: append a counter to the name
+    /// Append a sequence number to the name
     #[arg(short = 's', long)]
     pub sequential: bool,
-    /// Container: deleted after its last child is deleted
+    /// Create a container znode, which is deleted after its last child is deleted
     #[arg(short = 'c', long, conflicts_with_all = ["ephemeral", "sequential"])]
     pub container: bool,
-    /// Deleted after this time without a change, if it has no children (5s; 5000 means ms)
+    /// Delete the znode once it has no children and has been unchanged for this long, such as 5s. A
+    /// bare number means milliseconds
     #[arg(short = 't', long, value_name = "TIME", value_parser = duration::millis, conflicts_with_all = ["ephemeral", "container"])]
     pub ttl: Option<i64>,
-    /// Create missing parents, persistent and without data
+    /// Create missing parents as empty persistent znodes
     #[arg(short = 'p', long)]
     pub parents: bool,
 }

@@ -31,15 +31,17 @@ const TLS: &str = "tls";
 /// Starts, stops and shows an ensemble on this machine.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DemoCommand {
-    /// Start the servers, and wait until they serve
+    /// Start the demo servers, and wait until they are ready
     Up(Up),
-    /// Stop the servers
+    /// Stop the demo servers
     Down(Down),
-    /// Show the state of the servers
+    /// Show the state of the demo servers
     Status(DemoDir),
-    /// Print the variables that point zkctl at the demo: eval "$(zkctl demo env)"
+    /// Print the environment variables that point zkctl at the demo; use it as eval "$(zkctl demo
+    /// env)"
     Env(DemoDir),
-    /// Kill a server as a crash would, and wait for the next leader; up starts it again
+    /// Kill a server to simulate a crash, and wait until the ensemble has a leader; demo up
+    /// restarts the server
     Kill(Kill),
 }
 
@@ -56,13 +58,13 @@ pub struct DemoDir {
 pub struct Up {
     #[command(flatten)]
     pub dir: DemoDir,
-    /// Number of servers of a new demo (default: 3)
+    /// The number of servers in a new demo (default: 3)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub servers: Option<u16>,
-    /// Give a new demo certificates: TLS between the servers, and on a second port for clients
+    /// Set up a new demo with TLS, both between the servers and on a second client port
     #[arg(long)]
     pub tls: bool,
-    /// First client port of a new demo; ports that are taken are replaced by free ones
+    /// The first client port of a new demo. If a port is in use, a free one is chosen instead
     #[arg(long, value_name = "PORT", default_value_t = 2181)]
     pub port: u16,
 }
@@ -80,7 +82,7 @@ pub struct Down {
 /// Kills a server of a demo.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Kill {
-    /// leader, follower, or a server's id
+    /// The server to kill: leader, follower or a server ID
     pub server: String,
     #[command(flatten)]
     pub dir: DemoDir,

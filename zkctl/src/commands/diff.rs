@@ -19,7 +19,7 @@ pub struct Diff {
     /// Compare ACLs too
     #[arg(long)]
     pub acl: bool,
-    /// Include ephemerals
+    /// Include ephemeral znodes
     #[arg(long)]
     pub ephemerals: bool,
 }

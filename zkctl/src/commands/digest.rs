@@ -11,7 +11,7 @@ use crate::session::context::Context;
 /// Prints NAME:HASH, with the servers' default algorithm, SHA-1.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Digest {
-    /// The user
+    /// The user name
     #[arg(value_parser = user_name)]
     pub name: String,
     #[command(flatten)]

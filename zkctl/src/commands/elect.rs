@@ -14,15 +14,15 @@ const CANDIDATES_MAX: usize = 1000;
 /// Runs a command while leading; ends with its exit code.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Elect {
-    /// The znode of the election; it is created when it is missing
+    /// The election znode, which is created if it does not exist
     pub path: String,
     /// The value that identifies this leader (default: HOST:PID)
     #[arg(long, value_name = "TEXT")]
     pub value: Option<String>,
-    /// Print the current leader and do not take part
+    /// Print the current leader without joining the election
     #[arg(long, conflicts_with = "command")]
     pub who: bool,
-    /// The command, run with ZKCTL_ELECTION and ZKCTL_TOKEN set
+    /// The command to run. ZKCTL_ELECTION and ZKCTL_TOKEN are set in its environment
     #[arg(last = true, required_unless_present = "who")]
     pub command: Vec<String>,
 }

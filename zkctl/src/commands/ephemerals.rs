@@ -14,7 +14,7 @@ pub struct Ephemerals {
     /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
-    /// Only those of this session (0x...)
+    /// List only the znodes that this session owns (0x...)
     #[arg(long, value_name = "ID")]
     pub session: Option<String>,
 }

@@ -17,13 +17,13 @@ use crate::tree::subtree::{at, check_acl, read, to_json};
 pub struct Export {
     /// The root of the subtree
     pub path: String,
-    /// Write to this file, which must not exist (default or -: standard output)
+    /// The file to create, or - for standard output (the default). The file must not exist yet
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<String>,
-    /// Leave out ACLs
+    /// Omit ACLs
     #[arg(long)]
     pub no_acl: bool,
-    /// Include ephemerals
+    /// Include ephemeral znodes
     #[arg(long)]
     pub ephemerals: bool,
 }

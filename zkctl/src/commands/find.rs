@@ -15,19 +15,19 @@ pub struct Find {
     /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
-    /// The name, with * for any characters and ? for one
+    /// Match names against this pattern, where * matches any text and ? matches one character
     #[arg(short = 'n', long, value_name = "PATTERN")]
     pub name: Option<String>,
-    /// The data contains this text
+    /// Match znodes whose data contains this text
     #[arg(long, value_name = "TEXT")]
     pub data: Option<String>,
-    /// persistent or ephemeral
+    /// Match znodes of this kind
     #[arg(short = 'k', long, value_name = "KIND", value_parser = ["persistent", "ephemeral"])]
     pub kind: Option<String>,
-    /// The data has at least this many bytes
+    /// Match znodes with at least this many bytes of data
     #[arg(long, value_name = "BYTES")]
     pub bytes: Option<i32>,
-    /// The znode has at least N children
+    /// Match znodes with at least N children
     #[arg(long, value_name = "N")]
     pub children: Option<i32>,
     /// Search at most this many levels

@@ -23,7 +23,7 @@ pub struct Get {
     /// How to show the data
     #[arg(long = "as", value_enum, default_value_t, value_name = "FORM")]
     pub show: Show,
-    /// Print the stat too
+    /// Also print the metadata (stat)
     #[arg(short = 's', long)]
     pub stat: bool,
     /// Print the data again after each change, until Ctrl-C or --timeout

@@ -25,7 +25,7 @@ const PIPE_BYTES_MAX: u64 = 4 << 30;
 /// Creates the znodes of an export.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Import {
-    /// The file (default or -: standard input)
+    /// The export file, or - for standard input
     #[arg(default_value = "-")]
     pub file: String,
     /// Use this path for the root of the imported subtree

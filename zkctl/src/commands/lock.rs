@@ -20,15 +20,16 @@ const OWNER_BYTES_MAX: usize = 200;
 /// Runs a command while holding a lock; ends with its exit code.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Lock {
-    /// The znode of the lock; it is created when it is missing
+    /// The lock znode, which is created if it does not exist
     pub path: String,
-    /// Fail at once if another session holds the lock
+    /// Fail immediately if another session holds the lock
     #[arg(long)]
     pub try_once: bool,
-    /// Print who holds the lock and who waits, also for those of Curator and kazoo
+    /// Print who holds the lock and who is waiting for it. This also works for Curator and kazoo
+    /// locks
     #[arg(long, conflicts_with_all = ["command", "try_once"])]
     pub who: bool,
-    /// The command, run with ZKCTL_LOCK and ZKCTL_TOKEN set
+    /// The command to run. ZKCTL_LOCK and ZKCTL_TOKEN are set in its environment
     #[arg(last = true, required_unless_present = "who")]
     pub command: Vec<String>,
 }

@@ -24,7 +24,7 @@ pub struct Ls {
     /// Show kind, size, version, child count and modification time
     #[arg(short = 'l', long)]
     pub long: bool,
-    /// Print the stat of the znode too
+    /// Also print the znode's own metadata (stat)
     #[arg(short = 's', long)]
     pub stat: bool,
 }

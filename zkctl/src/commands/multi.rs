@@ -24,7 +24,7 @@ use crate::tree::znode::read_file;
 /// Runs the operations of a file, all or none.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Multi {
-    /// The file (default or -: standard input)
+    /// A file with one operation per line, or - for standard input
     #[arg(default_value = "-")]
     pub file: String,
 }

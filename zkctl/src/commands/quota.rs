@@ -105,11 +105,11 @@ impl std::fmt::Display for Quota {
 /// Shows and sets quotas.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum QuotaCommand {
-    /// Limit a subtree
+    /// Set a quota on a subtree
     Set(SetQuota),
-    /// Print limits and usage of one subtree, or of all subtrees with a quota
+    /// Print the quota and usage of one subtree, or of all subtrees that have a quota
     List(ListQuota),
-    /// Remove limits of a subtree
+    /// Remove quota limits from a subtree
     Del(DelQuota),
 }
 
@@ -119,13 +119,13 @@ pub struct SetQuota {
     /// Soft limit on the number of znodes, including the root; exceeding it is only logged
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub count: Option<i32>,
-    /// Soft limit on the bytes of data; exceeding it is only logged
+    /// Soft limit on the total data size; exceeding it is only logged
     #[arg(short = 'b', long, value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
     pub bytes: Option<i64>,
-    /// Hard limit on the number of znodes; needs enforceQuota=true on the server
+    /// Hard limit on the number of znodes; requires enforceQuota=true on the server
     #[arg(short = 'N', long = "hard-count", value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub count_hard: Option<i32>,
-    /// Hard limit on the bytes of data; needs enforceQuota=true on the server
+    /// Hard limit on the total data size; requires enforceQuota=true on the server
     #[arg(short = 'B', long = "hard-bytes", value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
     pub bytes_hard: Option<i64>,
     /// The root of the subtree
@@ -142,16 +142,16 @@ pub struct ListQuota {
 /// Removes limits; all of them when none is named.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DelQuota {
-    /// The soft limit of znodes
+    /// Remove the soft limit on the number of znodes
     #[arg(short = 'n', long)]
     pub count: bool,
-    /// The soft limit of bytes
+    /// Remove the soft limit on the data size
     #[arg(short = 'b', long)]
     pub bytes: bool,
-    /// The hard limit of znodes
+    /// Remove the hard limit on the number of znodes
     #[arg(short = 'N', long = "hard-count")]
     pub count_hard: bool,
-    /// The hard limit of bytes
+    /// Remove the hard limit on the data size
     #[arg(short = 'B', long = "hard-bytes")]
     pub bytes_hard: bool,
     /// The root of the subtree

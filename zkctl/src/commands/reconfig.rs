@@ -14,19 +14,19 @@ pub struct Reconfig {
     /// Servers to add or change: N=host:port:port:role;port,...
     #[arg(long, value_name = "SERVERS")]
     pub add: Option<String>,
-    /// Ids of servers to remove
+    /// The IDs of the servers to remove
     #[arg(long, value_name = "IDS")]
     pub remove: Option<String>,
-    /// The whole new membership: server.N=..., separated by commas
+    /// The complete new membership, as comma-separated server.N=... entries
     #[arg(long, value_name = "SERVERS", conflicts_with_all = ["add", "remove", "file"])]
     pub members: Option<String>,
-    /// Read the whole new membership from a file
+    /// Read the complete new membership from a file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["add", "remove"])]
     pub file: Option<String>,
-    /// Only if the configuration has this version (hex)
+    /// Apply the change only if the configuration still has this version (hexadecimal)
     #[arg(short = 'v', long, value_name = "VERSION")]
     pub version: Option<String>,
-    /// Print the stat too
+    /// Also print the metadata (stat)
     #[arg(short = 's', long)]
     pub stat: bool,
 }

@@ -18,7 +18,8 @@ use crate::session::context::Context;
 /// Replaces all data of a standalone server by a backup.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Restore {
-    /// A file of zkctl backup, a folder of zk-agent backup, a snapshot of Apache's server, or - for standard input
+    /// The backup to restore: a file from zkctl backup, a directory from zk-agent backup, a
+    /// ZooKeeper snapshot, or - for standard input
     pub file: PathBuf,
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]

@@ -23,16 +23,16 @@ pub struct Rm {
     /// Also delete all descendants
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
-    /// Only delete it if it still has this version
+    /// Delete the znode only if it still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version, conflicts_with = "recursive")]
     pub version: i32,
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Ask for confirmation above N znodes
+    /// Ask for confirmation before deleting more than N znodes
     #[arg(long, default_value_t = REMOVE_LIMIT, value_name = "N")]
     pub limit: usize,
-    /// Print what would be deleted, and delete nothing
+    /// Print what would be deleted, without deleting anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
 }
@@ -42,7 +42,7 @@ pub struct Rm {
 pub struct Delete {
     /// The znode
     pub path: String,
-    /// Only delete it if it still has this version
+    /// Delete the znode only if it still has this version
     #[arg(short = 'v', default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version)]
     pub version: i32,
 }

@@ -25,10 +25,11 @@ const FIELDS: [(&str, &str, &str); 6] = [
 /// Lists the sessions that are connected to the servers of -s.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Sessions {
-    /// Ask all members of the ensemble
+    /// List the sessions on all members of the ensemble
     #[arg(short = 'a', long)]
     pub all: bool,
-    /// End this session instead, through the admin port of any member; its ephemerals and locks go
+    /// End this session, which deletes its ephemeral znodes and releases its locks. This works
+    /// through the admin port of any member
     #[arg(long, value_name = "SESSION", conflicts_with = "all")]
     pub end: Option<String>,
 }

@@ -15,13 +15,13 @@ pub struct Set {
     pub path: String,
     #[command(flatten)]
     pub data: Data,
-    /// Only change it if it still has this version
+    /// Change the znode only if it still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version)]
     pub version: i32,
     /// Create the znode and its parents if they are missing
     #[arg(short = 'p', long, conflicts_with = "version")]
     pub parents: bool,
-    /// Print the stat
+    /// Print the updated metadata (stat)
     #[arg(short = 's', long)]
     pub stat: bool,
 }

@@ -29,17 +29,19 @@ const NAMED_MAX: usize = 5;
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
-The past is read from the server's files, so run this on a member, with sudo. Ephemerals do not return.")]
+The history is read from the server's files, so run this command with sudo on a member.
+Ephemeral znodes are not restored.")]
 pub struct Undelete {
     /// The root of the subtree
     pub path: String,
-    /// Go back to this moment (default: the start of the newest run of deletions by one session)
+    /// Restore the state just before this moment (default: the start of the most recent series of
+    /// deletions by one session)
     #[arg(long, value_name = "MOMENT")]
     pub before: Option<String>,
-    /// Also give existing znodes their old data and ACLs
+    /// Also restore the earlier data and ACLs of znodes that still exist
     #[arg(long)]
     pub overwrite: bool,
-    /// Print what would be written, and write nothing
+    /// Print what would be restored, without changing anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
     /// Do not ask for confirmation

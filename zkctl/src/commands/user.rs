@@ -24,9 +24,9 @@ const USERS: &str = "sasl.users";
 /// Changes the users of this host's server.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum UserCommand {
-    /// Add a user, or give one a new password; run it on each member
+    /// Add a user or change a user's password; run this on each member
     Add(Add),
-    /// Remove a user; run it on each member
+    /// Remove a user; run this on each member
     Remove(User),
     /// List the users of this host's server
     List(Conf),
@@ -35,7 +35,7 @@ pub enum UserCommand {
 /// The server's settings.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Conf {
-    /// The server's settings; several files for several servers on this host
+    /// The server's configuration file. If this host runs several servers, give one file for each
     #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED, num_args = 1..)]
     pub conf: Vec<PathBuf>,
 }
@@ -43,7 +43,7 @@ pub struct Conf {
 /// A user of a server.
 #[derive(Clone, Debug, clap::Args)]
 pub struct User {
-    /// The user; its id in ACLs is sasl:NAME
+    /// The user name. Its identity in ACLs is sasl:NAME
     #[arg(value_parser = user_name)]
     pub name: String,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub struct User {
 pub struct Add {
     #[command(flatten)]
     pub user: User,
-    /// Make it an administrator, whom no ACL restricts
+    /// Make the user an administrator, who bypasses all ACLs
     #[arg(long = "super")]
     pub is_super: bool,
     #[command(flatten)]

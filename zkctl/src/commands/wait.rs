@@ -11,13 +11,13 @@ pub struct Wait {
     /// The znode
     #[arg(required_unless_present_any = ["quorum", "synced"])]
     pub path: Option<String>,
-    /// Instead of a znode: wait until the servers of -s serve in a quorum
+    /// Wait until the servers given by -s are serving as part of a quorum
     #[arg(long, conflicts_with_all = ["path", "gone", "data", "children"])]
     pub quorum: bool,
-    /// Instead of a znode: wait until the servers of -s have caught up with the leader
+    /// Wait until the servers given by -s have caught up with the leader
     #[arg(long, conflicts_with_all = ["path", "gone", "data", "children"])]
     pub synced: bool,
-    /// Wait until the znode is gone
+    /// Wait until the znode no longer exists
     #[arg(long, conflicts_with_all = ["data", "children"])]
     pub gone: bool,
     /// Wait until the znode has this data

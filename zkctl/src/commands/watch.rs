@@ -19,9 +19,9 @@ pub const SLICE: Duration = Duration::from_millis(200);
 /// Follows changes below a znode, line by line, until interrupted.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Watch {
-    /// The znode; it need not exist yet
+    /// The znode, which does not have to exist yet
     pub path: String,
-    /// Watch only the znode and its list of children, not all descendants
+    /// Watch only the znode and its child list, instead of all descendants
     #[arg(short = '1', long)]
     pub one: bool,
     /// Exit after N changes
@@ -40,7 +40,7 @@ pub struct Watch {
 pub struct AddWatch {
     /// The znode
     pub path: String,
-    /// PERSISTENT or PERSISTENT_RECURSIVE
+    /// The watch mode
     #[arg(short = 'm', long, default_value = "PERSISTENT_RECURSIVE", ignore_case = true,
         value_parser = ["PERSISTENT", "PERSISTENT_RECURSIVE"])]
     pub mode: String,
@@ -51,19 +51,19 @@ pub struct AddWatch {
 pub struct RemoveWatches {
     /// The znode
     pub path: String,
-    /// Child watches
+    /// Remove child watches
     #[arg(short = 'c', group = "which")]
     pub children: bool,
-    /// Data watches
+    /// Remove data watches
     #[arg(short = 'd', group = "which")]
     pub data: bool,
-    /// Persistent watches
+    /// Remove persistent watches
     #[arg(short = 'p', group = "which")]
     pub persistent: bool,
-    /// Persistent recursive watches
+    /// Remove persistent recursive watches
     #[arg(short = 'r', group = "which")]
     pub recursive: bool,
-    /// All watches
+    /// Remove all watches
     #[arg(short = 'a', group = "which")]
     pub all: bool,
 }

@@ -10,7 +10,7 @@ use crate::session::four_letter::{Answer, WORDS, ask, fields, remedy};
 /// Sends a four-letter word and prints the answer.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Word {
-    /// srvr, mntr, conf, cons, ruok...
+    /// The four-letter word, such as srvr, mntr, conf, cons or ruok
     pub word: String,
 }
 

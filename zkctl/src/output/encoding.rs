@@ -11,18 +11,19 @@ use crate::base::failure::Failure;
 /// How data is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Show {
-    /// Into a file or pipe the exact bytes; on a terminal text as it is, other data as a hex dump.
+    /// The exact bytes for a file or pipe. A terminal shows text as is, and binary data as a hex
+    /// dump.
     #[default]
     Auto,
-    /// As text with a newline; invalid UTF-8 becomes U+FFFD.
+    /// Text followed by a newline. Invalid UTF-8 is replaced with U+FFFD.
     Text,
-    /// The bytes and nothing else, without a newline.
+    /// The exact bytes, without a trailing newline.
     Raw,
     /// A hex dump.
     Hex,
     /// Base64.
     Base64,
-    /// As indented JSON; an error if the data is not JSON.
+    /// Indented JSON. The command fails if the data is not valid JSON.
     Json,
 }
 

@@ -21,9 +21,9 @@ const BURST_BYTES: usize = 16 << 10;
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Output {
-    /// Aligned columns with headings, for people.
+    /// Human-readable columns with headings.
     Table,
-    /// JSON; for watch and export one object per line.
+    /// JSON. The watch and export commands print one object per line.
     Json,
     /// Tab-separated fields, one record per line, for scripts.
     Plain,

@@ -25,7 +25,7 @@ static SECURITY: OnceLock<Security> = OnceLock::new();
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Security")]
 pub struct Secure {
-    /// Use TLS; without --ca the system's CAs are trusted
+    /// Use TLS, and trust the system's CAs unless --ca is given
     #[arg(long, env = "ZKCTL_TLS", value_parser = FalseyValueParser::new())]
     pub tls: bool,
     /// Use TLS, and trust the CAs in this file (PEM, PKCS#12 or JKS)
@@ -46,24 +46,24 @@ pub struct Secure {
     /// Accept any host name in a server's certificate, not only the one in --servers
     #[arg(long, env = "ZKCTL_ANY_NAME", value_parser = FalseyValueParser::new())]
     pub any_name: bool,
-    /// With --password-file, authenticate by SASL (DIGEST-MD5); NAME:PASSWORD is short for --auth
-    /// digest:NAME:PASSWORD
+    /// Authenticate as this user with SASL (DIGEST-MD5), using --password-file. The form
+    /// NAME:PASSWORD is instead shorthand for --auth digest:NAME:PASSWORD
     #[arg(long, value_name = "NAME", env = "ZKCTL_USER", hide_env_values = true)]
     pub user: Option<String>,
     /// Read the user's password from this file
     #[arg(long, value_name = "FILE", env = "ZKCTL_PASSWORD_FILE")]
     pub password_file: Option<PathBuf>,
-    /// Authenticate by SASL with Kerberos
+    /// Authenticate with Kerberos (SASL)
     #[arg(long, env = "ZKCTL_KERBEROS", conflicts_with = "user",
         value_parser = FalseyValueParser::new())]
     pub kerberos: bool,
     /// The Kerberos keytab (default: the tickets from kinit)
     #[arg(long, value_name = "FILE", env = "ZKCTL_KEYTAB")]
     pub keytab: Option<PathBuf>,
-    /// The client's principal (default: the first one in the keytab or the tickets)
+    /// The client principal (default: the first principal in the keytab or ticket cache)
     #[arg(long, value_name = "NAME", env = "ZKCTL_PRINCIPAL")]
     pub principal: Option<String>,
-    /// The name of the servers' service in Kerberos
+    /// The Kerberos service name of the servers
     #[arg(long, value_name = "NAME", env = "ZKCTL_SERVICE", default_value = "zookeeper")]
     pub service: String,
     /// What zkCli.sh's own settings ask for; the options above win.

@@ -25,10 +25,10 @@ pub struct CopyOptions {
     /// Leave existing znodes unchanged
     #[arg(long)]
     pub skip: bool,
-    /// Do not copy ACLs: new znodes are open to everyone
+    /// Do not copy ACLs, which leaves the new znodes open to everyone
     #[arg(long)]
     pub no_acl: bool,
-    /// Give new znodes the data versions of the source, not 0
+    /// Preserve the data versions of the source, instead of starting new znodes at version 0
     #[arg(long)]
     pub exact: bool,
 }
@@ -36,9 +36,9 @@ pub struct CopyOptions {
 /// Copies a subtree.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Copy {
-    /// The root of the subtree
+    /// The root of the source subtree
     pub from: String,
-    /// The path of the copy
+    /// The destination path
     pub to: String,
     /// Write the copy to these servers
     #[arg(long, value_name = "SERVERS")]

@@ -16,12 +16,12 @@ const DATA_BYTES_MAX: u64 = 256 << 20;
 /// Where data comes from.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Data {
-    /// The data (-: standard input)
+    /// The data, or - to read it from standard input
     pub data: Option<String>,
-    /// Read the data from a file (-: standard input)
+    /// Read the data from this file, or - for standard input
     #[arg(short = 'f', long, value_name = "FILE", conflicts_with = "data")]
     pub file: Option<String>,
-    /// The data is base64
+    /// Decode the data from base64
     #[arg(short = 'b', long)]
     pub base64: bool,
 }

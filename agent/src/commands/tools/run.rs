@@ -28,14 +28,20 @@ usage: zk-agent log [--json] [--data] [--from ZXID] [--to ZXID]
        zk-agent verify [--log-dir DIR] [DATADIR | BACKUP | -]
        zk-agent export [--data-dir DIR] [--log-dir DIR] [--extended-types] DIR
 
-PATH is a file of zk-agent or of an Apache server, a dataDir, or a version-2 directory. Without one
-the directories of --config FILE are used, or those that a server without --config would use, or else
-those of /etc/zk-agent/zoo.cfg. Data is shown only with --data.
---path: only that znode and those below it. --export: all data, as `zkctl import` reads it.
-MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
---extended-types: the Apache server that gets the export runs with
--Dzookeeper.extendedTypesEnabled=true. Without that it deletes znodes with a TTL when it starts, so
-export refuses them, or warns when --data-dir names the files.
+PATH is a zk-agent or ZooKeeper data file, a data directory, or a version-2 directory. If you omit
+it, the command uses the directories set in --config FILE. Without that option, it tries the
+server's default data directory, and then the directories set in /etc/zk-agent/zoo.cfg.
+
+A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
+
+options:
+  --data            Show znode data, which is hidden by default.
+  --path ZNODE      Show only this znode and its descendants.
+  --export          Print all data in the format that `zkctl import` reads.
+  --extended-types  Confirm that ZooKeeper will run with -Dzookeeper.extendedTypesEnabled=true.
+                    Without that setting, ZooKeeper deletes TTL znodes at startup. If the data
+                    contains TTL znodes and you omit this option, export fails, or only prints a
+                    warning if --data-dir is given.
 ";
 
 /// Time between two progress lines.

@@ -24,7 +24,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(600);
 /// Saves all data of a running server or ensemble.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Backup {
-    /// The file to write, which must not exist, or - for standard output
+    /// The backup file to create, or - for standard output. The file must not exist yet
     pub file: PathBuf,
 }
 

@@ -37,13 +37,13 @@ const CHORE_DEPTH: usize = 64;
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Kind {
-    /// getData of random znodes
+    /// Read random znodes (getData)
     Read,
-    /// setData of random znodes
+    /// Write to random znodes (setData)
     Write,
-    /// Both
+    /// Mix reads and writes
     Mixed,
-    /// create of new znodes
+    /// Create new znodes
     Create,
 }
 
@@ -53,13 +53,13 @@ pub struct Bench {
     /// The workload
     #[arg(value_enum, default_value = "mixed")]
     pub kind: Kind,
-    /// Connections, each with a session, spread over the servers
+    /// The number of connections to spread across the servers. Each has its own session
     #[arg(short = 'n', long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=CONNECTIONS_MAX))]
     pub connections: i64,
-    /// Outstanding requests per connection (default: 1; with --rate at most 1000)
+    /// The number of outstanding requests per connection (default: 1, or up to 1000 with --rate)
     #[arg(short = 'd', long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub depth: Option<u32>,
-    /// Open loop: requests per second over all connections
+    /// Send this many requests per second in total, without waiting for replies (open loop)
     #[arg(short = 'r', long, value_name = "PER_SECOND", value_parser = rate)]
     pub rate: Option<f64>,
     /// How long to measure, such as 30 (seconds) or 2m
@@ -68,19 +68,19 @@ pub struct Bench {
     /// How long to run before measuring
     #[arg(long, default_value = "1s", value_name = "DURATION", value_parser = crate::base::duration::seconds)]
     pub warmup: f64,
-    /// Bytes of data of each znode
+    /// The data size of each znode
     #[arg(short = 'b', long, default_value_t = 100, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub bytes: u32,
-    /// Znodes that are read and written
+    /// The number of znodes to read and write
     #[arg(short = 'z', long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub znodes: u32,
     /// Percentage of reads in the mixed workload
     #[arg(long, default_value_t = 90, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub reads: u32,
-    /// Threads of the generator
+    /// The number of threads that generate load
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub threads: u32,
-    /// The parent of the run's temporary znodes
+    /// Create the benchmark's temporary znodes under this path
     #[arg(long, default_value = "/", value_name = "PATH")]
     pub below: String,
 }

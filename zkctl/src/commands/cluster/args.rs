@@ -20,54 +20,57 @@ const PORTS: &str = "2888:3888";
 /// Sets up and changes an ensemble.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ClusterCommand {
-    /// Make this host's server a member of a new ensemble; run the same command on each host
+    /// Create a new ensemble; run the same command on each host
     Init(Init),
-    /// Add this host's server to the ensemble of -s
+    /// Add this host's server to the ensemble given by -s
     Join(Join),
-    /// On a member: let a new host connect, where members check certificates or Kerberos names
+    /// Allow a new host to join an ensemble that checks certificates or Kerberos names; run this on
+    /// an existing member
     Admit(Admit),
     /// Remove a member from the ensemble
     Remove(Remove),
-    /// Write the list of members that is in force into this host's settings
+    /// Write the active membership to this host's configuration file
     SaveList(SaveList),
-    /// Replace this member's data by the leader's; with an id, take the place of that dead member
+    /// Replace this member's data with the leader's copy, or take the place of the failed member
+    /// DEAD_ID
     Replace(Replace),
-    /// Go on from this host's data after a quorum is lost for good, or from a backup
+    /// Rebuild the ensemble from a backup, or from this host's data after a permanent loss of
+    /// quorum
     Recover(Recover),
-    /// Make a member the leader
+    /// Transfer leadership to another member
     MoveLeader(MoveLeader),
-    /// Start over: set this host's data aside, and run an empty standalone server
+    /// Move this host's data aside, and start over as an empty standalone server
     Reset(Reset),
-    /// Show the members, and whether each may be stopped
+    /// Show the members, and whether each one can be stopped safely
     Status,
 }
 
 /// The addresses of the port for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Listen {
-    /// Every address of the host.
+    /// All addresses of the host.
     All,
-    /// Only the address by which the other members reach it.
+    /// Only the address that the other members use to reach this host.
     Host,
 }
 
 /// The server on this host.
 #[derive(Clone, Debug, clap::Args)]
 pub struct LocalServer {
-    /// The server's settings
+    /// The server's configuration file
     #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED)]
     pub conf: PathBuf,
-    /// The data directory, if the settings name none
+    /// The data directory to use if the configuration file does not set one
     #[arg(long, value_name = "DIR", default_value = DATA)]
     pub data_dir: PathBuf,
-    /// The command that starts the server with the new settings
+    /// The command that starts the server with the new configuration
     #[arg(long, value_name = "COMMAND", default_value = START)]
     pub start: String,
-    /// The command that stops the server before its data is set aside (default, unless --start is
-    /// given: systemctl stop zk-agent)
+    /// The command that stops the server before its data is moved aside (default: systemctl stop
+    /// zk-agent, unless --start is given)
     #[arg(long, value_name = "COMMAND")]
     pub stop: Option<String>,
-    /// Only check, and print the settings
+    /// Run the checks and print the configuration, without changing anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
 }
@@ -75,13 +78,13 @@ pub struct LocalServer {
 /// The ports of a new member.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Ports {
-    /// The port for clients
+    /// The client port
     #[arg(long, value_name = "PORT", default_value_t = CLIENT_PORT)]
     pub client_port: u16,
-    /// Where the port for clients listens
+    /// The addresses on which the client port listens
     #[arg(long, value_enum, default_value = "all", value_name = "WHERE")]
     pub listen: Listen,
-    /// The ports for other servers: quorum and election
+    /// The quorum port and the election port
     #[arg(long, value_name = "PORT:PORT", default_value = PORTS)]
     pub ports: String,
 }
@@ -89,17 +92,18 @@ pub struct Ports {
 /// A new ensemble.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Init {
-    /// All hosts, in the same order everywhere; the first has id 1
+    /// All hosts of the ensemble. List them in the same order on every host; the first gets ID 1
     #[arg(required = true)]
     pub hosts: Vec<String>,
-    /// This host's id, if its name and addresses match none or several of the hosts
+    /// This host's server ID. Needed if its name and addresses do not match exactly one of the
+    /// hosts
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
-    /// Let permitted clients change the members too. The server then rewrites its configuration,
-    /// so /etc/zk-agent will belong to the user zk-agent
+    /// Also let authorized clients change the membership. The server then rewrites its
+    /// configuration, so the zk-agent user becomes the owner of /etc/zk-agent
     #[arg(long)]
     pub reconfig: bool,
-    /// Set this host's znodes aside, and take those of the others
+    /// Move this host's existing data aside, and use the data of the other members
     #[arg(long)]
     pub set_aside: bool,
     #[command(flatten)]
@@ -111,22 +115,22 @@ pub struct Init {
 /// A new member.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Join {
-    /// The new member's id (default: the one that this host had, or the highest plus one)
+    /// The new member's ID (default: this host's previous ID, or the highest ID plus one)
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
-    /// The name at which other members reach this host (default: its host name)
+    /// The name that other members use to reach this host (default: its host name)
     #[arg(long, value_name = "HOST")]
     pub host: Option<String>,
-    /// Join as an observer, without a vote
+    /// Join as an observer, which does not vote
     #[arg(long)]
     pub observer: bool,
-    /// Set this host's znodes aside, and take those of the ensemble
+    /// Move this host's existing data aside, and use the ensemble's data
     #[arg(long)]
     pub set_aside: bool,
-    /// The command instead of ssh that runs cluster admit on a member, where that is needed
+    /// The command to use instead of ssh if cluster admit has to run on an existing member
     #[arg(long, value_name = "COMMAND")]
     pub ssh: Option<String>,
-    /// Run cluster admit there with sudo
+    /// Use sudo to run cluster admit on the existing member
     #[arg(long)]
     pub sudo: bool,
     #[command(flatten)]
@@ -138,9 +142,9 @@ pub struct Join {
 /// A host that is about to join.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Admit {
-    /// The name at which the members reach it
+    /// The name that the members use to reach the new host
     pub host: String,
-    /// Its id (default: the highest plus one)
+    /// The new member's ID (default: the highest ID plus one)
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
     #[command(flatten)]
@@ -150,9 +154,9 @@ pub struct Admit {
 /// A member to remove.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Remove {
-    /// The member's id
+    /// The ID of the member to remove
     pub id: i64,
-    /// Skip zkctl's check that the remaining members are a quorum
+    /// Skip zkctl's check that the remaining members form a quorum
     #[arg(long)]
     pub force: bool,
 }
@@ -160,10 +164,10 @@ pub struct Remove {
 /// Settings whose list may be old.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SaveList {
-    /// The server's settings
+    /// The server's configuration file
     #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED)]
     pub conf: PathBuf,
-    /// The command that has the server read them
+    /// The command that makes the server reload its configuration
     #[arg(long, value_name = "COMMAND", default_value = RELOAD)]
     pub reload: String,
 }
@@ -171,7 +175,7 @@ pub struct SaveList {
 /// A member to replace.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Replace {
-    /// The id of a dead member of the ensemble of -s
+    /// The ID of the failed member to replace, in the ensemble given by -s
     #[arg(value_name = "DEAD_ID")]
     pub dead: Option<i64>,
     #[command(flatten)]
@@ -181,18 +185,21 @@ pub struct Replace {
 /// A new history.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Recover {
-    /// The new members, as for cluster init; without any, this host runs standalone
+    /// The new members, as for cluster init. If you omit them, this host runs standalone
     pub hosts: Vec<String>,
-    /// A backup: its file or folder, the folder of all backups for the newest, or - for standard input
+    /// Recover from this backup file or directory, or - for standard input. If the directory
+    /// contains several backups, the newest is used
     #[arg(long, value_name = "BACKUP")]
     pub from: Option<PathBuf>,
-    /// The new epoch (default: 1000 above the highest that is known)
+    /// The new epoch (default: the highest known epoch plus 1000)
     #[arg(long, value_name = "N")]
     pub epoch: Option<i64>,
-    /// This host's id, if its name and addresses match none or several of the hosts
+    /// This host's server ID. Needed if its name and addresses do not match exactly one of the
+    /// hosts
     #[arg(long, value_name = "ID", requires = "hosts")]
     pub id: Option<i64>,
-    /// Confirm that later writes are lost, and that the members which do not answer are off
+    /// Confirm that you accept the loss of any newer writes, and that all unreachable members are
+    /// shut down
     #[arg(short = 'y', long)]
     pub yes: bool,
     #[command(flatten)]
@@ -204,7 +211,7 @@ pub struct Recover {
 /// The next leader.
 #[derive(Clone, Debug, clap::Args)]
 pub struct MoveLeader {
-    /// The member's id
+    /// The ID of the new leader
     pub id: i64,
 }
 

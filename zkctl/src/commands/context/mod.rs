@@ -22,9 +22,9 @@ pub enum ContextCommand {
     /// List the contexts
     #[command(alias = "ls")]
     List,
-    /// Create or change a context from --servers, --admin, --auth and the options for security
+    /// Create or update a context from --servers, --admin, --auth and the security options
     Set(Set),
-    /// Choose the context of commands that name none
+    /// Set the default context
     Use(Use),
     /// Remove a context
     #[command(alias = "rm")]
@@ -51,7 +51,7 @@ pub struct Use {
     /// The name of the context
     #[arg(required_unless_present = "none")]
     pub name: Option<String>,
-    /// Use no context
+    /// Clear the default context
     #[arg(long, conflicts_with = "name")]
     pub none: bool,
 }

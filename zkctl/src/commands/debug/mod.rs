@@ -28,15 +28,15 @@ const ADDRESS_CHARS_MAX: usize = 36;
 /// Help with finding a cause.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DebugCommand {
-    /// Pack settings, metrics, health, log and status into one file for a report
+    /// Collect the configuration, metrics, health, log and status in one archive for a bug report
     Bundle(Bundle),
 }
 
 /// Where the bundle goes.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Bundle {
-    /// A new file, compressed unless it ends in .tar; - for standard output (default:
-    /// zk-debug-TIME.tar.gz)
+    /// The archive to create, or - for standard output. It is compressed unless the name ends in
+    /// .tar (default: zk-debug-TIME.tar.gz)
     pub file: Option<PathBuf>,
 }
 

@@ -16,29 +16,29 @@ use source::{Source, chroot, unknown_output, without_chroot};
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
-The history is read from the server's files, so run this on a member, with sudo.")]
+The history is read from the server's files, so run this command with sudo on a member.")]
 pub struct History {
-    /// The znode; without it, the shell prints its recent commands
+    /// The znode. In the shell, omit it to list your recent commands
     pub path: Option<String>,
-    /// Also the znodes below it
+    /// Include all descendants
     #[arg(short = 'R', short_alias = 'r', long, requires = "path")]
     pub recursive: bool,
-    /// Only changes from this moment on
+    /// Show only changes made at or after this moment
     #[arg(long, value_name = "MOMENT", requires = "path")]
     pub since: Option<String>,
-    /// Only changes before this moment
+    /// Show only changes made before this moment
     #[arg(long, value_name = "MOMENT", requires = "path")]
     pub before: Option<String>,
-    /// Only changes by this session (0x...)
+    /// Show only changes made by this session (0x...)
     #[arg(long, value_name = "ID", requires = "path")]
     pub session: Option<String>,
-    /// List the newest N changes
+    /// Show the N most recent changes
     #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
     pub limit: usize,
-    /// Print the znode's data as it was before the moment
+    /// Print the data that the znode had just before the moment given by --before
     #[arg(long, requires = "before", conflicts_with_all = ["export", "since", "session"])]
     pub data: bool,
-    /// Print the subtree as it was before the moment, for import
+    /// Export the subtree as it was just before the moment given by --before, for zkctl import
     #[arg(long, requires = "before", conflicts_with_all = ["since", "session"])]
     pub export: bool,
     #[command(flatten)]

@@ -18,10 +18,11 @@ const USUAL_PORT: u16 = 2181;
 /// Whose files are read.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Source {
-    /// The settings of the server whose files are read (default: this host's server among --servers)
+    /// The configuration file of the server whose history to read (default: the server in --servers
+    /// that runs on this host)
     #[arg(long, visible_alias = "config", value_name = "FILE", requires = "path")]
     pub conf: Option<PathBuf>,
-    /// Read this data directory instead
+    /// Read the history from this data directory
     #[arg(long, value_name = "DIR", conflicts_with = "conf", requires = "path")]
     pub data_dir: Option<PathBuf>,
 }

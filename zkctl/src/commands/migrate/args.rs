@@ -5,25 +5,26 @@ use std::path::PathBuf;
 /// The options of both directions.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
-    /// The settings of zk-agent
+    /// zk-agent's configuration file
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub to: PathBuf,
-    /// The data directory of zk-agent
+    /// zk-agent's data directory
     #[arg(long, value_name = "DIR", default_value = "/var/lib/zk-agent")]
     pub data_dir: PathBuf,
-    /// The command that stops the running server and waits for its exit
+    /// The command that stops the running server and waits for it to exit
     #[arg(long, value_name = "COMMAND")]
     pub stop: Option<String>,
-    /// The command that starts the other server
+    /// The command that starts the server you are switching to
     #[arg(long, value_name = "COMMAND")]
     pub start: Option<String>,
-    /// Only show what would be done
+    /// Show what would be done, without changing anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Continue even if the ensemble loses its quorum meanwhile, or its release or a certificate is refused
+    /// Continue even if the ensemble would lose its quorum during the switch, or if the ZooKeeper
+    /// version or a certificate is not supported
     #[arg(long)]
     pub force: bool,
 }
@@ -31,10 +32,10 @@ pub struct Common {
 /// From Apache's server to ours.
 #[derive(Clone, Debug, clap::Args)]
 pub struct From {
-    /// The zoo.cfg of Apache's server, or the directory that contains it
+    /// ZooKeeper's zoo.cfg, or the directory that contains it
     #[arg(long, value_name = "PATH", default_value = "/etc/zookeeper/conf")]
     pub conf: PathBuf,
-    /// Java options that zkctl cannot read or convert have been written into zoo.cfg
+    /// Confirm that you have added to zoo.cfg any Java options that zkctl cannot read or convert
     #[arg(long)]
     pub options_taken: bool,
     #[command(flatten)]
@@ -46,10 +47,11 @@ pub struct From {
 pub struct Back {
     #[command(flatten)]
     pub ours: Common,
-    /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
+    /// Confirm that ZooKeeper runs with -Dzookeeper.extendedTypesEnabled=true, which it needs to
+    /// keep TTL znodes
     #[arg(long)]
     pub extended_types: bool,
-    /// Do not compare the settings of the two servers; Apache's have been taken care of
+    /// Confirm that ZooKeeper's configuration is up to date, and skip comparing it with zk-agent's
     #[arg(long)]
     pub options_taken: bool,
 }

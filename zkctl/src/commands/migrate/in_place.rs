@@ -34,42 +34,46 @@ pub enum Direction {
 
 /// The arguments of `migrate in-place`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = "Run it on the member's host, one member at a time, the leader last.\n\
-    Exit codes: 0 the member serves again, 2 nothing was changed, 1 a step failed.")]
+#[command(after_help = "\
+Run this command on the member's host. Migrate one member at a time, and the leader last.
+The exit code is 0 if the member is serving again, 1 if a step failed, and 2 if nothing changed.")]
 pub struct InPlace {
-    /// The program that the member runs afterwards
+    /// The direction of the migration
     #[arg(value_enum)]
     pub direction: Direction,
     /// The member's zoo.cfg, which both programs read
     pub config: PathBuf,
-    /// Client addresses (without TLS) of all members, this member first
+    /// The plaintext client addresses of all members, starting with this member
     #[arg(long, value_name = "HOST:PORT,...")]
     pub members: String,
     /// The bash command that stops the running server
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
     pub stop: String,
-    /// The bash command that starts the other server and returns
+    /// The bash command that starts the new server in the background
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
     pub start: String,
-    /// The zk-agent program (default: beside zkctl, or in the PATH)
+    /// The zk-agent executable (default: next to zkctl, or in PATH)
     #[arg(long, value_name = "FILE")]
     pub zk_agent: Option<PathBuf>,
-    /// Time limit for each wait: for the stop, the start and the catching up
+    /// Time limit for each step: stopping, starting and catching up
     #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = crate::base::duration::whole_seconds)]
     pub wait: u32,
-    /// Allow this member to be the leader, because all others are migrated
+    /// Migrate this member even if it is the leader. Use this after migrating all other members
     #[arg(long)]
     pub leader_last: bool,
-    /// Continue even if this member is the leader, some members do not serve, or their release or a certificate is refused
+    /// Continue even if this member is the leader, some members are not serving, or a ZooKeeper
+    /// version or a certificate is not supported
     #[arg(long)]
     pub force: bool,
-    /// Java options that zoo.cfg lacks, or that zkctl cannot read, have been taken care of
+    /// Confirm that you have carried over any Java options that are missing from zoo.cfg or that
+    /// zkctl cannot read
     #[arg(long)]
     pub options_taken: bool,
-    /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
+    /// Confirm that ZooKeeper runs with -Dzookeeper.extendedTypesEnabled=true, which it needs to
+    /// keep TTL znodes
     #[arg(long)]
     pub extended_types: bool,
-    /// Only run the checks
+    /// Run the checks without changing anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
 }

@@ -39,11 +39,11 @@ use source::{Search, Source, Waived};
 /// Takes over from an Apache server on this host, and goes back.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum MigrateCommand {
-    /// Copy the settings and data of Apache's server, and start zk-agent in its place
+    /// Copy ZooKeeper's configuration and data, and start zk-agent in its place
     FromZookeeper(From),
-    /// Export the current data for Apache's server, and start that again
+    /// Export the current data in ZooKeeper's format, and start ZooKeeper again
     BackToZookeeper(Back),
-    /// Switch one ensemble member to the other program; it keeps its zoo.cfg and data directory
+    /// Switch one member between ZooKeeper and zk-agent, keeping its zoo.cfg and data directory
     InPlace(in_place::InPlace),
 }
 

@@ -5,16 +5,17 @@ use std::path::PathBuf;
 /// Certificates for hosts.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Init {
-    /// The servers' hosts, by the names that clients and servers connect to
+    /// The host names that clients and other servers use to reach the servers
     #[arg(required = true)]
     pub hosts: Vec<String>,
-    /// Another name in each host's certificate, such as that of a Service; may be repeated
+    /// Add this name, such as a Kubernetes Service name, to each host's certificate. You can repeat
+    /// this option
     #[arg(long, value_name = "NAME")]
     pub also: Vec<String>,
     /// The directory for the new files
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// Validity of the certificates in days; the CA is valid for ten years
+    /// How many days the certificates are valid. The CA is valid for ten years
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
@@ -22,12 +23,12 @@ pub struct Init {
 /// Another client.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Client {
-    /// The client's name; its id in ACLs is x509:CN=NAME
+    /// The client's name. Its identity in ACLs is x509:CN=NAME
     pub name: String,
-    /// The folder of the CA
+    /// The directory that contains the CA
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// Days for which the certificate is valid
+    /// How many days the certificate is valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
@@ -35,12 +36,12 @@ pub struct Client {
 /// New certificates for the same names.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Renew {
-    /// Only these hosts or clients (default: all)
+    /// The hosts or clients whose certificates to renew (default: all)
     pub names: Vec<String>,
-    /// The folder of the CA
+    /// The directory that contains the CA
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// Days for which certificates are valid
+    /// How many days the certificates are valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
@@ -48,31 +49,33 @@ pub struct Renew {
 /// Switches TLS on.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Enable {
-    /// The directory that tls init has created
+    /// The directory created by tls init
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// The port for clients with TLS
+    /// The TLS client port
     #[arg(long, value_name = "PORT", default_value_t = 2281, value_parser = clap::value_parser!(u16).range(1..))]
     pub port: u16,
-    /// The servers' settings, on each host
+    /// The path of the configuration file on each host
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub conf: String,
-    /// Run commands on a host by COMMAND HOST SCRIPT (default: ssh, and directly on this host)
+    /// The remote shell, which is called as COMMAND HOST SCRIPT (default: ssh for other hosts;
+    /// scripts for this host run directly)
     #[arg(long, value_name = "COMMAND")]
     pub ssh: Option<String>,
-    /// Become root on the hosts by sudo, which must not ask for a password
+    /// Use passwordless sudo to become root on each host
     #[arg(long)]
     pub sudo: bool,
-    /// The command that restarts the server of a host
+    /// The command that restarts the server on each host
     #[arg(long, value_name = "COMMAND", default_value = "systemctl restart zk-agent")]
     pub restart: String,
-    /// How long to wait until a server may be stopped, and until it is back
+    /// How long to wait for each server to become safe to stop, and then to come back
     #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = crate::base::duration::whole_seconds)]
     pub wait: u32,
-    /// Only print the steps
+    /// Print the steps without running them
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Restart a standalone server without asking; its clients wait meanwhile
+    /// Restart a standalone server without asking for confirmation. Its clients have to wait during
+    /// the restart
     #[arg(short = 'y', long)]
     pub yes: bool,
 }

@@ -16,19 +16,20 @@ use crate::session::context::Context;
 /// The arguments of `tls check`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Check {
-    /// Files with certificate and key, a server's settings as NAME.cfg, or servers as host:port
+    /// What to check: a file with a certificate and key, a configuration file (NAME.cfg), or a
+    /// server (host:port)
     #[arg(required = true, value_name = "FILE|HOST:PORT")]
     pub what: Vec<String>,
-    /// The CA's certificate
+    /// The CA certificate
     #[arg(long, value_name = "FILE", default_value = "zk-tls/ca.pem")]
     pub ca: PathBuf,
-    /// A client's certificate with its key, for servers that ask for one
+    /// A client certificate and key, for servers that request one
     #[arg(long, value_name = "FILE")]
     pub cert: Option<PathBuf>,
     /// Read the password of the checked files from this file
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Read the password of the CA's file from this file
+    /// Read the password of the --ca file from this file
     #[arg(long, value_name = "FILE")]
     pub ca_password_file: Option<PathBuf>,
 }

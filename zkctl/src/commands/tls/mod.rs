@@ -33,17 +33,17 @@ pub use remote::{Remote, quoted};
 /// Certificates for TLS.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum TlsCommand {
-    /// Create a CA, a certificate for each host and one for clients
+    /// Create a CA, a certificate for each host and a client certificate
     Init(Init),
-    /// Switch on TLS in a running ensemble, for clients and between servers
+    /// Enable TLS in a running ensemble, both for clients and between servers
     Enable(Enable),
-    /// Issue certificates for more hosts, with the CA of tls init
+    /// Issue certificates for additional hosts, using the CA created by tls init
     Host(Init),
     /// Issue a certificate for another client
     Client(Client),
-    /// Reissue the certificates of a folder, with the same names
+    /// Renew the certificates in a directory, keeping their names
     Renew(Renew),
-    /// Check the certificates of a file, a zoo.cfg, or a server (host:port)
+    /// Check the certificates in a file, or those used by a zoo.cfg or a running server
     Check(check::Check),
 }
 

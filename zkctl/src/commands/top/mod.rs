@@ -52,10 +52,10 @@ pub const ON_SCREEN: [Column; 11] = [
 /// Shows load and latency of the servers, refreshed until interrupted.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Top {
-    /// Ask the admin port for this instead
+    /// Show this view instead of the server load. Views require the admin port
     #[arg(value_enum)]
     pub view: Option<View>,
-    /// With a view: the most rows for each server
+    /// The maximum number of rows per server in a view
     #[arg(short = 'n', long, default_value_t = 20, value_name = "N", requires = "view")]
     pub limit: usize,
     /// Refresh interval, such as 2 (seconds) or 500ms
@@ -64,7 +64,7 @@ pub struct Top {
     /// Stop after N refreshes
     #[arg(short = 'c', long, value_name = "N")]
     pub count: Option<u64>,
-    /// All members of the ensemble
+    /// Show all members of the ensemble
     #[arg(short = 'a', long)]
     pub all: bool,
 }

@@ -12,13 +12,13 @@ use crate::output::printer::{Output, date_as};
 pub enum View {
     /// The znodes with the most requests.
     Paths,
-    /// The subtrees with the most requests below their root, down to the third level.
+    /// The subtrees with the most requests, for subtree roots up to three levels deep.
     Subtrees,
     /// The hosts whose sessions make the most requests.
     Hosts,
     /// The sessions with the most requests.
     Clients,
-    /// The newest slow requests, with the stages that they waited in.
+    /// The most recent slow requests, and where they spent their time.
     Slow,
 }
 
