@@ -1,18 +1,22 @@
 #!/usr/bin/env python3
-"""run.py [Kafka|Solr|HBase ..] - the applications of docs/APPLICATIONS.md, set up as that page says.
+"""run.py [ClickHouse|Solr|HBase|Kafka ..] - the applications of docs/APPLICATIONS.md, set up as that page says.
 
 Goal: each does its main job on our ensemble, also while the leader is killed, and loses neither data nor its session.
 Its connections to the other servers stay open.
 Method: the page's blocks are the settings of the three servers and of the application, with zk1:2181 and the others
 replaced by ports on loopback. The application works in rounds; each creates something, writes to it and reads it.
   ZK_AGENT_BIN, ZKCTL_BIN  our programs          ZKPEER  the folder that tests/setup.sh fills
+Needs root, because everything runs in a network namespace that has only loopback.
 """
 
+import ctypes
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
+import textwrap
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -26,6 +30,8 @@ PAGE = HERE.parents[2] / "docs/APPLICATIONS.md"
 PATIENCE_S = 240
 # The packages that bin/hbase opens on Java 17.
 OPENS = [f"--add-opens=java.base/{name}=ALL-UNNAMED" for name in ("java.nio", "sun.nio.ch", "java.lang")]
+CLONE_NEWUTS = 0x04000000
+CLONE_NEWNET = 0x40000000
 
 
 class Trial:
@@ -36,10 +42,15 @@ class Trial:
         self.ports = zk.free_ports(11)
         self.servers: dict[int, subprocess.Popen[bytes]] = {}
 
+    def section(self) -> str:
+        """The application's section of the page, with the addresses of this ensemble."""
+        text = PAGE.read_text().split(f"\n## {self.name}\n")[1].split("\n## ")[0]
+        address = r"zk([123])(:|</host><port>)2181"
+        return re.sub(address, lambda found: f"127.0.0.1{found[2]}{self.ports[int(found[1]) - 1]}", text)
+
     def blocks(self, *languages: str) -> str:
-        section = PAGE.read_text().split(f"\n## {self.name}\n")[1].split("\n## ")[0]
-        text = "".join(body for kind, body in re.findall(r"```(\w*)\n(.*?)```", section, re.S) if kind in languages)
-        return re.sub(r"zk([123]):2181", lambda member: f"127.0.0.1:{self.ports[int(member[1]) - 1]}", text)
+        blocks = re.findall(r"```(\w*)\n(.*?)```", self.section(), re.S)
+        return "".join(textwrap.dedent(body) for language, body in blocks if language in languages)
 
     def spawn(self, log: str, *command: str) -> subprocess.Popen[bytes]:
         output = self.stack.enter_context((self.home / f"{log}.log").open("ab"))
@@ -54,9 +65,9 @@ class Trial:
         data, settings = self.home / f"zk{at}", self.home / f"zk{at}.cfg"
         data.mkdir(exist_ok=True)
         (data / "myid").write_text(str(at + 1))
-        lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", *members, self.blocks("cfg")]
+        lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", *members, self.blocks("ini")]
         lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
-        words = [*re.findall("whitelist=(.*)", self.blocks("cfg")), "cons"]
+        words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
         lines.append(f"4lw.commands.whitelist={','.join(words)}")
         settings.write_text("\n".join(lines))
         self.servers[at] = self.spawn(f"zk{at}", os.environ["ZK_AGENT_BIN"], "--config", str(settings))
@@ -79,8 +90,12 @@ class Trial:
         return {address for address, session in re.findall(r"/(\S+?)\[.*sid=(\w+)", listed) if session in sessions}
 
     def start_application(self) -> subprocess.Popen[bytes]:
+        for command, output in re.findall(r"\$ (.*)\n([^$]*)", self.blocks("console")):
+            assert self.shell(command) == output, f"{command} does not print {output}"
+        if self.name == "ClickHouse":
+            python = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/clickhouse-venv/bin/python"
+            return self.spawn("job", python, str(HERE / "clickhouse.py"), self.blocks("xml"))
         java = jvm.compiled([HERE / "Job.java", HERE / f"{self.name}Job.java"], self.name.lower(), self.home)
-        self.shell(self.blocks("sh"))
         return self.spawn("job", *java, *OPENS, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
 
     def said(self, pattern: str) -> list[str]:
@@ -101,6 +116,8 @@ class Trial:
         self.leader()
         job = self.start_application()
         self.work(job, 2)
+        [verification] = re.findall(r"To verify,.*`(zkctl .*?)`", self.section())
+        assert self.shell(verification), f"{verification} lists nothing"
         owners, leader = self.owners(), self.leader()
         assert owners, f"{self.name} has not registered"
         others = {0, 1, 2} - {leader}
@@ -121,8 +138,16 @@ class Trial:
         print(f"applications: ok: {self.name}:", *self.said(r"all \d+ rounds are there"))
 
 
+def isolate_network() -> None:
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWUTS):
+        sys.exit("applications: cannot create a network namespace; run this as root")
+    socket.sethostname("localhost")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
 def main() -> None:
-    for name in sys.argv[1:] or ["Kafka", "Solr", "HBase"]:
+    isolate_network()
+    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka"]:
         with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
             try:
                 Trial(name, Path(home), stack).run()
