@@ -15,6 +15,9 @@ theme:
   navigation_depth: 2
 extra_css:
   - packaging/site/site.css
+markdown_extensions:
+  # Python-Markdown's own extension does not recognize a fenced block inside a numbered step.
+  - pymdownx.superfences
 validation:
   omitted_files: warn
   absolute_links: warn

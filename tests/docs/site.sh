@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # site.sh - the site of the manual.
 #
-# Goal: no page has a dead link or anchor, each page of docs/ is in the navigation and the README, the search knows the
-# pages, and a reader's browser loads nothing from another host.
+# Goal: no page has a dead link or anchor, each page of docs/ is in the navigation and the index, the search knows the
+# pages, procedures are rendered, the links in releases still resolve, and a reader's browser loads nothing from
+# another host.
 # Method: the site is built; then a copy with one fault of each kind must fail, and name them all.
 set -euo pipefail
 . "$(dirname "$0")/../hosts/packages/checks.sh"
@@ -19,13 +20,34 @@ sys.exit(not any(word in part["text"] and part["location"].startswith(page) for 
 ' "$work/site/search/search_index.json" "$@"
 }
 
+html_of() { echo "$work/site/$1" | sed 's/README\.md$/index.md/; s/\.md$/.html/'; } # html_of PAGE
+
+resolves() { # resolves PAGE[#ANCHOR]
+    local html
+    html=$(html_of "${1%#*}")
+    if [[ $1 == *#* ]]; then grep -qF " id=\"${1#*#}\"" "$html"; else [ -f "$html" ]; fi
+}
+
+# Each fence must become a code block, and no block may split a numbered list, which would restart its numbers.
+renders() { # renders PAGE
+    local html
+    html=$(html_of "$1")
+    [ "$(grep -c '^ *```' "$1")" = $((2 * $(grep -c '<pre class="highlight"' "$html"))) ] &&
+        [ "$(grep -c '^ *1\. ' "$1")" = "$(grep -c '<ol>' "$html")" ]
+}
+
 check "the site is built without a dead link or anchor" packaging/site/build.sh --site-dir "$work/site"
 check "the search finds a setting" finds maxClientCnxns docs/SETTINGS.html
 check "a linked source file is a page" grep -q KazooClient "$work/site/docs/examples/python/session.py.html"
 refuses "nothing is loaded from another host" \
     grep -rE --include='*.html' '<(script|link|img)[^>]*(src|href)="(https?:)?//' "$work/site"
-unlisted=$(for page in docs/*.md; do grep -qF "]($page)" README.md || echo "$page"; done)
-check "the README lists each page${unlisted:+, but not $unlisted}" test -z "$unlisted"
+unlisted=$(cd docs && for page in *.md; do [ "$page" = README.md ] || grep -qF "]($page)" README.md || echo "$page"; done)
+check "the index lists each page${unlisted:+, but not $unlisted}" test -z "$unlisted"
+misrendered=$(for page in README.md docs/*.md packaging/{oci,ansible,helm/zk-agent}/README.md; do renders "$page" || echo "$page"; done)
+check "code blocks and numbered steps are rendered${misrendered:+, but not in $misrendered}" test -z "$misrendered"
+broken=$(grep -v '^#' tests/docs/released-links.txt | while read -r link; do resolves "$link" || echo "$link"; done)
+check "the links in releases resolve${broken:+, but not $broken}" test -z "$broken"
+refuses "... and a link to a missing section does not" resolves docs/OPERATING.md#nowhere
 
 # A small manual is enough for the faults.
 mkdir -p "$work"/faulty/{docs,packaging}

@@ -19,18 +19,27 @@ TOP = Path(__file__).resolve().parents[2]
 DEADLINE_S = 600
 UNSHARE = ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--net", "--pid", "--mount-proc", "--fork",
            "--kill-child"]
+SYNCED = "zkctl --timeout 60 wait --synced"
+# A script is faster than a reader, so it has to wait before the commands that begin with these words.
+WAITS = {
+    "zkctl history": SYNCED,
+    "zkctl demo kill": "until [ $(grep -l color watch-*.log | wc -l) = 3 ]; do zkctl set /shop/config/color red; done",
+    "cat watch-": "until grep -q 'is lost' watch-*.log; do sleep 1; done",
+    "kill $(jobs -p)": SYNCED,
+}
 
 
 def steps_of(page):
     """Returns each command with its line number and the lines of its output."""
     steps, inside = [], False
     for number, line in enumerate(page.read_text().splitlines(), 1):
-        if line.startswith("```"):
-            inside = line == "```console"
-        elif inside and line.startswith("$ "):
-            steps.append((number, line[2:], []))
+        if line.lstrip().startswith("```"):
+            inside = line.lstrip() == "```console"
+            margin = line.index("`")
+        elif inside and line.startswith("$ ", margin):
+            steps.append((number, line[margin + 2:], []))
         elif inside:
-            steps[-1][2].append(line)
+            steps[-1][2].append(line[margin:])
     return steps
 
 
@@ -46,7 +55,8 @@ def run(page, programs, home):
         return f"{page}: no commands"
     script = ["ip link set lo up || exit"]
     for number, command, _ in steps:
-        script.append(f"{{ {command}\n}} > ~/{number}.out 2> ~/{number}.err || exit\n: > ~/{number}.ok")
+        waits = "".join(f"{wait} > /dev/null || exit\n" for start, wait in WAITS.items() if command.startswith(start))
+        script.append(f"{{ {waits}{command}\n}} > ~/{number}.out 2> ~/{number}.err || exit\n: > ~/{number}.ok")
     environment = {"HOME": str(home), "PATH": f"{programs}:/usr/bin:/bin:/usr/sbin:/sbin", "LC_ALL": "C.UTF-8"}
     try:
         ended = subprocess.run([*UNSHARE, "bash", "-c", "\n".join(script)], env=environment, cwd=home,

@@ -40,14 +40,25 @@ wait_for() {
     done
 }
 
-# shown PAGE BEGINNING [LINES]: prints the first command of a page that begins so, as it is written, and what follows
-# it up to LINES lines in all. PAGE is a path from the top of the repository.
+# shown PAGE BEGINNING [LINES]: prints the first command on a page that starts with BEGINNING, and the commands after
+# it, LINES in all. It reads fenced blocks, and omits the prompts and output of `console` blocks. PAGE is a path from
+# the top of the repository.
 shown() {
     sed -e ':more' -e '/\\$/ { N; s/\\\n//; b more; }' "$(dirname "${BASH_SOURCE[0]}")/../../$1" |
         awk -v beginning="$2" -v lines="${3:-1}" '
-            /^```/ { fenced = !fenced }
-            (fenced || sub(/^    /, "")) && (printed || index($0, beginning) == 1) && printed++ < lines
+            /^ *```/ { fenced = !fenced; console = /console$/; margin = index($0, "`"); next }
+            !fenced { next }
+            { $0 = substr($0, margin) }
+            console && !sub(/^[a-z0-9]*[#$] /, "") { next }
+            (printed || index($0, beginning) == 1) && printed++ < lines
             END { if (!printed) print "echo the page has no such command >&2; false" }'
+}
+
+# code_blocks PAGE LANGUAGE: prints the contents of the page's fenced blocks in that language.
+code_blocks() {
+    awk -v language="$2" '
+        /^ *```/ { selected = $1 == "```" language; margin = index($0, "`"); next }
+        selected { print substr($0, margin) }' "$(dirname "${BASH_SOURCE[0]}")/../../$1"
 }
 
 # Sets `work` to a new folder, which is removed when the script ends.
