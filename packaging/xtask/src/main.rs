@@ -11,6 +11,7 @@ mod capi;
 mod changelog;
 mod licences;
 mod dropin;
+mod documentation;
 mod manual;
 mod stage;
 mod deb;

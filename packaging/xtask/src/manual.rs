@@ -18,8 +18,9 @@ fn paragraph(key: &Key) -> String {
         Preset::None => "none",
         Preset::Value(text) | Preset::Derived(text) => text,
     };
+    let mark = if key.reloads { " (reload)" } else { "" };
     format!(
-        ".TP\n.B {}\n{} (default: {}).\n",
+        ".TP\n.B {}{mark}\n{}. Default: {}.\n",
         escaped(key.name),
         escaped(key.about),
         escaped(default)
@@ -60,7 +61,8 @@ mod tests {
     fn keys_stand_where_they_belong() {
         let page = filled("@KEYS@\n.SH UNUSED\n@UNUSED@", "2026");
         let (used, unused) = page.split_once(".SH UNUSED").unwrap();
-        assert!(used.contains(".B tickTime\n") && used.contains("(default: 3000).\n"), "{used}");
+        assert!(used.contains(".B tickTime\n") && used.contains("Default: 3000.\n"), "{used}");
+        assert!(used.contains(".B agent.historyHours (reload)\n"), "{used}");
         assert!(unused.contains("observerMasterPort,") && !unused.contains("tickTime"), "{unused}");
     }
 }

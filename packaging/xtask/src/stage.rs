@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::library::{self, DIST};
-use crate::{capi, dropin, host};
+use crate::{capi, documentation, dropin, host};
 
 /// The paths and names that differ between distributions.
 pub struct Layout {
@@ -101,10 +101,10 @@ impl Stage<'_> {
         host::copy(from, &folder.join(name))
     }
 
-    fn text(&self, text: &str, file: &str) -> Result<(), String> {
+    fn write(&self, contents: &(impl AsRef<[u8]> + ?Sized), file: &str) -> Result<(), String> {
         let file = self.out.join(file);
         host::folder(file.parent().unwrap_or(self.out))?;
-        host::write(&file, text)
+        host::write(&file, contents)
     }
 
     fn drop_in(&self, target: &Path) -> Result<(), String> {
@@ -126,7 +126,7 @@ impl Stage<'_> {
             match extension.as_str() {
                 "catalog" => self.put(&file, "usr/lib/systemd/catalog")?,
                 "sysusers" => {
-                    self.text(&host::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
+                    self.write(&host::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
                 }
                 // Settings that older systemds do not know: the generator links them in where they
                 // work.
@@ -153,7 +153,7 @@ impl Stage<'_> {
             let of_zkctl =
                 host::output(Command::new(zkctl).env_clear().args(["completions", shell]))?;
             for (program, text) in [("zk-agent", of_agent), ("zkctl", of_zkctl)] {
-                self.text(&text, &format!("{folder}/{}", name.replace("NAME", program)))?;
+                self.write(&text, &format!("{folder}/{}", name.replace("NAME", program)))?;
             }
         }
         Ok(())
@@ -168,33 +168,30 @@ impl Stage<'_> {
             ("man8/zk-agent.8", source("zk-agent.8")?),
         ] {
             let text = crate::manual::filled(&text, &self.layout.date);
-            self.text(&text, &format!("usr/share/man/{file}"))?;
+            self.write(&text, &format!("usr/share/man/{file}"))?;
+        }
+        let functions = host::read(&self.root.join("libzkclient/capi/symbols.txt"))?;
+        let section = self.out.join("usr/share/man/man3");
+        for name in library::names(&functions).into_iter().chain(["zkclient"]) {
+            host::alias(&section, "libzkclient.3", &format!("{name}.3"))?;
         }
         Ok(())
     }
 
     fn documents(&self) -> Result<(), String> {
-        let docs = self.root.join("docs");
-        for name in "APPLICATIONS COMPATIBILITY FAILURES MIGRATION MONITORING OPERATING SECURITY SETTINGS SYSTEMD".split(' ') {
-            self.put(&docs.join(format!("{name}.md")), "usr/share/doc/zk-agent")?;
-        }
-        let disk = host::read(&self.root.join("agent/src/disk/README.md"))?;
-        self.text(&disk, "usr/share/doc/zk-agent/DISK.md")?;
-        self.put(&docs.join("ZKCTL.md"), "usr/share/doc/zkctl")?;
-        let development = format!("usr/share/doc/{}", self.layout.development);
-        let page = |name| host::read(&self.root.join(format!("libzkclient/{name}/README.md")));
-        self.put(&docs.join("LIBRARIES.md"), &development)?;
-        self.text(&page("capi")?, &format!("{development}/CAPI.md"))?;
-        self.text(&page("dropin")?, "usr/share/doc/libzkclient-compat/DROPIN.md")?;
-        let readme = host::read(&self.root.join("packaging/config/drop-in.README"))?;
-        let readme = readme.replace("@LIBDIR@", &self.layout.libdir);
-        self.text(&readme, &format!("usr/share/doc/libzkclient-compat/{}", self.layout.readme))?;
-        for language in ["c", "cpp"] {
-            for file in files(&self.root.join("docs/examples").join(language))? {
-                self.put(&file, &format!("{development}/examples/{language}"))?;
+        for (package, pages) in [
+            ("zk-agent", documentation::SERVER),
+            ("zkctl", documentation::COMMAND_LINE),
+            (self.layout.development, documentation::DEVELOPMENT),
+            ("libzkclient-compat", documentation::DROP_IN),
+        ] {
+            for (path, contents) in documentation::collect(self.root, pages)? {
+                self.write(&contents, &format!("usr/share/doc/{package}/{path}"))?;
             }
         }
-        Ok(())
+        let readme = host::read(&self.root.join("packaging/config/drop-in.README"))?;
+        let readme = readme.replace("@LIBDIR@", &self.layout.libdir);
+        self.write(&readme, &format!("usr/share/doc/libzkclient-compat/{}", self.layout.readme))
     }
 }
 

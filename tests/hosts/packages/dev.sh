@@ -27,6 +27,7 @@ serve() { # the packaged server; its unit is deb.sh's matter
 
 is_installed() {
     cp /etc/resolv.conf "$root/etc/resolv.conf"
+    echo '127.0.0.1 localhost' >> "$root/etc/hosts"
     cp "$first"/libzkclient{1,-dev,-compat}_*.deb "$root/srv"
     cp -r "$packages_top/docs/examples" "$root/srv/examples"
     check "a compiler, pkg-config and Debian's shell for C" in_root sh -c 'apt-get update -q &&
@@ -47,6 +48,23 @@ programs_are_built() {
     check "lock.c with the static library" in_root sh -c 'cd /srv && cc -std=c99 examples/c/lock.c \
         -l:libzkclient.a $(pkg-config --static --libs-only-other zkclient) -lpthread -ldl -lm -o lock-static'
     check "... runs" says '^done$' in_root /srv/lock-static "$address"
+}
+
+# The program connects to port 2181, so it gets a network and a server of its own.
+readme_program_runs() {
+    code_blocks README.md c > "$root/srv/hello.c"
+    check "the README's program" says '^created /hello/world$' unshare --net --pid --fork sh -ec '
+        ip link set lo up
+        "$1/agent/usr/bin/zk-agent" "-DdataDir=$1/hello" -DclientPort=2181 &
+        chroot "$2" sh -ec "cd /srv; $3"' - "$work" "$root" "$(shown README.md 'cc hello.c' 2)"
+}
+
+manual_pages_are_found() {
+    local name missing=
+    for name in zkclient $(grep ^zkc_ "$packages_top/libzkclient/capi/symbols.txt"); do
+        says '/libzkclient\.3' man -M "$root/usr/share/man" -w "$name" || missing+=" $name"
+    done
+    check "man finds the library and each function${missing:+, but not$missing}" test -z "$missing"
 }
 
 # On this machine, with /usr/local and /etc as copies that only these commands see.
@@ -81,6 +99,8 @@ root_of_hosts "$root"
 is_installed
 serve
 programs_are_built
+readme_program_runs
+manual_pages_are_found
 is_installed_from_a_clone
 the_drop_in_drops_in
 echo "dev: $((SECONDS - began)) s, $failures failures"
