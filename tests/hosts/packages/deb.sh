@@ -45,8 +45,10 @@ is_installed() {
     check "files are as they were packed" sh_on h1 '[ -z "$(dpkg -V zk-agent zkctl)" ]'
     check "the manuals are there" sh_on h1 'for f in man8/zk-agent.8 man5/zk-agent.cfg.5 man1/zkctl.1; do
         zcat /usr/share/man/$f.gz | head -1 | grep . > /dev/null || exit 1; done'
-    check "the conffile is one" says 'conffile|/etc/zk-agent/zoo.cfg' \
-        on h1 dpkg-query -W -f '${Conffiles}' zk-agent
+    check "the links of the installed pages lead to files" sh_on h1 'cd /usr/share/doc/zk-agent &&
+        ls README.md $(grep -Poh "\]\(\K[^)#: ]+(?=[)#])" *.md)'
+    check "zoo.cfg is a copy of the template" on h1 cmp /usr/share/zk-agent/zoo.cfg /etc/zk-agent/zoo.cfg
+    check "... and no conffile can interrupt an upgrade" is '' on h1 dpkg-query -W -f '${Conffiles}' zk-agent
     on h1 zkctl create /kept here > /dev/null
 }
 
@@ -201,7 +203,11 @@ comes_beside_zookeeper() {
 need dpkg-dev debhelper lintian
 build_two deb
 check "lintian finds no error and nothing to warn of" lintian --fail-on error,warning "$first"/*.deb
-check "zk-agent takes at most 8.5 MB" test "$(dpkg-deb -f "$first"/zk-agent_*.deb Installed-Size)" -le 8704
+dpkg-deb -x "$first"/zk-agent_*.deb "$work/unpacked"
+manual_kb=$(du -sk --apparent-size "$work/unpacked/usr/share/doc" | cut -f 1)
+check "zk-agent takes at most 8.5 MB without its manual" \
+    test $(($(dpkg-deb -f "$first"/zk-agent_*.deb Installed-Size) - manual_kb)) -le 8704
+check "... and the manual at most 1.5 MB" test "$manual_kb" -le 1536
 for package in zk-agent zkctl; do
     check "$package needs the C library only" sh -c "dpkg-deb --fsys-tarfile '$first'/${package}_*.deb |
         tar -xO ./usr/bin/$package > '$packages_said.bin' && readelf -d '$packages_said.bin' | grep libc.so.6 > /dev/null &&
