@@ -181,7 +181,7 @@ fn keys_without_effect_are_named_with_the_reason() {
         "forceSync: acknowledged writes can be lost in a power failure",
         "metricsProvider.className: has no effect: a Java class cannot be used here; see /metrics of \
          the admin port",
-        "serverCnxnFactory: has no effect: a matter of the Java virtual machine",
+        "serverCnxnFactory: has no effect: specific to ZooKeeper's Java implementation",
         "skipACL: no permission is checked: every client may do everything",
         "ssl.keyStore.location: has no effect: no port takes TLS; give secureClientPort=2281",
         "zookeeper.snapCount: has no effect; in a file write snapCount",

@@ -114,7 +114,7 @@ def check_member_is_lost_and_returns(scene, page):
     card = f".member[data-id='{victim.sid}']"
     with Load(leader, READS, WRITES):
         scene.open()
-        page.see("#verdict.ok", "All 3 servers are up", f"Server {leader.sid} leads", "a quorum needs 2")
+        page.see("#verdict.ok", "All 3 servers are up", f"Server {leader.sid} is the leader", "a quorum needs 2")
         page.see(".member[data-state=leader]", f"Server {leader.sid}", "This server")
         for chart in ("throughput", "latency"):
             page.until(f"document.querySelector('.{chart} .chart .write').getAttribute('d').split('L').length > 3")
@@ -125,12 +125,12 @@ def check_member_is_lost_and_returns(scene, page):
         page.click("h1")
         page.until("document.querySelector('.cursor') === null")
         victim.freeze()
-        page.see("#verdict", f"Server {victim.sid} lags", "txns behind")
-        page.see(card, "txns behind")
+        page.see("#verdict", f"Server {victim.sid} is lagging", "transactions behind")
+        page.see(card, "transactions behind")
         scene.shoot("overview-lagging")
         victim.kill()
-        page.see("#verdict", f"Server {victim.sid} is missing", "refuses", "one more failure stops the ensemble")
-        page.see(card, "Missing", "refuses")
+        page.see("#verdict", f"Server {victim.sid} is missing", "connection refused", "one more failure will cause an outage")
+        page.see(card, "Missing", "connection refused")
         page.until("document.title.includes(arguments[0])", f"Server {victim.sid} is missing")
         scene.shoot("overview-missing")
         victim.start()
@@ -143,10 +143,10 @@ def check_follower_sees_the_others_go(scene, page):
     page.see(".member[data-state=leader]", f"Server {scene.leader.sid}")
     scene.shoot("overview-follower")
     scene.followers[1].freeze()
-    page.see("#verdict", f"Server {scene.followers[1].sid} is missing: it does not answer", "Live")
+    page.see("#verdict", f"Server {scene.followers[1].sid} is missing: not responding", "Live")
     scene.ensemble.whole()
     scene.leader.kill()
-    page.see("#verdict", f"Server {scene.leader.sid} is missing", "leads", "2 of 3 voters")
+    page.see("#verdict", f"Server {scene.leader.sid} is missing", "is the leader", "2 of 3 voters")
 
 
 def check_quorum_is_lost(scene, page):
@@ -159,7 +159,7 @@ def check_quorum_is_lost(scene, page):
     page.gone(".member[data-state=leader]")
     scene.shoot("overview-no-quorum")
     scene.followers[0].start()
-    page.see("#verdict", "leads", "2 of 3 voters")
+    page.see("#verdict", "is the leader", "2 of 3 voters")
 
 
 def check_own_server_stops_answering(scene, page):
@@ -168,12 +168,12 @@ def check_own_server_stops_answering(scene, page):
     page.see(".figures", "Znodes")
     for stop in (own.freeze, own.kill):
         stop()
-        page.see("#verdict.bad", f"Server {own.sid} does not answer", "Figures are from")
+        page.see("#verdict.bad", f"Server {own.sid} is not responding", "Last updated at")
         assert len(page.texts(".old")) == len(page.texts(".panel")) > 0
         page.see(".figures", "100,0")
         scene.shoot("overview-no-answer")
         scene.ensemble.whole()
-        page.see("#verdict", "Live", "leads")
+        page.see("#verdict", "Live", "is the leader")
         page.gone(".old")
     spans = page.run(f"return {STATUS_REQUESTS}.map(e => [e.startTime, e.responseEnd])")
     assert len(spans) > 2 and all(a[1] <= b[0] for a, b in zip(spans, spans[1:])), f"polls overlap: {spans}"
@@ -335,7 +335,7 @@ def check_causes_and_quotas(scene, page):
 
 def check_login(scene, page):
     scene.open("tree", path="/secret")
-    page.see(".detail .problem", "no permission")
+    page.see(".detail .problem", "Permission denied")
     scene.log_in(ALICE[0], "wrong")
     page.see("dialog [role=alert]", "Wrong user or password")
     scene.shoot("login-wrong")
@@ -345,12 +345,12 @@ def check_login(scene, page):
     stored = page.run("return JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])")
     assert "alice" not in stored and not page.run("return document.querySelector('[type=password]')"), stored
     page.click("[name=login]", "Log out")
-    page.see(".detail .problem", "no permission")
+    page.see(".detail .problem", "Permission denied")
     assert "launch code" not in page.see("body")
     scene.log_in(*ALICE)
     page.see(".detail", "the launch code")
     page.post("/refresh")
-    page.see(".detail .problem", "no permission")
+    page.see(".detail .problem", "Permission denied")
 
 
 def check_standalone_that_needs_a_login(scene, page):
@@ -358,7 +358,7 @@ def check_standalone_that_needs_a_login(scene, page):
     client = alone.start_alone()
     client.set_acl("/", [(31, "digest", digest(*ALICE))])
     scene.open(member=alone)
-    page.see("#verdict", "only after a login")
+    page.see("#verdict", "Log in to see the status")
     scene.log_in(ALICE[0], "wrong")
     page.see("dialog [role=alert]", "Wrong user or password")
     scene.log_in(*ALICE)
@@ -366,7 +366,7 @@ def check_standalone_that_needs_a_login(scene, page):
     page.see(".member", "Standalone")
     scene.shoot("overview-standalone")
     page.click("[name=login]", "Log out")
-    page.see("#verdict", "only after a login")
+    page.see("#verdict", "Log in to see the status")
     page.gone(".figures")
     alone.kill()
 
@@ -387,7 +387,7 @@ def check_login_over_tls(scene, page):
     page.see(".detail", "the launch code")
     scene.shoot("tls-login")
     scene.go("server")
-    page.see(".problem", "no permission", "only the super user")
+    page.see(".problem", "Permission denied", "only the super user")
     scene.shoot("tls-no-log")
     page.devtools("Network.setExtraHTTPHeaders", headers={})
     secure.kill()

@@ -245,7 +245,7 @@ fn check_config_prints_settings_and_warnings() {
     assert!(output.status.success());
     assert!(text.contains("tickTime=3000\n"), "{text}");
     assert!(text.contains("# warning: "), "{text}");
-    assert!(text.contains("serverCnxnFactory: has no effect: a matter of"), "{text}");
+    assert!(text.contains("serverCnxnFactory: has no effect: specific to"), "{text}");
 }
 
 /// Goal: an unread log neither blocks nor kills the server.
