@@ -34,8 +34,8 @@ pub const ADMIN: &[Key] = &[
          the minimum interval between `snapshot` commands is one thousandth of this value"),
     text("admin.openRootAcl").default("local").usual().decides(Access).ours().does(
         "Controls who is an administrator while the ACL of `/` is open to everyone. `local` \
-         limits this to trusted callers on this host. `allow` makes every caller an \
-         administrator, as ZooKeeper does"),
+         limits this to the superuser and to trusted callers on this host. `allow` makes every \
+         caller an administrator, as ZooKeeper does"),
     flag("admin.authRequired").usual().decides(Access).ours().does(
         "Requires READ permission on `/` for every request, except for health probes, the \
          console's static files and its login. This gives no protection while the ACL of `/` is \
