@@ -1,6 +1,6 @@
 """clickhouse.py SETTINGS - ClickHouse's job for run.py: two replicas that work in rounds, as described in Job.java.
 
-SETTINGS is the XML file from the manual. Before the first round, the job checks the other features that the manual lists.
+SETTINGS is the XML file from the manual. Before the first round, the job checks the features that the manual lists.
 It needs a network namespace of its own, because the servers use fixed ports.
 """
 

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# jobs.sh - the commands of OPERATING, HISTORY, FAILURES, SECURITY and MONITORING in docs/, as they are written.
+# jobs.sh - runs the procedures of the manual's how-to pages as they are written.
 #
-# Goal: each job works with the packages' own settings and units, and leaves the data that its page promises.
-# Method: five hosts with systemd as PID 1. In a block of a page, "# on zk1, zk2" names the hosts of the lines below
-# it. A block that no step here runs fails the test, unless it names its language, as those with settings do.
+# Goal: each procedure works with the packaged configuration and units, and leaves the data that its page promises.
+# Method: five hosts run systemd as PID 1. In a `console` block, a prompt such as "zk1# " names the host of a command.
+# The test fails if a section has such a block and is not run here. Commands run on a terminal, so this script's output
+# is the source of the sample output on the pages. The samples are not compared, because IDs, times and roles vary.
 #   DEBS    folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
 # Needs root and tests/setup.sh.
 set -euo pipefail
@@ -11,6 +12,8 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 # shellcheck source=tests/lib/common.sh
 . "$top/tests/lib/common.sh"
 debs=${DEBS:-${CARGO_TARGET_DIR:-$top/target}/deb}
+# An exit code of zkctl.
+ACCESS_DENIED=6
 temp_dir
 export HOSTS_DIR=$work/docker HOSTS_ROOT=ssh
 # shellcheck source=/dev/null
@@ -30,23 +33,38 @@ on() { # on HOSTS LINE
     done
 }
 
-# Each block becomes the file "HEADING.N", with the lines "HOSTS|COMMAND".
-mkdir "$work/blocks" "$work/run"
-awk -v to="$work/blocks" '
-    /^```/ { inside = !inside; hosts = ""; count += inside }
-    /^```$/ && inside { printf "" > (to "/" heading "." count) }
-    /^```/ { next }
-    !inside && /^#+ / { heading = $0; sub(/^#+ /, "", heading); count = 0 }
-    inside && /^# on / { hosts = substr($0, 6); gsub(/,/, "", hosts); next }
-    hosts != "" { print hosts "|" $0 > (to "/" heading "." count) }
-' "$top"/docs/{OPERATING,HISTORY,FAILURES,SECURITY,MONITORING}.md
+# Each section becomes commands/HEADING, with lines "HOST# COMMAND", and checks/HEADING, with the zkctl commands that
+# its "To verify" paragraph quotes.
+mkdir "$work"/{commands,checks,run}
+awk -v work="$work" '
+    { sub(/^ +/, "") }
+    /^```/ { fenced = !fenced }
+    fenced && /^```(console|sh)?$/ { printf "" > (work "/commands/" heading) }
+    fenced && /^zk[0-9]# / { print > (work "/commands/" heading) }
+    !fenced && sub(/^#+ /, "") { heading = $0 }
+    /^\*\*To verify/, /^$/ {
+        for (rest = $0; match(rest, /`zkctl [^`]*`/); rest = substr(rest, RSTART + RLENGTH))
+            print substr(rest, RSTART + 1, RLENGTH - 2) > (work "/checks/" heading)
+    }
+' "$top"/docs/{OPERATING,HISTORY,FAILURES,RECOVERY,SECURITY,MONITORING}.md
 
-job() { # job HEADING [N]
-    local block=$1.${2:-1} hosts line
-    say "$block"
-    [ -s "$work/blocks/$block" ] || fail "$block names no hosts"
-    while IFS='|' read -r hosts line; do on "$hosts" "$line"; done < "$work/blocks/$block"
-    touch "$work/run/$block"
+# On a dumb terminal, `zkctl top` prints one table and exits. The timeout ends a command that waits for input.
+on_terminal() { # on_terminal HOST LINE
+    echo "$1# $2"
+    timeout 300 docker exec -t -e TERM=dumb -e SYSTEMD_PAGER=cat "$1" \
+        bash -c "stty rows 50 cols 160 -onlcr && cd /srv && $2" < /dev/null || fail "$1: $2"
+}
+
+job() { # job HEADING [CODE]: runs the section's commands, then its checks on zk1, which must exit with CODE (0)
+    local prompt line
+    say "$1"
+    [ -s "$work/commands/$1" ] || fail "the section \"$1\" has no commands"
+    while read -r prompt line; do on_terminal "${prompt%#}" "$line"; done < "$work/commands/$1"
+    touch "$work/run/$1" "$work/checks/$1"
+    say "verifying"
+    while read -r line; do
+        wait_for try zk1 "$line; [ \$? = ${2:-0} ]" || fail "$line: $(try zk1 "$line" 2>&1)"
+    done < "$work/checks/$1"
 }
 
 # holds HOSTS IDS ZNODES: these are the members, in force and in the files, and each has these znodes.
@@ -69,6 +87,7 @@ reinstall() { on "$1" '(ZK_AGENT_PURGE_DATA=1 apt purge zk-agent && apt install 
 hosts_up
 net=$(host_network zk)
 for n in 1 2 3 4 5; do HOSTS_OPTIONS+=(--add-host "zk$n:$net.1$n"); done
+HOSTS_OPTIONS+=(--add-host "zk3.example.net:$net.23")
 for n in 1 2 3 4 5; do
     host_start "zk$n" zk "$net.1$n"
     host_copy "$debs"/zk-agent_*.deb "$debs"/zkctl_*.deb "zk$n:/srv"
@@ -86,14 +105,14 @@ prints zk1 'runuser -u nobody -- zkctl history /app 2>&1 | grep -c sudo' 1
 job Undelete
 prints zk1 'zkctl get /app/config' old
 sleep 4
-job 'A past state'
+job 'Read a past state'
 prints zk1 'zk-agent snapshot --export --path /app backups/past-* | cmp - app.jsonl && wc -l < app.jsonl' 2
 on zk1 'zkctl rm -R /app'
 
 on zk1 'zkctl create /a'
 job 'Back up'
 on zk1 'zkctl create /later'
-job Restore
+job 'Restore a standalone server'
 prints zk1 'zkctl ls /' 'a zookeeper'
 
 on 'zk2 zk3 zk4' 'zkctl ls /'
@@ -106,19 +125,21 @@ job 'Remove members'
 holds "$three" '1 2 3' a
 job 'Move the leader'
 on zk2 'zkctl srvr | grep "Mode: leader"'
-job 'Restart and upgrade'
-job 'Move a directory'
-job 'Move a directory' 2
+job 'Rolling restart'
+job 'Rolling upgrade'
+job 'Move the transaction log'
+job 'Move the data directory'
 holds "$three" '1 2 3' a
-job 'When something fails'
-job Monitoring
+job 'First steps'
+job 'Respond to an alert'
+on zk1 'zkctl set -p /app/config new && zkctl get /app/config > /dev/null && zkctl rm -R /app'
 job 'Finding causes'
 
 hold_lock() { # hold_lock HOST: and put the holder's session into the block that frees the lock
     on "$1" 'systemd-run --setenv HOME=/root zkctl lock /jobs/nightly -- sleep 600'
     on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
     holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
-    sed -i "s/0x[0-9a-f]*/$holder/" "$work/blocks/Free a lock.1"
+    sed -i "s/0x[0-9a-f]*/$holder/" "$work/commands/Free a lock"
 }
 hold_lock zk2
 on zk2 'zkctl sessions --all | grep ^0x'
@@ -133,9 +154,8 @@ prints zk2 'zkctl sync / && zkctl get /app/key && zkctl rm -R /app' value
 
 on zk1 'zkctl create /b'
 job 'Back up'
-job 'Back up' 2
 on zk1 'zkctl create /later'
-job Restore 2
+job 'Restore an ensemble'
 holds "$three" '1 2 3' 'a b'
 
 job 'Replace the data of a member'
@@ -156,17 +176,35 @@ job 'Recover from a lost quorum'
 on 'zk2 zk3' 'systemctl start zk-agent'
 on zk1 'zkctl create /c'
 holds 'zk1 zk4 zk5' '1 2 3' 'a b c'
-job 'Recover from a lost quorum' 2
+job 'Bring back former members'
 holds "$three zk4 zk5" '1 2 3 4 5' 'a b c'
 
 on 'zk4 zk5' 'systemctl stop zk-agent'
 job 'Start over'
 holds "$three" '1 2 3' ''
 
-on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 zk4 > ~/.ssh/known_hosts"
-on 'zk2 zk3 zk4' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
-job TLS
-job 'New certificates'
+on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
+on 'zk2 zk3 zk4 zk5' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
+
+on zk1 'zkctl set -p /app/config production'
+reinstall zk4
+job 'Clone production into staging'
+prints zk4 'zkctl get /app/config' production
+on zk4 'zkctl create /staging && zkctl srvr | grep "Mode: standalone"'
+holds "$three" '1 2 3' app
+
+on zk3 "ip address add $net.23/24 dev eth0"
+job "Change a server's address"
+holds "$three" '1 2 3' app
+# The others can follow server 3 only if they use its new address.
+on zk1 'zkctl cluster move-leader 3'
+holds "$three" '1 2 3' app
+on 'zk1 zk2' "ss -Htn dst $net.23:2888 | grep ESTAB"
+job 'Start over'
+holds "$three" '1 2 3' ''
+
+job 'Enable TLS'
+job 'Renew certificates'
 own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
 on zk1 "cp $own /etc/zk-agent/closed.pem && chmod 600 /etc/zk-agent/closed.pem"
 on zk1 "sed 's|$own|/etc/zk-agent/closed.pem|' /etc/zk-agent/zoo.cfg > /etc/zk-agent/closed.cfg"
@@ -175,22 +213,25 @@ on zk1 'runuser -u zk-agent -- zk-agent check-config /etc/zk-agent/closed.cfg 2>
 on zk1 'rm /etc/zk-agent/closed.*'
 on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
 job Users
-job ACLs
+job ACLs "$ACCESS_DENIED"
 job 'The administrator'
 on zk1 '! zkctl --auth digest:bob:b get /private'
-job 'Require a login'
-on zk1 '! zkctl ls /'
-job 'Close the plain port'
+job 'Require a login' "$ACCESS_DENIED"
+job 'Close the plaintext port'
 prints zk1 'ss -Hltn sport = 2181' ''
 on zk1 'zkctl health 2>&1 | grep "serves only TLS"'
 prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
+host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
+code_blocks docs/SECURITY.md python | host_exec zk1 tee /srv/example.py > /dev/null
+prints zk1 'python3 example.py' secret
 
 # The package's own check before a restart needs neither a login nor the plain port.
-job 'Restart and upgrade'
+job 'Rolling restart'
+job 'Rolling upgrade'
 on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
 
-job 'Close the plain port' 2
-job 'When something fails'
+job 'Use zkctl on a secured ensemble'
+job 'First steps'
 job 'Finding causes'
 hold_lock zk1
 job 'Free a lock'
@@ -206,5 +247,45 @@ on zk4 'zkctl cluster status'
 prints zk4 'zkctl members | grep -c participant' 4
 for host in $three zk4; do prints "$host" "grep -c '^server[.]' /etc/zk-agent/zoo.cfg" 4; done
 
-diff <(ls "$work/blocks") <(ls "$work/run") || fail "the pages have blocks that were not run"
+on 'zk2 zk3 zk4' 'systemctl stop zk-agent'
+wait_for try zk1 '! zkctl health' || fail "zk1 serves without a quorum"
+reinstall 'zk4 zk5'
+on zk1 'rm zk-tls/zk4.pem'
+job 'Recover with TLS and authentication'
+for host in zk1 zk4 zk5; do
+    client="zkctl -s $host:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem"
+    prints zk1 "$client --user alice --password-file alice.pw get /private" secret
+    prints "$host" 'ss -Hltn sport = 2181' ''
+done
+
+say 'Drop-in examples'
+# All of them are applied to one standalone server. The first line of each names its file.
+reinstall zk2
+while IFS= read -r line; do
+    if [[ $line == '# /etc/systemd/'* ]]; then
+        drop_in=$work/${line#'# /etc/systemd/'}
+        mkdir -p "$(dirname "$drop_in")"
+    fi
+    echo "$line" >> "$drop_in"
+done < <(code_blocks docs/SYSTEMD.md ini)
+# systemd needs a shared mount to pass credentials, and Docker's mounts are private.
+on zk2 'mount --make-shared /run'
+host_copy "$work/system" zk2:/etc/systemd
+on zk2 'install -d -o zk-agent /srv/zk-log /srv/zk-backup && install -d -m 700 /etc/credstore'
+on zk1 'scp zk-tls/zk2.pem zk2:/etc/credstore/zk1.pem && scp zk-tls/ca.pem zk2:/etc/credstore'
+on zk2 'zkctl digest super --password-file admin.pw > /etc/credstore/superdigest'
+on zk2 'printf "[Service]\nType=oneshot\nExecStart=zkctl create /myapp --acl digest:a:b:r\n" > /etc/systemd/system/myapp.service'
+on zk2 'systemctl daemon-reload && systemctl stop zk-agent'
+prints zk2 'systemd-analyze verify --man=no zk-agent.{service,socket} zk-agent-backup.service myapp.service 2>&1' ''
+on zk2 'printf "dataLogDir=/srv/zk-log\nsecureClientPort=2281\n" >> /etc/zk-agent/zoo.cfg'
+on zk2 'zk-agent move-data --config /etc/zk-agent/zoo.cfg'
+on zk2 'systemctl enable --now zk-agent.socket && systemctl start zk-agent myapp'
+prints zk2 'systemctl is-active zk-agent-quorum.target' active
+prints zk2 'systemctl show -P MemoryMax zk-agent && systemctl show -P PrivateUsers zk-agent' "$((8 << 30)) no"
+on zk3 'zkctl -s zk2 --auth digest:super:c get /myapp'
+on zk1 'zkctl tls check zk2:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
+on zk2 'systemctl start zk-agent-backup && zk-agent verify /srv/zk-backup/*'
+on zk2 'systemctl stop zk-agent.socket zk-agent && test -d /run/zk-agent'
+
+diff <(ls "$work/commands") <(ls "$work/run") || fail "the pages have sections that were not run"
 say "all jobs are done after $SECONDS s"
