@@ -198,8 +198,9 @@ impl ScheduleBuilder {
         let outage = self.outage();
         let all = Vec::from_iter(0..self.schedule.servers);
         let minority = all.len() / 2;
-        // The second term varies the pairing with the seven operator actions.
-        match (self.schedule.seed % 7 + self.schedule.seed / 7) % 7 {
+        // The second term varies the pairing with the seven operator actions. Its period is odd,
+        // so that odd and even seeds, which differ in size, get each kind equally often.
+        match (self.schedule.seed % 7 + self.schedule.seed / 7 % 3) % 7 {
             0 => {
                 self.lose_power(&all[..minority], outage);
                 "power loss of a minority with the leader"
