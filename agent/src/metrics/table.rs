@@ -151,11 +151,13 @@ metrics! {
     own {
         zk_agent_build_info: Gauge(version, revision)
             "The server's version and source revision, as labels.";
-        zk_agent_role: Gauge(role) "1 for the role that the server currently has.";
+        zk_agent_role: Gauge(role)
+            "The server's current role. The series for that role has the value 1.";
         zk_agent_ready: Gauge() "1 if clients can read and write through this server.";
         zk_agent_check_ok: Gauge(check) "1 for each readiness check (/health/ready) that passes.";
         zk_agent_server_id: Gauge() "The server ID, or 0 for a standalone server.";
-        zk_agent_epoch: Gauge() "The current epoch.";
+        zk_agent_epoch: Gauge()
+            "The current epoch, a number that increases with each new leader.";
         zk_agent_member_up: Gauge(sid, voter)
             "1 for each member that has caught up with the leader. Reported by the leader.";
         zk_agent_member_lag_transactions: Gauge(sid)
@@ -165,14 +167,14 @@ metrics! {
             "How long the leader has been waiting for a follower's acknowledgment. Reported by \
              the leader.";
         zk_agent_commit_seconds: Histogram(stage)
-            "Commit latency by stage. The log stage lasts until the transaction is on this \
-             server's disk, the quorum stage lasts from then until it is applied, and total \
-             covers both.";
+            "Commit latency by stage. The log stage is the time to write a transaction to this \
+             server's disk. The quorum stage is any further wait until the transaction is \
+             applied. The total stage is the sum of the two.";
         zk_agent_log_sync_seconds: Histogram()
             "The time taken to write and sync the transaction log.";
         zk_agent_read_seconds: Histogram()
-            "Read latency, from when the event loop detects the request to the end of that loop \
-             iteration.";
+            "Read latency, measured from the moment the server notices a request until the end of \
+             the event loop iteration that handles it.";
         zk_agent_requests_total: Counter(op) "Client requests to this server, by operation.";
         zk_agent_slow_requests_total: Counter()
             "Requests that took agent.slowRequestMs or longer.";
@@ -183,8 +185,8 @@ metrics! {
         zk_agent_hold_seconds: Histogram()
             "How long clients were kept connected and waiting during an election or a restart.";
         zk_agent_held_connections_total: Counter(result)
-            "Connections kept open during an election or a restart, by whether they then resumed \
-             (released) or were closed.";
+            "Connections kept open during an election or a restart. The result label shows \
+             whether a connection resumed normal service (released) or was closed.";
         zk_agent_loop_turn_seconds: Histogram() "The processing time of one event loop iteration.";
         zk_agent_loop_stalls_total: Counter()
             "Event loop iterations that started at least 500 ms late.";
@@ -208,10 +210,11 @@ metrics! {
         zk_agent_repairs_total: Counter()
             "How many times this server has repaired damaged files or inconsistent data.";
         zk_agent_tls_certificate_expiry_seconds: Gauge(use, role)
-            "The earliest certificate expiry for each role (leaf, issuer or trust), as a Unix \
-             time.";
+            "The Unix time at which the next certificate expires. Reported separately for the \
+             server's own certificate (leaf), its issuers (issuer) and the trust store (trust).";
         zk_agent_tls_peer_certificate_expiry_seconds: Gauge(sid)
-            "The expiry of the certificate that each member last presented, as a Unix time.";
+            "The Unix time at which another member's certificate expires, based on the last \
+             certificate that the member presented.";
         zk_agent_tls_reloads_total: Counter(use, result) "Reloads of the certificate files.";
         zk_agent_tls_last_reload_success: Gauge(use)
             "0 if the last certificate reload failed and the previous certificates are still in \

@@ -11,8 +11,8 @@ pub const ACCESS: &[Key] = &[
     guard("enforce.auth.enabled").decides(Access).strict().does(
         "Requires every client to authenticate with one of the schemes in `enforce.auth.schemes`"),
     text("enforce.auth.schemes").decides(Access).strict().does(
-        "A comma-separated list of the accepted schemes: `digest`, `sasl`, `x509`, `ip` or \
-         `world`. The server refuses to start if a listed scheme is not available"),
+        "A comma-separated list of the accepted authentication schemes: `digest`, `sasl`, `x509`, \
+         `ip` or `world`. The server refuses to start if a listed scheme is not available"),
     switch("DigestAuthenticationProvider.enabled").default("true").decides(Access).does(
         "Enables the `digest` authentication scheme"),
     secret("DigestAuthenticationProvider.superDigest").decides(Access).does(
@@ -22,13 +22,14 @@ pub const ACCESS: &[Key] = &[
         "The hash algorithm for digest identities: MD5, SHA1, SHA-224 to SHA-512, or SHA3-224 to \
          SHA3-512"),
     text("ensembleAuthName").decides(Access).does(
-        "The ensemble names that the `ensemble` scheme accepts. The scheme must be enabled with \
-         an `authProvider.*` setting"),
+        "A comma-separated list of names for this ensemble. A client can send a name with the \
+         `ensemble` authentication scheme to check that it has reached the right ensemble. Enable \
+         that scheme with an `authProvider.*` setting"),
     switch("audit.enable").usual().decides(Access).does(
         "Writes an [audit log](SYSTEMD.md#audit-log) entry for each change"),
     text("4lw.commands.whitelist").default("srvr").reloads().decides(Access).does(
-        "A comma-separated list of the allowed four-letter words, or `*` to allow all of them. \
-         `srvr` and `self` are always allowed"),
+        "A comma-separated list of the allowed four-letter words (diagnostic commands such as \
+         `mntr`), or `*` to allow all of them. `srvr` and `self` are always allowed"),
     text("authProvider.*").decides(Access).does(
         "Enables an authentication scheme by its ZooKeeper class name. \
          `EnsembleAuthenticationProvider` adds the `ensemble` scheme, and \
@@ -41,11 +42,12 @@ pub const LOGINS: &[Key] = &[
         "The JAAS file that defines the [SASL users](SECURITY.md#users) or names the Kerberos \
          keytab"),
     switch("fips-mode").decides(Access).does(
-        "If this is `true`, the server refuses to start when DIGEST-MD5 is configured"),
+        "If this is `true`, the server refuses to start when SASL password authentication \
+         (DIGEST-MD5) is configured"),
     text("java.security.krb5.conf").derived("`$KRB5_CONFIG` or `/etc/krb5.conf`").decides(Access)
         .does(
-        "The Kerberos configuration file. The server refuses to start with Kerberos if this \
-         setting names a missing file"),
+        "The Kerberos configuration file. If Kerberos is in use and this setting names a missing \
+         file, the server refuses to start"),
     text("java.security.krb5.realm").derived("taken from `krb5.conf`").reloads().decides(Access)
         .does(
         "The default Kerberos realm. The `DEFAULT` rule of `security.auth_to_local` maps \
@@ -57,9 +59,9 @@ pub const SASL: &[Key] = &[
     text("sasl.serverconfig").default("Server").reloads().decides(Access).does(
         "The section of the JAAS file that is used to authenticate clients"),
     text("sasl.users").reloads().decides(Access).ours().does(
-        "A file with one `name:password` line for each user. It works with or without a JAAS \
-         file. Spaces count as part of the password. The server picks up changes within 5 \
-         seconds, unless the file contains an invalid line"),
+        "A file with one `name:password` line for each SASL user. You can use this file with or \
+         without a JAAS file. Spaces count as part of the password. The server picks up changes \
+         within 5 seconds, unless the file contains an invalid line"),
     guard("sessionRequireClientSASLAuth").decides(Access).strict().does(
         "Requires clients to authenticate with SASL before they send any other request"),
     switch("allowSaslFailedClients").usual().decides(Access).does(
@@ -121,11 +123,11 @@ pub const CLIENT_TLS: &[Key] = &[
         "The type of subject alternative name to use: 1 for an email address, 2 for a DNS name, 6 \
          for a URI or 7 for an IP address"),
     text("ssl.x509.clientCertIdSanMatchRegex").default(".*").decides(Access).does(
-        "A regular expression that selects the subject alternative name. Exactly one name of the \
-         chosen type must contain a match"),
+        "A regular expression that selects the subject alternative name. The expression must \
+         match all or part of exactly one name of the chosen type"),
     text("ssl.x509.clientCertIdSanExtractRegex").default(".*").decides(Access).does(
-        "A regular expression that extracts the client's identity from the selected name. The \
-         first match is used"),
+        "A regular expression that extracts the client's identity from the selected subject \
+         alternative name. The first match is used"),
     int("ssl.x509.clientCertIdSanExtractMatcherGroupIndex", 0..=99).default("0").decides(Access)
         .does(
         "The capture group of `ssl.x509.clientCertIdSanExtractRegex` that contains the identity. \
@@ -134,9 +136,11 @@ pub const CLIENT_TLS: &[Key] = &[
         "The maximum number of concurrent TLS handshakes. Additional connections are refused. A \
          value of 0 or less removes the limit"),
     switch("netty.server.earlyDropSecureConnectionHandshakes").does(
-        "Drops new TLS connections before the handshake while the server is not serving clients"),
+        "If the server is not ready to serve clients, it closes new TLS connections without \
+         performing the handshake"),
     text("X509AuthenticationProvider.superUser").decides(Access).does(
-        "The certificate subject of a client that bypasses all ACLs, such as `CN=root,O=Example`"),
+        "The certificate subject of the superuser, such as `CN=root,O=Example`. A client with \
+         this subject bypasses all ACLs"),
 ];
 
 #[rustfmt::skip]
@@ -148,9 +152,10 @@ pub const PEER_TLS: &[Key] = &[
         "Accepts both TLS and plaintext connections on the quorum and election ports. Use this \
          while you roll out TLS"),
     text("ssl.quorum.members").default("true").decides(Access).ours().does(
-        "Controls whether a member's certificate must name the host in its `server.N` line. \
-         `true` rejects a mismatch, and `warn` only logs it. `false` accepts any certificate from \
-         a trusted CA, including client certificates"),
+        "Controls whether a member's certificate must name the host in that member's `server.N` \
+         line. With `true`, the server rejects a certificate that does not match. With `warn`, \
+         the server only logs the mismatch. With `false`, the server accepts any certificate from \
+         a trusted CA, even a client's certificate"),
 ];
 
 /// The keys that each family of TLS has after its prefix.
@@ -164,17 +169,19 @@ macro_rules! stores {
             secret(concat!($family, "keyStore.password")).does(
                 "The key store password"),
             text(concat!($family, "keyStore.passwordPath")).does(
-                "A file that contains the key store password. It overrides `keyStore.password`"),
+                "A file that contains the key store password. It overrides the \
+                 `keyStore.password` setting"),
             text(concat!($family, "keyStore.type")).does(
                 "Not needed, because the server detects the key store format from the file's \
                  contents"),
             text(concat!($family, "trustStore.location")).does(
-                "The trust store that contains the trusted certificates"),
+                "The file of CA certificates that the server uses to verify the certificates it \
+                 receives"),
             secret(concat!($family, "trustStore.password")).does(
                 "The trust store password"),
             text(concat!($family, "trustStore.passwordPath")).does(
-                "A file that contains the trust store password. It overrides \
-                 `trustStore.password`"),
+                "A file that contains the trust store password. It overrides the \
+                 `trustStore.password` setting"),
             text(concat!($family, "trustStore.type")).does(
                 "Not needed, because the server detects the trust store format from the file's \
                  contents"),
@@ -184,15 +191,16 @@ macro_rules! stores {
             text(concat!($family, "protocol")).derived("TLS 1.2 and 1.3").does(
                 "The TLS version to use"),
             text(concat!($family, "enabledProtocols")).does(
-                "A comma-separated list of the allowed TLS versions. It overrides `protocol`"),
+                "A comma-separated list of the allowed TLS versions. This list overrides the \
+                 `protocol` setting"),
             text(concat!($family, "ciphersuites")).derived("all").does(
                 "A comma-separated list of the allowed cipher suites"),
             switch(concat!($family, "clientHostnameVerification")).does(
                 "Requires a client's certificate to name the host that the client connects from"),
             text(concat!($family, "hostnameVerification")).default("true").does(
-                "Setting this to `false` turns off `clientHostnameVerification`. With the \
-                 `ssl.quorum.` prefix, `false` also changes the default of `ssl.quorum.members` \
-                 to `false`"),
+                "Setting this to `false` turns off `clientHostnameVerification`. If you set \
+                 `ssl.quorum.hostnameVerification=false`, `ssl.quorum.members` also defaults to \
+                 `false`"),
             text(concat!($family, "crlFile")).ours().does(
                 "A file that contains certificate revocation lists (CRLs)"),
             switch(concat!($family, "crl")).does(

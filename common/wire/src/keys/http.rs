@@ -11,8 +11,8 @@ pub const ADMIN: &[Key] = &[
         "The address on which the admin port listens. ZooKeeper listens on all addresses by \
          default"),
     int("admin.serverPort", PORTS).default("8080").usual().does(
-        "The admin port number. If the port is in use, a standalone server exits with code 4, \
-         while an ensemble member logs the problem and keeps retrying"),
+        "The admin port number. If the port is in use, a standalone server exits with code 4. An \
+         ensemble member logs the problem and keeps retrying instead"),
     int("admin.idleTimeout", INTS).default("30000").does(
         "How long an admin connection may be idle, in milliseconds. A value of 0 removes the \
          limit"),
@@ -20,7 +20,7 @@ pub const ADMIN: &[Key] = &[
         "The URL path under which ZooKeeper's admin commands are served"),
     switch("admin.portUnification").usual().decides(Access).does(
         "Accepts both HTTP and HTTPS on the admin port. HTTPS uses the `ssl.quorum.*` key store \
-         and trust store if they are set, and otherwise the `ssl.*` stores"),
+         and trust store if they are set. Otherwise, it uses the `ssl.*` stores"),
     guard("admin.forceHttps").usual().decides(Access).does(
         "Accepts only HTTPS on the admin port"),
     guard("admin.needClientAuth").usual().reloads().decides(Access).does(
@@ -31,15 +31,15 @@ pub const ADMIN: &[Key] = &[
         "Enables the `restore` admin command"),
     int("admin.rateLimiterIntervalInMS", LONGS).at_least(0).default("300000").does(
         "The minimum interval between two `restore` commands, in milliseconds. As in ZooKeeper, \
-         the minimum interval between `snapshot` commands is one thousandth of this value"),
+         the minimum interval between `snapshot` commands is this value divided by 1000"),
     text("admin.openRootAcl").default("local").usual().decides(Access).ours().does(
-        "Controls who is an administrator while the ACL of `/` is open to everyone. `local` \
-         limits this to the superuser and to trusted callers on this host. `allow` makes every \
-         caller an administrator, as ZooKeeper does"),
+        "Controls who may perform [administrative operations](ADMIN.md#access-control) while the \
+         ACL of `/` is open to everyone. With `local`, only the superuser and trusted local users \
+         may perform them. With `allow`, any caller may perform them, as in ZooKeeper"),
     flag("admin.authRequired").usual().decides(Access).ours().does(
-        "Requires READ permission on `/` for every request, except for health probes, the \
-         console's static files and its login. This gives no protection while the ACL of `/` is \
-         open to everyone"),
+        "Requires READ permission on `/` for requests to the admin port. Health probes, the \
+         console's static files and console login requests are exempt. This setting gives no \
+         protection while the ACL of `/` is open to everyone"),
     text("admin.trustedProxies").usual().decides(Access).ours().does(
         "A comma-separated list of proxy addresses or networks whose `X-Forwarded-For` header is \
          trusted"),
@@ -70,13 +70,14 @@ pub const METRICS: &[Key] = &[
         "The metrics port number. If the port is in use, the server logs the problem and keeps \
          retrying"),
     int("metricsProvider.httpsPort", -1..=65_535).default("-1").decides(Access).does(
-        "Serves metrics over HTTPS on this port, instead of over HTTP on `httpPort`. If the two \
-         numbers are equal, the port accepts both protocols"),
+        "Serves metrics over HTTPS on this port, instead of over HTTP on `httpPort`. If \
+         `httpsPort` equals `httpPort`, the port accepts both protocols"),
     text("metricsProvider.naming").default("3.9").ours().does(
         "The ZooKeeper version whose metric names are used: `3.9`, `3.10` or `both`"),
     flag("metricsProvider.jvmNames").ours().does(
-        "Also exports metrics under JVM names. Resident memory and the memory limit are reported \
-         as the heap, and event loop stalls as JVM pauses"),
+        "Exports some metrics under JVM names as well, for dashboards built for ZooKeeper. The \
+         JVM heap metrics then report the server's resident memory and memory limit. The JVM \
+         pause metrics report event loop stalls"),
     flag("metricsProvider.ssl.need.client.auth").default("true").reloads().decides(Access).does(
         "Requires HTTPS scrapers to present a client certificate"),
     flag("metricsProvider.ssl.want.client.auth").default("true").reloads().decides(Access).does(

@@ -16,22 +16,23 @@ pub const DATA: &[Key] = &[
         "Creates missing data directories at startup. If this is `false` and a directory is \
          missing, the server exits with code 3"),
     int("snapCount", INTS).at_least(2).default("100000").usual().does(
-        "The number of transactions between snapshots. The server takes each snapshot at a random \
-         point between 50% and 100% of this number. Values below 2 are treated as 2"),
+        "The number of transactions between snapshots. The actual interval is chosen at random \
+         between 50% and 100% of this number. Values below 2 are treated as 2"),
     int("snapSizeLimitInKb", i64::MIN..=i64::MAX >> 10).at_least(0).default("4194304").usual().does(
-        "The amount of transaction log between snapshots, in KiB. It is randomized in the same \
-         way as `snapCount`. A value of 0 or less removes the limit"),
+        "How much the transaction log may grow before the server takes a snapshot, in KiB. The \
+         actual threshold is chosen at random between 50% and 100% of this size. A value of 0 or \
+         less removes the limit"),
     int("fsync.warningthresholdms", LONGS).at_least(0).default("1000").usual().does(
         "The server logs a warning when a disk sync takes longer than this many milliseconds"),
     text("forceSync").default("yes").usual().does(
         "Syncs each write to disk before acknowledging it. Only the exact value `no` turns \
-         syncing off, in which case a power failure can lose acknowledged writes"),
+         syncing off. Without syncing, a power failure can lose acknowledged writes"),
     int("autopurge.snapRetainCount", INTS).at_least(3).default("3").usual().does(
         "The number of snapshots to keep. Values below 3 are treated as 3"),
     text("autopurge.purgeInterval").derived("enabled").does(
-        "Controls whether old snapshots and log files are deleted. With any positive value, they \
-         are deleted after each snapshot, at startup and on a reload. A value of 0 or less keeps \
-         all files, which eventually fills the disk. ZooKeeper's default is 0"),
+        "Controls whether old snapshots and log files are deleted. With any positive value, the \
+         server deletes old files after each snapshot, at startup and on a reload. A value of 0 \
+         or less keeps all files, which eventually fills the disk. ZooKeeper's default is 0"),
     int("agent.historyHours", 0..=87_600).default("24").usual().reloads().ours().does(
         "How many hours of [history](HISTORY.md) to keep, including deleted data. If this is 0, \
          the server keeps only the files needed for recovery, and does not record who made each \
@@ -45,13 +46,13 @@ pub const DATA: &[Key] = &[
         "Lists a session's ephemeral znodes in the transaction that closes the session"),
     int("agent.ephemeralsPerTxnMax", 0..=i32::MAX as i64).default("10000").ours().does(
         "The maximum number of ephemeral znodes that one transaction deletes when a session ends. \
-         Larger sessions are closed in several transactions, so that they do not delay other \
-         clients. If this is 0, or if any member runs ZooKeeper, a single transaction is always \
-         used"),
+         If a session owns more, the server deletes the znodes in several transactions to avoid \
+         delaying other clients. If this is 0, or if any member runs ZooKeeper, a single \
+         transaction is always used"),
     switch("extendedTypesEnabled").derived("true if the data contains TTL znodes, otherwise false")
         .does(
-        "Allows clients to create TTL znodes. Existing znodes keep their TTL regardless of this \
-         setting"),
+        "Allows clients to create znodes that have a time to live (TTL). Existing znodes keep \
+         their TTL regardless of this setting"),
     switch("emulate353TTLNodes").does(
         "Recognizes TTL znodes that were written in the encoding of ZooKeeper 3.5.3, regardless \
          of `extendedTypesEnabled`"),
@@ -68,7 +69,7 @@ pub const DATA: &[Key] = &[
     int("agent.treeMemoryPercent", 0..=100).default("75").usual().reloads().ours().does(
         "The percentage of [available memory](SYSTEMD.md#memory) that the data tree may use. \
          Available memory is the cgroup's memory limit minus 32 MiB. Writes that would grow the \
-         tree beyond this share are rejected. A value of 0 removes the limit"),
+         tree beyond this limit are rejected. A value of 0 removes the limit"),
 ];
 
 #[rustfmt::skip]
@@ -79,7 +80,7 @@ pub const CLIENTS: &[Key] = &[
     int("clientPort", PORTS).derived("required (2181 without a configuration file)").decides(Access)
         .does(
         "The port for client connections. If this is 0, the kernel chooses a free port and the \
-         server logs it"),
+         server logs the port number"),
     text("clientPortAddress").derived("all addresses (127.0.0.1 without a configuration file)")
         .decides(Access).strict().does(
         "The local IP address or host name on which the client port listens"),
@@ -106,21 +107,24 @@ pub const CLIENTS: &[Key] = &[
     switch("clientTcpKeepAlive").does(
         "Enables TCP keepalive on client connections"),
     text("ioThreads").default("auto").usual().ours().does(
-        "The number of threads that handle client sockets and TLS, from 1 to 64. If this is 1, \
-         the main thread handles them. `auto` selects 1 on hosts with up to three CPUs, and \
-         otherwise the number of CPUs minus two, up to 16. In `auto` mode, a connection moves to \
-         an I/O thread only when clients have to wait for each other"),
+        "The number of threads that handle client sockets and TLS, from 1 to 64. With a value of \
+         1, the main thread does this work. `auto` uses two fewer threads than the host has CPUs, \
+         with a minimum of 1 and a maximum of 16. In `auto` mode, a connection stays on the main \
+         thread until other clients start to delay its requests"),
     text("agent.logLevel").default("info").usual().reloads().ours().does(
         "The log level: `off`, `error`, `warn`, `info`, `debug` or `trace`. The `RUST_LOG` \
          environment variable overrides this setting"),
     int("agent.slowRequestMs", 0..=INT_MAX).default("200").usual().ours().does(
         "The threshold for slow requests, in milliseconds. Slow requests appear in `zkctl top \
-         slow`, and at most one per second is logged. A value of 0 turns this tracking off"),
+         slow`. The server also logs up to one slow request per second. A value of 0 turns this \
+         tracking off"),
     int("agent.holdMs", 0..=60_000).default("3000").usual().reloads().ours().does(
         "How long the server [keeps clients connected](ENSEMBLE.md#clients-stay-connected) during \
-         an election or a restart, in milliseconds. No client waits longer than a third of its \
-         session timeout. A value of 0 disconnects clients immediately, as ZooKeeper does. \
-         Raising the value from 0 takes effect after the next leader election"),
+         an election or a restart, in milliseconds. A client is disconnected after at most a \
+         third of its session timeout. Clients with very short timeouts are disconnected earlier, \
+         so that they have 1.2 seconds left to reconnect. A value of 0 disconnects clients \
+         immediately, as ZooKeeper does. A change from 0 to a positive value takes effect after \
+         the next leader election"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual().does(
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
          option `-Djute.maxbuffer`"),
@@ -132,8 +136,8 @@ pub const CLIENTS: &[Key] = &[
 #[rustfmt::skip]
 pub const THROTTLE: &[Key] = &[
     int("globalOutstandingLimit", INTS).at_least(0).default("1000").usual().does(
-        "The limit on requests in progress. Above this limit, the server stops reading from \
-         connections that already have a request outstanding"),
+        "The maximum number of requests in progress across all clients. Above this limit, the \
+         server stops reading from connections that already have a request outstanding"),
     int("largeRequestMaxBytes", LONGS).at_least(0).default("104857600").does(
         "The maximum total size of the large requests in progress, in bytes. The server closes a \
          connection whose request would exceed this limit"),
@@ -141,45 +145,53 @@ pub const THROTTLE: &[Key] = &[
         "The size in bytes above which a request counts toward `largeRequestMaxBytes`. If this is \
          0 or less, no request counts as large"),
     int("connection_throttle_tokens", INTS).at_least(0).default("0").does(
-        "The size of the token bucket that limits the rate of new connections. A value of 0 turns \
-         connection throttling off"),
+        "The size of the token bucket that limits the rate of new connections. Each new \
+         connection takes tokens from the bucket, and is refused if too few are left. A value of \
+         0 turns connection throttling off"),
     int("connection_throttle_fill_time", INTS).at_least(1).default("1").does(
         "The interval between refills of the token bucket, in milliseconds"),
     int("connection_throttle_fill_count", INTS).at_least(0).default("1").does(
         "The number of tokens that each refill adds to the bucket"),
     int("connection_throttle_freeze_time", -1..=INT_MAX).default("-1").does(
-        "How often the server adjusts the probability of dropping a new connection, in \
-         milliseconds. A value of -1 turns random drops off"),
+        "When the token bucket runs empty, the server can drop new connections at random. This \
+         setting is the interval between adjustments of the drop probability, in milliseconds. A \
+         value of -1 turns random drops off"),
     fraction("connection_throttle_drop_increase").default("0.02").does(
-        "How much the drop probability rises when the token bucket is empty"),
+        "How much the probability of dropping a new connection rises when the token bucket is \
+         empty"),
     fraction("connection_throttle_drop_decrease").default("0.002").does(
-        "How much the drop probability falls when the token bucket has refilled (see \
-         `connection_throttle_decrease_ratio`)"),
+        "How much the probability of dropping a new connection falls when the token bucket has \
+         refilled (see `connection_throttle_decrease_ratio`)"),
     fraction("connection_throttle_decrease_ratio").default("0").does(
-        "The drop probability falls when no more than this fraction of the bucket's tokens has \
-         been used"),
+        "The fraction of tokens that may be missing from the bucket when it counts as refilled. A \
+         value of 0 means that the bucket must be full"),
     switch("connection_throttle_weight_enabled").does(
-        "Charges each new connection a number of tokens that depends on its session type. The \
-         bucket size and the refill count are multiplied by the global session weight"),
+        "Charges each new connection a number of tokens that depends on its session type. When \
+         this is enabled, the bucket size and the refill count are multiplied by \
+         `connection_throttle_global_session_weight`"),
     int("connection_throttle_global_session_weight", INTS).default("3").does(
-        "The number of tokens that a new global session costs"),
+        "The number of tokens charged for a new global (ordinary) session. If \
+         `connection_throttle_local_session_weight` is higher, the server charges that amount \
+         instead"),
     int("connection_throttle_local_session_weight", INTS).default("1").does(
-        "The number of tokens that a new session costs when `localSessionsEnabled` is on. This is \
-         also the minimum for the global and renew weights"),
+        "The number of tokens charged for a new session when `localSessionsEnabled` is on"),
     int("connection_throttle_renew_session_weight", INTS).default("2").does(
-        "The number of tokens that resuming a session costs"),
+        "The number of tokens charged when a client reconnects to an existing session. If \
+         `connection_throttle_local_session_weight` is higher, the server charges that amount \
+         instead"),
     int("request_throttle_max_requests", INTS).at_least(0).default("0").does(
-        "When this many transactions are in progress, all further requests wait in a shared \
-         queue. A value of 0 turns request throttling off"),
+        "When this many transactions are in progress, all further requests wait in a throttle \
+         queue that all clients share. A value of 0 turns request throttling off"),
     switch("request_throttle_drop_stale").default("true").does(
-        "Drops stale requests from the throttle queue. Requests from closed connections are \
-         dropped even if this is `false`"),
+        "Allows the server to drop requests that have waited too long in the throttle queue (see \
+         `request_stale_latency_check`). Requests from closed connections are dropped even if \
+         this is `false`"),
     switch("request_stale_latency_check").does(
         "Closes a connection if one of its requests has waited in the throttle queue for longer \
          than the session timeout. Requires `request_throttle_drop_stale`"),
     switch("request_stale_connection_check").default("true").does(
-        "Drops queued requests whose connection has closed. The server does so even if this is \
-         `false`"),
+        "Accepted for compatibility. The server always drops the queued requests of a closed \
+         connection, even if this is `false`"),
     int("throttled_op_wait_time", INTS).at_least(0).default("0").does(
         "How long a request may wait in the throttle queue before it fails with `THROTTLEDOP`, in \
          milliseconds. A value of 0 removes the limit"),
@@ -190,7 +202,8 @@ pub const ENSEMBLE: &[Key] = &[
     int("initLimit", INTS).at_least(0).derived("required in an ensemble").does(
         "How long a member may take to connect to the leader and catch up, in ticks"),
     int("syncLimit", INTS).at_least(0).derived("required in an ensemble").does(
-        "How long a member may be unresponsive before it is considered down, in ticks"),
+        "How long a member may be unresponsive before it is considered down, in ticks. It also \
+         limits how long the ensemble tolerates a [stalled disk](#timeouts-between-members)"),
     text("dynamicConfigFile").decides(Members).strict().does(
         "A separate file that contains the membership. The hexadecimal suffix of the file name is \
          the membership version"),
@@ -199,11 +212,11 @@ pub const ENSEMBLE: &[Key] = &[
          is `false`, the server forms a one-member ensemble instead"),
     flag("reconfigEnabled").usual().decides(Members).does(
         "Allows clients to [change the membership](ENSEMBLE.md#reconfiguration-by-clients) with \
-         `reconfig` while the ensemble is running. The server then rewrites its own configuration \
-         file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
+         `reconfig` while the ensemble is running. After each change, the server rewrites its own \
+         configuration file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
     text("peerType").default("participant").decides(Members).does(
-        "This server's role: `participant` or `observer`. The role in its `server.N` line takes \
-         precedence, and the server logs a warning if the two differ"),
+        "This server's role: `participant` or `observer`. If the server's `server.N` line \
+         specifies a different role, the server uses that role and logs a warning"),
     int("electionAlg", LONGS).default("3").does(
         "The leader election algorithm. Only 3 is accepted"),
     text("leaderServes").default("yes").usual().does(
@@ -213,8 +226,9 @@ pub const ENSEMBLE: &[Key] = &[
         "The timeout for connecting to another server, in milliseconds. If that server has \
          several addresses, one timeout covers all of them"),
     int("electionPortBindRetry", INTS).default("3").usual().does(
-        "How many times the server tries to bind its quorum and election ports, one second apart, \
-         before it exits with code 14. If this is 0, it retries indefinitely"),
+        "How many times the server tries to bind its quorum and election ports, at one-second \
+         intervals. If every attempt fails, the server exits with code 14. A value of 0 allows \
+         unlimited attempts"),
     switch("tcpKeepAlive").does(
         "Enables TCP keepalive on connections between servers"),
     flag("quorumListenOnAllIPs").usual().does(
@@ -227,38 +241,41 @@ pub const ENSEMBLE: &[Key] = &[
         "Creates new sessions as local sessions. A local session is known only to the server that \
          created it, and ends when that server stops"),
     flag("localSessionsUpgradingEnabled").usual().does(
-        "Upgrades a local session to a global session when it first creates an ephemeral znode. \
-         If this is `false`, the create request fails"),
+        "Upgrades a local session to a global session when the client first creates an ephemeral \
+         znode. If this is `false`, local sessions cannot create ephemeral znodes"),
     text("oraclePath").decides(Members).does(
-        "Not supported, because an oracle allows writes without a quorum. An ensemble member \
-         refuses to start if this is set"),
+        "ZooKeeper's quorum oracle (an external tiebreaker) is not supported, because it allows \
+         writes without a quorum. An ensemble member refuses to start if this is set"),
     switch("readonlymode.enabled").usual().does(
         "Lets a server that has no leader continue to serve read-only clients. This also enables \
          the four-letter word `isro`"),
     switch("db.autocreate").default("true").does(
-        "Controls when a member with an empty data directory may vote. If this is `true`, it \
-         votes once it has heard from every other voter, whereas ZooKeeper votes immediately. If \
-         this is `false`, it votes only after it has followed a leader. To mark a new ensemble, \
-         create a file named `initialize` in `dataLogDir`; the member then votes immediately and \
-         removes the file"),
+        "Controls when a member with an empty data directory may vote. With `true`, the member \
+         votes once it has heard from every other voter (ZooKeeper does not wait). With `false`, \
+         the member votes only after it has received the data from a leader. To let the members \
+         of a new ensemble vote immediately, create a file named `initialize` in each member's \
+         `dataLogDir`. The server removes this file automatically"),
     decimal("snapshotSizeFactor").default("0.33").does(
         "Controls whether a lagging member catches up from the transaction log or from a full \
-         snapshot. The leader sends the log if the missing part is under 40 MiB, or no larger \
-         than this fraction of the database. A value of 0 allows any amount of log, and a \
+         snapshot. The leader uses the log if the missing transactions total less than 40 MiB, or \
+         at most this fraction of the database size. A value of 0 removes the size limit. A \
          negative value disables catching up from the log. Values above 1 are treated as 0.33"),
     flag("agent.repair").default("true").usual().ours().does(
         "Lets a member [repair itself](STORAGE.md#repair) if its files are damaged or its data \
-         differs from the leader's. The member keeps the old files and fetches a new copy from \
-         the leader, at most once in 24 hours"),
+         differs from the leader's. The member keeps its old files and fetches a new copy of the \
+         data from the leader. A repair also starts if `dataLogDir` is unexpectedly empty, for \
+         example because its disk is not mounted. A member repairs itself at most once in 24 \
+         hours"),
     flag("agent.create2InMulti").usual().ours().does(
-        "Replicates a `create2` operation inside a multi as `create2` instead of `create`, so \
-         that clients connected to ZooKeeper members also receive the new znode's stat. Leave \
-         this off if a member runs a ZooKeeper release up to 3.7.1, or 3.8.0 or 3.8.1, because \
-         those releases drop the entire multi"),
+        "Matters only in an ensemble that includes ZooKeeper servers. A client can create a znode \
+         in a `multi` request and ask for the new znode's metadata (the `create2` operation). \
+         Clients connected to a ZooKeeper server receive this metadata only if this setting is \
+         `true`. Leave it off if any member runs ZooKeeper 3.8.0, 3.8.1, or 3.7.1 or earlier. \
+         Those releases would discard the entire `multi` transaction"),
     int("agent.epochTxnsMax", 1..=EPOCH_TXNS_MAX).default("4278190080").ours().does(
-        "The number of transactions after which the leader starts a new epoch without an \
-         election. This applies only if all its followers and observers run zk-agent. Smaller \
-         values are meant for testing"),
+        "The number of transactions after which the leader starts a new epoch (leadership term) \
+         without an election. This setting applies only if all followers and observers run \
+         zk-agent. Smaller values are meant for testing"),
     text("server.*").decides(Members).strict().does(
         "Defines a member of the ensemble, in the form `server.N=host:2888:3888;2181`"),
     text("group*").decides(Members).strict().does(

@@ -7,13 +7,13 @@ pub const JVM: &str = "specific to ZooKeeper's Java implementation";
 
 #[rustfmt::skip]
 pub const UNUSED: &[(Support, &[Key])] = &[
-    (NoEffect("log segments are preallocated automatically, from 1 MiB to 64 MiB depending on \
-               the load"), &[
+    (NoEffect("transaction log files are preallocated automatically, from 1 MiB to 64 MiB \
+               depending on the load"), &[
         long("preAllocSize")]),
-    (NoEffect("log segments are limited to 64 MiB and are reused"), &[
+    (NoEffect("transaction log files are limited to 64 MiB and are reused"), &[
         long("txnLogSizeLimitInKb")]),
-    (NoEffect("members catch up from an in-memory cache of 500 or more transactions, from the \
-               log or from a snapshot, as needed"), &[
+    (NoEffect("the leader automatically chooses how a member catches up: from memory (at least \
+               the last 500 transactions), from the log or from a snapshot"), &[
         long("commitLogCount"), long("leader.maxConcurrentDiffSyncs")]),
     (NoEffect("the log is synced as soon as the disk is idle, without a timer"), &[
         long("flushDelay"), long("maxWriteQueuePollTime"), long("maxBatchSize")]),
@@ -24,8 +24,8 @@ pub const UNUSED: &[(Support, &[Key])] = &[
     (NoEffect("snapshots always include their zxid"), &[
         switch("serializeLastProcessedZxid.enabled")]),
     (NoEffect("zk-agent uses its own snapshot format"), &[text("snapshot.compression.method")]),
-    (NoEffect("a log without a snapshot is accepted only if it starts at the first \
-               transaction, because data would otherwise be missing"), &[
+    (NoEffect("if there is no snapshot, the server always requires the log to start at the \
+               first transaction, so that no data is missing"), &[
         switch("snapshot.trust.empty")]),
     (Later("permissions are checked by the leader"), &[switch("enableEagerACLCheck")]),
     (NoEffect("zk-agent has a single watch implementation, which needs no tuning"), &[
@@ -50,7 +50,7 @@ pub const UNUSED: &[(Support, &[Key])] = &[
     (NoEffect("the election port is taken from the server.N line"), &[long("electionPort")]),
     (NoEffect("followers and observers wait initLimit ticks for the leader"), &[
         long("connectToLearnerMasterLimit")]),
-    (NoEffect("a new leader waits initLimit ticks for its followers"), &[
+    (NoEffect("a new leader waits up to initLimit ticks for its followers"), &[
         long("leader.maxTimeToWaitForEpoch")]),
     (NoEffect("a new connection from another server is closed if it sends nothing for 10 \
                seconds"), &[long("quorumCnxnTimeoutMs")]),
@@ -90,7 +90,8 @@ pub const UNUSED: &[(Support, &[Key])] = &[
         text("java.security.krb5.kdc")]),
     (NoEffect("a Kerberos section in the JAAS file is always checked at startup"), &[
         switch("requireKerberosConfig")]),
-    (NoEffect("the size of a record on disk is limited only by its log segment"), &[
+    (NoEffect("the size of a record on disk is limited only by the size of a transaction log \
+               file"), &[
         long("jute.maxbuffer.extrasize")]),
     (NoEffect("revocation is checked only against a local file; set ssl.crlFile instead"), &[
         switch("com.sun.net.ssl.checkRevocation")]),
