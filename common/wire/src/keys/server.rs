@@ -47,7 +47,7 @@ pub const DATA: &[Key] = &[
     int("agent.ephemeralsPerTxnMax", 0..=i32::MAX as i64).default("10000").ours().does(
         "The maximum number of ephemeral znodes that one transaction deletes when a session ends. \
          If a session owns more, the server deletes the znodes in several transactions to avoid \
-         delaying other clients. If this is 0, or if any member runs ZooKeeper, a single \
+         delaying other clients. If this setting is 0, or if any member runs ZooKeeper, a single \
          transaction is always used"),
     switch("extendedTypesEnabled").derived("true if the data contains TTL znodes, otherwise false")
         .does(
@@ -69,7 +69,7 @@ pub const DATA: &[Key] = &[
     int("agent.treeMemoryPercent", 0..=100).default("75").usual().reloads().ours().does(
         "The percentage of [available memory](SYSTEMD.md#memory) that the data tree may use. \
          Available memory is the cgroup's memory limit minus 32 MiB. Writes that would grow the \
-         tree beyond this limit are rejected. A value of 0 removes the limit"),
+         tree beyond the configured percentage are rejected. A value of 0 removes the limit"),
 ];
 
 #[rustfmt::skip]
@@ -120,11 +120,11 @@ pub const CLIENTS: &[Key] = &[
          tracking off"),
     int("agent.holdMs", 0..=60_000).default("3000").usual().reloads().ours().does(
         "How long the server [keeps clients connected](ENSEMBLE.md#clients-stay-connected) during \
-         an election or a restart, in milliseconds. A client is disconnected after at most a \
-         third of its session timeout. Clients with very short timeouts are disconnected earlier, \
-         so that they have 1.2 seconds left to reconnect. A value of 0 disconnects clients \
-         immediately, as ZooKeeper does. A change from 0 to a positive value takes effect after \
-         the next leader election"),
+         an election or a restart, in milliseconds. If the wait reaches a third of a client's \
+         session timeout, the server disconnects that client. If the session timeout is very \
+         short, the server disconnects the client sooner, leaving it 1.2 seconds to reconnect. A \
+         value of 0 disconnects clients immediately, as ZooKeeper does. A change from 0 to a \
+         positive value takes effect after the next leader election"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual().does(
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
          option `-Djute.maxbuffer`"),
@@ -163,8 +163,8 @@ pub const THROTTLE: &[Key] = &[
         "How much the probability of dropping a new connection falls when the token bucket has \
          refilled (see `connection_throttle_decrease_ratio`)"),
     fraction("connection_throttle_decrease_ratio").default("0").does(
-        "The fraction of tokens that may be missing from the bucket when it counts as refilled. A \
-         value of 0 means that the bucket must be full"),
+        "Defines when the token bucket counts as refilled. For example, 0.1 means at least 90% \
+         full, and 0 means completely full"),
     switch("connection_throttle_weight_enabled").does(
         "Charges each new connection a number of tokens that depends on its session type. When \
          this is enabled, the bucket size and the refill count are multiplied by \
@@ -202,8 +202,9 @@ pub const ENSEMBLE: &[Key] = &[
     int("initLimit", INTS).at_least(0).derived("required in an ensemble").does(
         "How long a member may take to connect to the leader and catch up, in ticks"),
     int("syncLimit", INTS).at_least(0).derived("required in an ensemble").does(
-        "How long a member may be unresponsive before it is considered down, in ticks. It also \
-         limits how long the ensemble tolerates a [stalled disk](#timeouts-between-members)"),
+        "How long a member may be unresponsive before it is considered down, in ticks. This \
+         setting also limits how long the ensemble tolerates a [stalled \
+         disk](#timeouts-between-members)"),
     text("dynamicConfigFile").decides(Members).strict().does(
         "A separate file that contains the membership. The hexadecimal suffix of the file name is \
          the membership version"),
@@ -267,11 +268,11 @@ pub const ENSEMBLE: &[Key] = &[
          example because its disk is not mounted. A member repairs itself at most once in 24 \
          hours"),
     flag("agent.create2InMulti").usual().ours().does(
-        "Matters only in an ensemble that includes ZooKeeper servers. A client can create a znode \
-         in a `multi` request and ask for the new znode's metadata (the `create2` operation). \
-         Clients connected to a ZooKeeper server receive this metadata only if this setting is \
-         `true`. Leave it off if any member runs ZooKeeper 3.8.0, 3.8.1, or 3.7.1 or earlier. \
-         Those releases would discard the entire `multi` transaction"),
+        "Applies only when a zk-agent server leads an ensemble that includes ZooKeeper servers. A \
+         client can create a znode in a `multi` request and ask for the new znode's metadata (the \
+         `create2` operation). Clients connected to a ZooKeeper server receive this metadata only \
+         if this setting is `true`. Leave it off if any member runs ZooKeeper 3.8.0, 3.8.1, or \
+         3.7.1 or earlier. Those releases would discard the entire `multi` transaction"),
     int("agent.epochTxnsMax", 1..=EPOCH_TXNS_MAX).default("4278190080").ours().does(
         "The number of transactions after which the leader starts a new epoch (leadership term) \
          without an election. This setting applies only if all followers and observers run \
