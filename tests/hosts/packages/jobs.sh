@@ -183,7 +183,7 @@ on 'zk4 zk5' 'systemctl stop zk-agent'
 job 'Start over'
 holds "$three" '1 2 3' ''
 
-on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
+on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
 on 'zk2 zk3 zk4 zk5' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 
 on zk1 'zkctl set -p /app/config production'
@@ -272,9 +272,10 @@ done < <(code_blocks docs/SYSTEMD.md ini)
 on zk2 'mount --make-shared /run'
 host_copy "$work/system" zk2:/etc/systemd
 on zk2 'install -d -o zk-agent /srv/zk-log /srv/zk-backup && install -d -m 700 /etc/credstore'
-on zk1 'scp zk-tls/zk2.pem zk2:/etc/credstore/zk1.pem && scp zk-tls/ca.pem zk2:/etc/credstore'
+on zk1 'scp -r zk-tls zk2:/srv'
+on zk2 'cp zk-tls/zk2.pem /etc/credstore/zk1.pem && cp zk-tls/ca.pem /etc/credstore'
 on zk2 'zkctl digest super --password-file admin.pw > /etc/credstore/superdigest'
-on zk2 'printf "[Service]\nType=oneshot\nExecStart=zkctl create /myapp --acl digest:a:b:r\n" > /etc/systemd/system/myapp.service'
+on zk2 'printf "[Service]\nType=oneshot\nExecStart=zkctl create /myapp --acl world:anyone:a\n" > /etc/systemd/system/myapp.service'
 on zk2 'systemctl daemon-reload && systemctl stop zk-agent'
 prints zk2 'systemd-analyze verify --man=no zk-agent.{service,socket} zk-agent-backup.service myapp.service 2>&1' ''
 on zk2 'printf "dataLogDir=/srv/zk-log\nsecureClientPort=2281\n" >> /etc/zk-agent/zoo.cfg'
@@ -283,7 +284,7 @@ on zk2 'systemctl enable --now zk-agent.socket && systemctl start zk-agent myapp
 prints zk2 'systemctl is-active zk-agent-quorum.target' active
 prints zk2 'systemctl show -P MemoryMax zk-agent && systemctl show -P PrivateUsers zk-agent' "$((8 << 30)) no"
 on zk3 'zkctl -s zk2 --auth digest:super:c get /myapp'
-on zk1 'zkctl tls check zk2:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
+on zk2 'zkctl tls check zk2:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
 on zk2 'systemctl start zk-agent-backup && zk-agent verify /srv/zk-backup/*'
 on zk2 'systemctl stop zk-agent.socket zk-agent && test -d /run/zk-agent'
 
