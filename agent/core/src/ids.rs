@@ -62,6 +62,22 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// The id for a recovery that replaces this ensemble. It keeps the upper half of this id, so that
+    /// the former members recognize it. That half is 0 if the recovered server knew no ensemble.
+    #[must_use]
+    pub fn after_recovery(self, random: u64) -> Cluster {
+        Cluster { id: self.origin() << 64 | u128::from(random.max(1)), agreed: true }
+    }
+
+    /// Whether it is certain that neither of these ensembles was recovered from the other.
+    pub(crate) fn is_unrelated_to(self, other: Cluster) -> bool {
+        self.origin() != 0 && other.origin() != 0 && self.origin() != other.origin()
+    }
+
+    fn origin(self) -> u128 {
+        if self.agreed { self.id >> 64 } else { 0 }
+    }
+
     /// Whether the data of these two are of different ensembles, for certain.
     pub fn clashes(self, other: Cluster) -> bool {
         self.agreed && other.agreed && self.id != other.id
@@ -77,6 +93,15 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_recovery_is_unrelated_only_if_it_replaced_another_ensemble() {
+        let [ours, other] = [1, 2].map(|origin| Cluster { id: origin << 64, agreed: true });
+        let recovered_twice = ours.after_recovery(8).after_recovery(9);
+        assert!(recovered_twice.clashes(ours) && !recovered_twice.is_unrelated_to(ours));
+        assert!(other.after_recovery(8).is_unrelated_to(ours));
+        assert!(!Cluster::default().after_recovery(8).is_unrelated_to(ours));
+    }
 
     #[test]
     fn a_connection_is_named_by_who_opened_it() {

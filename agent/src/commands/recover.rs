@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use zk_core::start::clients_znodes;
 use zk_core::txn::TxnHeader;
-use zk_core::{Config, Epochs, Recovered};
+use zk_core::{Cluster, Config, Epochs, Recovered};
 use zk_wire::{Reader, Zxid};
 
 use super::tools::describe::utc;
@@ -79,19 +79,11 @@ pub fn run(
     let Stored { mut recovered, txn, lack } = load(folders, config, options)?;
     let warning = lack.map(|lack| lack.cause());
     warning.iter().for_each(|cause| say(&format!("warning: {cause}")));
-    let ((members, ensemble), found) = (membership(folders), clients_znodes(&recovered.tree));
+    let ((members, former), found) = (membership(folders), clients_znodes(&recovered.tree));
     let (zxid, time_ms) = (recovered.tree.last_zxid(), newest_time_ms(&recovered, txn.as_deref()));
     let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_LEAP);
-    let least = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
-    if !(least..EPOCH_MAX).contains(&new_epoch) {
-        return Err(DiskError::History {
-            detail: format!(
-                "epoch {new_epoch} cannot follow {epoch}, the highest that is known here"
-            ),
-            remedy: format!("give --epoch from {least} to {}", EPOCH_MAX - 1),
-        });
-    }
+    check_epoch(folders, epoch, new_epoch)?;
     begin_epoch(&mut recovered, new_epoch);
     let tree = &recovered.tree;
     let reserved = tree.find("/zookeeper").map_or(0, |number| 1 + tree.descendants(number));
@@ -99,10 +91,13 @@ pub fn run(
     let now_ms = clock::now().wall_ms;
     let aside = match options.dry_run {
         true => None,
-        false => aside::exchange(folders, now_ms, |dir| write(&mut recovered, dir, now_ms))?,
+        false => {
+            aside::exchange(folders, now_ms, |dir| write(&mut recovered, former, dir, now_ms))?
+        }
     };
     let aside = aside.map(|path| path.display().to_string());
     if options.json {
+        let ensemble = former.agreed.then(|| format!("{:032x}", former.id));
         let [members, ensemble, warning, aside] = [members, ensemble, warning, aside]
             .map(|text| text.as_deref().map_or("null".into(), quoted));
         let [time_ms, epoch, new_epoch] = [time_ms, epoch, new_epoch].map(|n| n.to_string());
@@ -128,6 +123,17 @@ pub fn run(
     ))
 }
 
+fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
+    let least = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
+    if (least..EPOCH_MAX).contains(&new_epoch) {
+        return Ok(());
+    }
+    Err(DiskError::History {
+        detail: format!("epoch {new_epoch} cannot follow {epoch}, the highest that is known here"),
+        remedy: format!("give --epoch from {least} to {}", EPOCH_MAX - 1),
+    })
+}
+
 fn json(values: [String; FIELDS.len()]) -> String {
     let mut json = Json::object();
     for (key, value) in FIELDS.into_iter().zip(values) {
@@ -137,11 +143,11 @@ fn json(values: [String; FIELDS.len()]) -> String {
 }
 
 /// The list in force and the ensemble's id, if this server has stored them and they can be read.
-fn membership(folders: &Folders) -> (Option<String>, Option<String>) {
+fn membership(folders: &Folders) -> (Option<String>, Cluster) {
     let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
     let identity = Identity::load(&folders.data.join("identity")).ok().flatten();
-    let agreed = identity.and_then(|it| it.ensemble).filter(|(_, agreed)| *agreed);
-    (list.map(|list| list.committed.text), agreed.map(|(id, _)| format!("{id:032x}")))
+    let (id, agreed) = identity.and_then(|it| it.ensemble).unwrap_or_default();
+    (list.map(|list| list.committed.text), Cluster { id, agreed })
 }
 
 fn load(own: &Folders, config: &Config, options: &Options) -> Result<Stored> {
@@ -244,10 +250,11 @@ fn begin_epoch(state: &mut Recovered, epoch: i64) {
 }
 
 /// Writes the new files. Their server id is 0, which any server may take over.
-fn write(state: &mut Recovered, dir: &Path, now_ms: i64) -> Result<()> {
+fn write(state: &mut Recovered, former: Cluster, dir: &Path, now_ms: i64) -> Result<()> {
     let draw = || Identity::draw(0, now_ms).context("draw an id for", dir);
     let zxid = state.tree.last_zxid();
-    let (epoch, ensemble) = (zxid.epoch(), Some((draw()?.cluster, true)));
+    let Cluster { id, agreed } = former.after_recovery(draw()?.cluster as u64);
+    let (epoch, ensemble) = (zxid.epoch(), Some((id, agreed)));
     let identity = Identity { ensemble, recovered_epoch: Some(epoch), ..draw()? };
     let path = snapshot_path(dir, zxid);
     restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;

@@ -166,7 +166,7 @@ impl World {
         self.put_image(
             server,
             &list,
-            (disk, Cluster { id: (self.now_ms as u128) << 64, agreed: true }),
+            (disk, Cluster::default().after_recovery(u64::MAX - self.now_ms as u64)),
         );
         true
     }

@@ -124,6 +124,19 @@ impl World {
         assert!(world.has_voters(3, &[0, 1, 2, 3]), "it ignores its file");
     }
 
+    /// A recovered server of another ensemble leads at the address of a voter that is down.
+    pub fn unrelated_recovery_takes_an_address() {
+        let mut world = World::operated(0, false);
+        for server in 0..3 {
+            world.shut_down(server);
+            world.servers[server].member().cluster = Cluster { id: 1 << 64, agreed: true };
+        }
+        world.put_image(0, &voters(&[0]), world.recovered_disk(1_000));
+        (0..3).for_each(|server| world.restart(server));
+        world.pass(20_000);
+        assert!((0..3).all(|server| world.serves(server)), "one ensemble has stopped the other");
+    }
+
     /// Two old members return after a recovery, perhaps at first without a route to the recovered server.
     /// Later the operator discards the recovery.
     pub fn old_members_return(is_partitioned: bool) {

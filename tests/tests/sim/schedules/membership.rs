@@ -41,6 +41,11 @@ fn old_members_stop_when_they_reach_the_recovered_ensemble() {
 }
 
 #[test]
+fn the_recovery_of_another_ensemble_stops_nobody() {
+    World::unrelated_recovery_takes_an_address();
+}
+
+#[test]
 fn a_recovered_server_takes_no_membership_from_an_old_member() {
     World::old_member_has_a_newer_membership(true);
     World::old_member_has_a_newer_membership(false);

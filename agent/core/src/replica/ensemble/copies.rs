@@ -75,6 +75,7 @@ impl Host<'_> {
         let mut answers = self.peers.voting.probes.answers().iter();
         let recovered = answers.find(|(sid, answer)| {
             self.predates(answer.trailer.recovery)
+                && !answer.trailer.cluster.is_unrelated_to(self.peers.id)
                 && (answer.state != State::Looking || before == Some(**sid))
         });
         let recovered = recovered.map(|(sid, _)| *sid);
