@@ -1,5 +1,7 @@
 //! Compares the configuration file with the stored membership, and applies the decision table.
 
+use std::collections::BTreeMap;
+
 use zk_wire::Zxid;
 
 use super::decision::{
@@ -30,7 +32,11 @@ impl Membership {
             && file.version == 0
             && !file.same_servers(&known.committed);
         known.edited = (decision.roles == RoleSource::StoredUntilReconfig).then(|| file.clone());
-        known.configured.clone_from(&file.servers);
+        // A superseded file may name a host that a reconfig has replaced, and that still runs.
+        known.configured = match facts.age {
+            FileAge::Superseded => BTreeMap::new(),
+            FileAge::Current | FileAge::Newer => file.servers.clone(),
+        };
         if decision.roles != RoleSource::File || facts.hosts == FileHosts::Other {
             known.proposed = known.proposed.as_ref().map(readdress);
         }
@@ -151,10 +157,10 @@ mod tests {
         for (stored, file, is_dynamic, dialed, may_be_copy) in [
             ("a b c", "x b c", false, "b c", false),
             ("a b c", "a b z", false, "b z", false),
-            ("a b c", "a b z", true, "b c z", false),
+            ("a b c", "a b z", true, "b c", false),
             ("a b c d", "a b d", true, "b c d", false),
             ("a b c", "a", false, "b c", true),
-            ("a b c", "a y z", true, "b y c z", true),
+            ("a b c", "a y z", true, "b c", true),
             ("a b c", "x", false, "", false),
             ("a b c d e", "x y z", true, "y z", false),
             ("0.0.0.0 b c", "0.0.0.0", false, "b c", true),
