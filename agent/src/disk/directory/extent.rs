@@ -6,13 +6,14 @@
 //! zxid=0x100000002   was durable
 //! has_log=1          a segment was made
 //! log_dir=/log       only if it is another place
+//! mount_depth=2      of the log's file system
 //! ```
 //! Each file is one sector and is overwritten in place, which needs no free space. `zxid` is raised only
 //! after the log is durable, so that needs no sync. Older releases have neither file and ignore both.
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
@@ -54,6 +55,8 @@ pub struct Extent {
     pub has_log: bool,
     /// Where the log was. No refusal depends on it, so that directories can be moved whole.
     pub log_dir: Option<PathBuf>,
+    /// The number of path components in the mount point of the log's file system; 0 if unknown.
+    pub mount_depth: usize,
 }
 
 impl Extent {
@@ -69,6 +72,7 @@ impl Extent {
                 zxid: Zxid(fields.number("zxid", 16).ok()?),
                 has_log: fields.get("has_log")? == "1",
                 log_dir: fields.get("log_dir").map(PathBuf::from),
+                mount_depth: fields.get("mount_depth").and_then(|it| it.parse().ok()).unwrap_or(0),
             })
         }))
     }
@@ -81,6 +85,7 @@ impl Extent {
     /// Saves both files durably, with the place of the log.
     pub(crate) fn save_in(&mut self, folders: &Folders) -> Result<()> {
         self.log_dir = std::path::absolute(&folders.log_dir).ok().filter(|_| folders.is_split());
+        self.mount_depth = self.log_dir.as_deref().map_or(0, mount_depth);
         self.save(&folders.data)?;
         if generation_of(&folders.logs)? == Some(self.generation) {
             return Ok(());
@@ -91,17 +96,27 @@ impl Extent {
     /// Begins a new generation, whose history ends at `zxid`.
     pub(crate) fn renew(folders: &Folders, zxid: Zxid, has_log: bool) -> Result<()> {
         let generation = random_u64().context("draw an id for", &folders.logs)?;
-        Extent { generation, zxid, has_log, log_dir: None }.save_in(folders)
+        Extent { generation, zxid, has_log, ..Extent::default() }.save_in(folders)
     }
 
     fn encode(&self) -> Vec<u8> {
         let mut lines = format!("zxid={}\nhas_log={}\n", self.zxid, u8::from(self.has_log));
         let fits = |dir: &&str| dir.len() <= PATH_BYTES_MAX && !dir.contains(char::is_control);
         if let Some(dir) = self.log_dir.as_deref().and_then(Path::to_str).filter(fits) {
-            lines.push_str(&format!("log_dir={dir}\n"));
+            lines.push_str(&format!("log_dir={dir}\nmount_depth={}\n", self.mount_depth));
         }
         sector(self.generation, &lines)
     }
+}
+
+/// Counts the path components of the mount point that contains `path`. The number drops when that file
+/// system is not mounted, and stays the same when another disk is mounted in its place.
+pub(super) fn mount_depth(path: &Path) -> usize {
+    let Some(existing) = path.ancestors().find_map(|dir| dir.canonicalize().ok()) else { return 0 };
+    let device_of = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
+    let device = device_of(&existing);
+    let mount_point = existing.ancestors().take_while(|dir| device_of(dir) == device).last();
+    mount_point.map_or(0, |dir| dir.components().count())
 }
 
 /// Waits until a running server's log contains `applied`, because a member may answer a write before its
@@ -240,5 +255,16 @@ impl Recording {
             log::warn!("disk: extent_not_saved error=\"{error}\"");
         }
         self.has_failed = written.is_err();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mount_point_is_found_even_for_a_missing_path() {
+        assert_eq!(mount_depth(Path::new("/missing/log")), 1);
+        assert_eq!(mount_depth(Path::new("/proc/self/missing")), 2);
     }
 }

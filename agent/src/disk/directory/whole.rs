@@ -7,7 +7,7 @@ use std::path::Path;
 
 use zk_wire::Zxid;
 
-use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT, generation_of};
+use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT, generation_of, mount_depth};
 use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX};
 use super::identity::Identity;
 use crate::disk::error::{DiskError, Result};
@@ -104,14 +104,13 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
 /// # Errors
 /// When a file cannot be read.
 pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
-    let Some(Extent { has_log: true, log_dir: Some(recorded), .. }) = Extent::load(&folders.data)?
-    else {
-        return Ok(false);
-    };
+    let extent = Extent::load(&folders.data)?.unwrap_or_default();
+    let Some(recorded) = extent.log_dir.filter(|_| extent.has_log) else { return Ok(false) };
     let Some(identity) = Identity::load(&folders.data.join("identity"))? else { return Ok(false) };
     // An interrupted repair has left the identity there.
     let found = Identity::load(&folders.logs.join("identity"))?;
     Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
+        && mount_depth(&recorded) >= extent.mount_depth
         && names(&folders.logs)?.iter().all(|name| name == LOCK || name == "identity")
         && found.is_none_or(|found| found.cluster == identity.cluster)
         && !exists(&folders.data.join(MOVING))?)
@@ -192,4 +191,27 @@ pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) 
     );
     let remedy = format!("bring the right files back, or correct dataLogDir; {}", if_lost(folders));
     if saw_damage { Err(DiskError::Damaged { detail, remedy }) } else { refuse(detail, remedy) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unmounted_log_disk_is_not_a_new_one() {
+        let home = tempfile::tempdir().unwrap();
+        let folders = Folders::new(&home.path().join("data"), Some(&home.path().join("log")));
+        for dir in [&folders.data, &folders.logs] {
+            std::fs::create_dir_all(dir).unwrap();
+        }
+        Identity::draw(1, 0).unwrap().save(&folders.data.join("identity")).unwrap();
+        Extent::renew(&folders, Zxid(1), true).unwrap();
+        std::fs::remove_dir_all(&folders.logs).unwrap();
+        assert!(has_new_log_disk(&folders).unwrap());
+
+        let mut extent = Extent::load(&folders.data).unwrap().unwrap();
+        extent.mount_depth += 1;
+        extent.save(&folders.data).unwrap();
+        assert!(!has_new_log_disk(&folders).unwrap());
+    }
 }

@@ -264,8 +264,8 @@ pub const ENSEMBLE: &[Key] = &[
     flag("agent.repair").default("true").usual().ours().does(
         "Lets a member [repair itself](STORAGE.md#repair) if its files are damaged or its data \
          differs from the leader's. The member keeps its old files and fetches a new copy of the \
-         data from the leader. A repair also starts if `dataLogDir` is unexpectedly empty, for \
-         example because its disk is not mounted. A member repairs itself at most once in 24 \
+         data from the leader. A repair also starts if `dataLogDir` is empty, as it is \
+         after you replace its disk. A member repairs itself at most once in 24 \
          hours"),
     flag("agent.create2InMulti").usual().ours().does(
         "Applies only when a zk-agent server leads an ensemble that includes ZooKeeper servers. A \
