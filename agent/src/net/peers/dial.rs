@@ -1,9 +1,10 @@
 //! Dials all addresses of a server at once; the first to answer becomes the connection.
 //!
 //! A server may be reached over several networks, of which any may be down, and a lookup may be
-//! slow, so no attempt waits for another. Names are looked up again for each dial.
+//! slow, so no attempt waits for another. Names are looked up again for each dial. If a lookup is
+//! slow, the dial also tries the addresses that the name had before.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
 use log::Level;
@@ -22,10 +23,23 @@ use crate::sys::clock;
 const TRIES_MAX: usize = 8;
 /// A server that is away for less than this may only be starting or restarting, in ms.
 const ABSENCE_MS_USUAL: i64 = 5_000;
+/// How long a dial waits for a lookup before it tries the last known addresses, in ms. It does not try
+/// them at once, because they may belong to another host by now.
+pub(super) const SLOW_LOOKUP_MS: i64 = 300;
+
+/// A host name that this server has dialed.
+#[derive(Debug, Default)]
+pub(super) struct DialedHost {
+    /// All dials share one lookup, so that a slow name server causes no backlog.
+    pub is_resolving: bool,
+    /// The result of the last successful lookup.
+    pub addresses: Vec<SocketAddr>,
+}
 
 impl Dialing {
-    fn add(&mut self, addresses: Vec<SocketAddr>) {
-        for address in addresses {
+    fn add(&mut self, addresses: &[SocketAddr], port: u16) {
+        for mut address in addresses.iter().copied() {
+            address.set_port(port);
             if !self.seen.contains(&address) {
                 self.seen.push(address);
                 self.rest.push_back(address);
@@ -43,13 +57,17 @@ impl Peers {
         let mut dialing = Dialing { names: names.clone(), ..Dialing::default() };
         for name in names {
             if let Some(addresses) = resolver::literals(std::slice::from_ref(&name)) {
-                dialing.add(addresses);
+                dialing.add(&addresses, name.1);
             } else {
-                match self.resolver.ask(Lookup::Peer(peer), name) {
-                    Ok(()) => dialing.lookups += 1,
+                match self.resolve(&name.0) {
+                    Ok(()) => dialing.lookups.push(name),
                     Err(e) => log::error!("peers: resolver_failed error={e}"),
                 }
             }
+        }
+        if !dialing.lookups.is_empty() {
+            dialing.fallback_ms = Some(now_ms + SLOW_LOOKUP_MS);
+            self.wake_by(now_ms + SLOW_LOOKUP_MS);
         }
         if let Some(link) = self.links.get_mut(&peer) {
             link.dialing = dialing;
@@ -80,16 +98,57 @@ impl Peers {
         }
     }
 
-    /// A name was looked up.
-    pub(super) fn on_resolved(&mut self, peer: PeerId, addresses: Vec<SocketAddr>) {
-        let waits = |link: &&mut Link| link.phase == Phase::Dialing;
-        let Some(link) = self.links.get_mut(&peer).filter(waits) else { return };
-        if addresses.is_empty() {
-            log::debug!("peers: no_address peer={peer}");
+    fn resolve(&mut self, host: &str) -> io::Result<()> {
+        let known = self.dialed_hosts.entry(host.to_owned()).or_default();
+        if !known.is_resolving {
+            self.resolver.ask(Lookup::Peer(host.to_owned()), (host.to_owned(), 0))?;
+            known.is_resolving = true;
         }
-        link.dialing.lookups -= 1;
-        link.dialing.add(addresses);
-        self.try_on(peer);
+        Ok(())
+    }
+
+    fn dials_with_lookups(&self) -> Vec<PeerId> {
+        let waits = |link: &Link| link.phase == Phase::Dialing && !link.dialing.lookups.is_empty();
+        self.links.iter().filter(|(_, link)| waits(link)).map(|(peer, _)| *peer).collect()
+    }
+
+    /// Continues the dials that were waiting for this host's addresses.
+    pub(super) fn on_resolved(&mut self, host: &str, addresses: &[SocketAddr]) {
+        let known = self.dialed_hosts.entry(host.to_owned()).or_default();
+        known.is_resolving = false;
+        if addresses.is_empty() {
+            log::debug!("peers: no_address host={host}");
+        } else {
+            known.addresses = addresses.to_vec();
+        }
+        for peer in self.dials_with_lookups() {
+            let Some(Link { dialing, .. }) = self.links.get_mut(&peer) else { continue };
+            for (name, port) in std::mem::take(&mut dialing.lookups) {
+                if name == host {
+                    dialing.add(addresses, port);
+                } else {
+                    dialing.lookups.push((name, port));
+                }
+            }
+            self.try_on(peer);
+        }
+    }
+
+    /// Lets the dials that have waited too long for a lookup try the last known addresses.
+    pub(super) fn bypass_slow_lookups(&mut self, now_ms: i64) {
+        for peer in self.dials_with_lookups() {
+            let Some(Link { dialing, .. }) = self.links.get_mut(&peer) else { continue };
+            let Some(fallback_ms) = dialing.fallback_ms else { continue };
+            if now_ms < fallback_ms {
+                self.wake_by(fallback_ms);
+                continue;
+            }
+            dialing.fallback_ms = None;
+            for (host, port) in dialing.lookups.clone() {
+                dialing.add(&self.dialed_hosts[&host].addresses, port);
+            }
+            self.try_on(peer);
+        }
     }
 
     /// Starts as many attempts as allowed; gives up when none is left.
@@ -112,7 +171,7 @@ impl Peers {
                 dialing.tries.push((address, socket));
             }
         }
-        if dialing.tries.is_empty() && dialing.lookups == 0 {
+        if dialing.tries.is_empty() && dialing.lookups.is_empty() {
             let why = match dialing.failed {
                 None => "no such host",
                 Some(ErrorKind::ConnectionRefused) => REFUSED,

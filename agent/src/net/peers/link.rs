@@ -36,7 +36,9 @@ pub enum Phase {
 #[derive(Debug, Default)]
 pub struct Dialing {
     /// Names that are being looked up.
-    pub lookups: usize,
+    pub lookups: Vec<(String, u16)>,
+    /// When the last known addresses of those names are tried as well.
+    pub fallback_ms: Option<i64>,
     pub tries: Vec<(SocketAddr, TcpStream)>,
     pub rest: VecDeque<SocketAddr>,
     pub seen: Vec<SocketAddr>,

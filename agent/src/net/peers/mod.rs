@@ -89,6 +89,7 @@ pub struct Peers {
     /// A connection was refused for the limit, and that was logged.
     full: bool,
     resolver: Resolver<Lookup>,
+    dialed_hosts: BTreeMap<String, dial::DialedHost>,
     connect_ms: i64,
     keepalive: bool,
     /// [`OUTPUT_BYTES_MAX`], or less under a memory limit.
@@ -116,8 +117,8 @@ pub struct Peers {
 /// The purpose of a name lookup.
 #[derive(Debug)]
 enum Lookup {
-    /// A server is dialed.
-    Peer(PeerId),
+    /// A server on this host is dialed.
+    Peer(String),
     /// This server is to listen there.
     Listen(Port, (String, u16)),
 }
@@ -152,6 +153,7 @@ impl Peers {
             secure: Secure::new(settings.tls.as_ref(), wake),
             sasl: Authenticator::new(settings.sasl.as_ref(), wake),
             resolver: Resolver::new(wake),
+            dialed_hosts: BTreeMap::new(),
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
             output_bytes_max: OUTPUT_BYTES_MAX,
@@ -296,7 +298,7 @@ impl Peers {
     pub fn begin_turn(&mut self, now_ms: i64) {
         while let Some((wants, addresses)) = self.resolver.next_found() {
             match wants {
-                Lookup::Peer(peer) => self.on_resolved(peer, addresses),
+                Lookup::Peer(host) => self.on_resolved(&host, &addresses),
                 Lookup::Listen(port, place) => {
                     self.on_place_found(port, place, &addresses, now_ms);
                 }
@@ -363,6 +365,7 @@ impl Peers {
         }
         let due_ms = self.links.values().map(|link| link.due_ms).min().unwrap_or(i64::MAX);
         self.due_ms = due_ms.min(self.moves_due_ms());
+        self.bypass_slow_lookups(now_ms);
     }
 
     /// The next event for the core in this turn. While `held`, no connection is read.

@@ -246,6 +246,18 @@ fn the_first_address_that_answers_is_the_connection() {
     assert_eq!(here.peers.count(), 1, "the other attempts are over");
 }
 
+#[test]
+fn a_dial_tries_the_last_known_address_if_its_lookup_is_slow() {
+    let (mut here, there) = (Side::new(), Side::new());
+    here.peers.on_resolved(UNKNOWN_HOST, &["127.0.0.1:0".parse().unwrap()]);
+    here.peers.dialed_hosts.get_mut(UNKNOWN_HOST).unwrap().is_resolving = true;
+    let peer = here.dial(2, &[(UNKNOWN_HOST.to_owned(), there.port(ELECTION).1)], ELECTION);
+    here.turn();
+    assert!(here.seen.is_empty() && here.peers.links[&peer].dialing.tries.is_empty());
+    here.now_ms += dial::SLOW_LOOKUP_MS;
+    here.until("connecting", |side| side.saw(&Seen::Connected(peer)));
+}
+
 /// Goal: a dial that gets no answer ends after the connect timeout.
 #[test]
 fn a_dial_into_the_void_ends_in_time() {
