@@ -285,7 +285,6 @@ impl Leader {
         follower.heard_ms = host.now_ms();
         follower.since_ms.get_or_insert(host.cx.now.wall_ms);
         follower.packets += 1;
-        follower.requests += u64::from(packet.kind == kind::REQUEST);
         host.cx.measures.counts.revalidations += u64::from(packet.kind == kind::REVALIDATE);
         match (follower.stage, packet.kind) {
             (Stage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {

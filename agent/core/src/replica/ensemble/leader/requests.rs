@@ -50,6 +50,8 @@ impl Leader {
         let mut body = Reader::new(packet.data.ok_or("a request without a body")?);
         let (session, xid) = (body.long("REQUEST.session")?, body.int("REQUEST.cxid")?);
         let op = Op(body.int("REQUEST.type")?);
+        // A sync without a session is the learner's own, and does not count as a client's request.
+        self.follower(peer).requests += u64::from(session != 0);
         if op == Op::SYNC {
             self.on_sync(host, peer);
             return Ok(());
