@@ -108,6 +108,8 @@ fn a_session_may_end_before_its_connection_is_open() {
     let mut bed = Testbed::with(&[1, 2, 3], |config| {
         (config.tick_ms, config.session_timeout_min_ms) = (500, 500);
         config.ensemble.as_mut().unwrap().sync_ticks = 20;
+        // The server has no room to apply anything ahead of its disk.
+        config.history_bytes_max = 1;
     });
     assert_eq!(bed.leader(), Some(3));
     bed.slow.insert(1);

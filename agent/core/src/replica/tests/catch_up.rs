@@ -21,7 +21,8 @@ fn wants_database(bed: &mut Testbed, sid: Sid) {
 /// though the leader's own disk lags and it has not applied that yet.
 #[test]
 fn a_database_holds_what_is_committed() {
-    let mut bed = Testbed::of(&[1, 2, 3]);
+    // The leader has no room to apply anything ahead of its disk.
+    let mut bed = Testbed::with(&[1, 2, 3], |config| config.history_bytes_max = 1);
     assert_eq!(bed.leader(), Some(3));
     bed.create(1, "/a");
     bed.slow.insert(3);

@@ -45,15 +45,14 @@ fn a_hard_limit_holds_through_a_follower() {
     assert_eq!(create(&mut bed, 1, "/w/c"), Some(Code::QUOTA_EXCEEDED));
 }
 
-/// Goal: usage is what the leader has applied, as with Apache's. One whose own disk lags behind its
-/// quorum applies later than others, and lets more through until it has.
+/// Goal: usage is what the leader has applied, as with Apache's. That includes what a quorum has
+/// committed while the leader's own disk lags.
 #[test]
 fn a_leader_verifies_by_what_it_has_applied() {
     let mut bed = walled();
     bed.slow.insert(3);
-    for path in ["/w/a", "/w/b", "/w/c", "/w/d"] {
+    for path in ["/w/a", "/w/b"] {
         assert_eq!(create(&mut bed, 1, path), Some(Code::OK), "{path}");
     }
-    bed.hurry(3);
-    assert_eq!(create(&mut bed, 1, "/w/e"), Some(Code::QUOTA_EXCEEDED));
+    assert_eq!(create(&mut bed, 1, "/w/c"), Some(Code::QUOTA_EXCEEDED));
 }
