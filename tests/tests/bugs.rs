@@ -25,7 +25,6 @@ const FOUND: &[(&str, &str)] = &[
     ("2872", "i13_promises_are_on_disk"),
     ("3104", "i16_commits_follow_proposals"),
     ("3701", "i19_nothing_is_left_above_a_cut"),
-    ("1208", "i26_client_promises"),
     ("2355", "i07_equal_trees"),
     ("2846", "i28_nothing_is_out_of_phase"),
     ("4882", "i42_files_stay_behind_the_log"),

@@ -102,11 +102,7 @@ impl World {
                 self.full_disk(server);
             }
             Fault::BitFlip => return self.flip(),
-            Fault::ClockJump => {
-                let ms = self.rng.below(7_200_000) as i64 - 3_600_000;
-                self.servers[server].wall_ms += ms;
-                self.note(|| format!("S{} clock jumps by {ms}", server + 1));
-            }
+            Fault::ClockJump => self.jump_clock_at_random(server),
             Fault::Wipe => return self.wipe(server),
             Fault::Reconfig => return self.change_members(),
             // Counted when it happens.
@@ -118,6 +114,12 @@ impl World {
             _ => return,
         }
         self.counts.count(fault.name());
+    }
+
+    fn jump_clock_at_random(&mut self, server: usize) {
+        let ms = self.rng.below(7_200_000) as i64 - 3_600_000;
+        self.jump_clock(server, ms);
+        self.note(|| format!("S{} clock jumps by {ms}", server + 1));
     }
 
     /// A client leaves without a word; if one is held, then that one.

@@ -114,9 +114,13 @@ impl World {
     pub(super) fn follow_handshakes(&mut self, server: usize) {
         let state = &self.servers[server];
         let parked = self.holds.parked_calls.range((server, 0)..(server + 1, 0));
-        let opened = parked.filter_map(|((_, conn), _)| {
-            let status = state.replica.as_ref()?.conn_status(ConnId(*conn))?;
-            status.is_open.then_some((*conn, status.session))
+        let opened = parked.filter_map(|((_, conn), _)| match &state.replica {
+            Some(replica) => {
+                let status = replica.conn_status(ConnId(*conn))?;
+                status.is_open.then_some((*conn, status.session))
+            }
+            // The response was still on its way at a restart, which hands over only open connections.
+            None => Some((*conn, self.clients[*state.conns.get(conn)?].session)),
         });
         for (conn, session) in Vec::from_iter(opened) {
             self.holds.parked_calls.remove(&(server, conn));

@@ -16,6 +16,7 @@ pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (short_partition_only_delays, Bug::AnswersWithoutLease, "answered without a quorum"),
     (flapping_link_renews_no_session, Bug::HeldRenewed, "i41_"),
     (disk_stall_expires_no_waiting_client, Bug::WaitCounted, "no handshake"),
+    (expiring_session_creates_nothing, Bug::Zk1208, "outlives"),
     (reads_pass_a_stalled_disk, Bug::WaitsForOwnDisk, "stale read"),
     (unreachable_winner_is_skipped, Bug::UnreachableWins, "no other leader"),
     (two_unreachable_servers_are_skipped, Bug::UnreachableWins, "no other leader"),
@@ -147,6 +148,23 @@ fn disk_stall_expires_no_waiting_client() {
         assert!(world.has(server, "/lock"));
         world.conclude();
     }
+}
+
+/// A client creates an ephemeral znode while the transaction that expires its session waits for the disks.
+fn expiring_session_creates_nothing() {
+    let mut world = World::scripted_with(|plan| {
+        plan.timeout_ms = 2_000;
+        plan.patient = true;
+    });
+    let leader = world.leader();
+    let follower = world.followers()[0];
+    world.lock_at(follower);
+    (0..3).for_each(|disk| world.stall_disk(disk, 4_000));
+    assert!(world.pass_until(3_500, |world| world.has_logged("session: expired")));
+    world.create(0, "/late", EPHEMERAL);
+    world.pass(5_000);
+    assert!(!world.has(leader, "/late"), "an ephemeral znode outlives its session");
+    world.conclude();
 }
 
 /// In each role a server leads its disk by at most `syncLimit`, and survives a power loss in that state.
