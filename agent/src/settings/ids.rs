@@ -39,7 +39,7 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
     };
     let pattern = |key| {
         Pattern::parse(values.word(key)).map_err(|reason| {
-            let remedy = "see Patterns in common/secure/README.md for the syntax".to_owned();
+            let remedy = "see Patterns in docs/AUTHENTICATION.md for the syntax".to_owned();
             values.refuse(key, &reason, remedy)
         })
     };
