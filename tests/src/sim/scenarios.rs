@@ -16,7 +16,7 @@ pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (short_partition_only_delays, Bug::AnswersWithoutLease, "answered without a quorum"),
     (flapping_link_renews_no_session, Bug::HeldRenewed, "i41_"),
     (disk_stall_expires_no_waiting_client, Bug::WaitCounted, "no handshake"),
-    (expiring_session_creates_nothing, Bug::Zk1208, "outlives"),
+    (expiring_session_creates_nothing, Bug::Zk1208, "i25_"),
     (reads_pass_a_stalled_disk, Bug::WaitsForOwnDisk, "stale read"),
     (unreachable_winner_is_skipped, Bug::UnreachableWins, "no other leader"),
     (two_unreachable_servers_are_skipped, Bug::UnreachableWins, "no other leader"),

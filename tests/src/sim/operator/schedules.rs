@@ -58,7 +58,8 @@ impl World {
         for server in stopped {
             assert!(world.is_healthy((original + 2) % 3), "the copy has stopped the service");
             world.shut_down(server);
-            world.run_copy(original, kind, 3_000);
+            // A leader needs up to `syncLimit` to give up its quorum.
+            world.run_copy(original, kind, 10_000);
         }
         stopped.into_iter().for_each(|server| world.restart(server));
         world.all_serve();
