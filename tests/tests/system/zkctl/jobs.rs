@@ -255,7 +255,7 @@ fn health_points_out_old_members_that_serve_beside_a_recovered_ensemble() {
     hosts.start(1);
     (4..=5).for_each(|n| drop(hosts.job(n, &format!("init @1 @4 @5 --id {}", n - 2), 0)));
     // The old members stop once they reach the recovered one. After a restart without it they cannot know.
-    (2..=3).for_each(|n| hosts.until(n, "zkctl health", 12));
+    (2..=3).for_each(|n| hosts.until(n, "zkctl health | grep 'recovered without this server'", 0));
     (4..=5).for_each(|n| hosts.until(n, "zkctl health", 0));
     (1..=3).for_each(|n| hosts.stop(n));
     (2..=3).for_each(|n| hosts.start(n));

@@ -57,7 +57,9 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     {
         // A restart could cost the quorum.
         if change.settings == local.settings {
-            local.wait(Duration::ZERO)?;
+            if !holds_recovery(&stored, &others) {
+                local.wait(Duration::ZERO)?;
+            }
             let text = format!(
                 "server {id} runs and has this list already; nothing was changed. Other edits of \
                  its settings need a reload or a restart"
@@ -73,7 +75,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         false => String::new(),
     };
     let is_last = !others.is_empty() && others.len() + 1 == list.servers.len();
-    let text = match is_last && local.wait(ELECTION)? {
+    let text = match is_last && !holds_recovery(&stored, &others) && local.wait(ELECTION)? {
         true => " and serves; see zkctl cluster status",
         false => "; start the others, then run: zkctl wait --quorum",
     };
@@ -170,9 +172,9 @@ fn of_member(
     // Settings that were copied from a member come without data and `myid`.
     let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid >> 32 == 0 && !serves;
     let has_own_znodes = stored.zxid >> 32 == 0 && stored.znodes > 0;
-    // Old members that return early refuse the recovered host too, but its data is the one to keep.
-    let holds_recovery = is_just_recovered(stored.zxid) && lead < -EPOCH_LEAP / 2;
-    let is_refused = || !holds_recovery && local.running().is_some_and(|it| it.trouble.is_some());
+    let is_refused = || {
+        !holds_recovery(stored, others) && local.running().is_some_and(|it| it.trouble.is_some())
+    };
     let state = if serves { "it serves in a quorum; " } else { "" };
     let newest = format!("{state}newest write: {}", date(stored.time_ms));
     let successor = successor(stored, serves, others).filter(|_| !is_recovered);
@@ -218,6 +220,14 @@ fn of_member(
         }
     };
     Err(Failure::new(exit::EXISTS, format!("{} {why}", local.args.conf.display())))
+}
+
+/// Whether this host was just recovered while old members still run. Its server then reports that they
+/// refuse it, but its data is the one to keep.
+fn holds_recovery(stored: &Stored, others: &[Other]) -> bool {
+    let epochs = others.iter().filter_map(|other| other.info.as_ref()).map(|info| info.zxid >> 32);
+    let is_older = |epoch: i64| epoch > 0 && epoch < (stored.zxid >> 32) - EPOCH_LEAP / 2;
+    is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
 }
 
 /// The host whose ensemble this host's data does not belong to, if that ensemble was just recovered, or
