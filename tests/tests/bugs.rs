@@ -40,7 +40,6 @@ const FOUND: &[(&str, &str)] = &[
     ("serves-early", "i02_one_leader"),
     ("tail-kept", "i12_durability"),
     ("sync-local", "i26_client_promises"),
-    ("sync-unconfirmed", "i26_client_promises"),
     ("sync-of-minority", "i26_client_promises"),
     ("commit-out-of-order", "i16_commits_follow_proposals"),
     ("session-reused", "i26_client_promises"),
@@ -66,16 +65,13 @@ const FOUND: &[(&str, &str)] = &[
     ("leader-always-right", "i34_repairs_need_a_quorum"),
     ("reply-of-another", "i26_client_promises"),
     ("return-overtakes", "i26_client_promises"),
-    ("deposed-admits", "i26_client_promises"),
     ("ending-forgotten", "i26_client_promises"),
     ("released-unsynced", "i26_client_promises"),
     ("released-unapplied", "i26_client_promises"),
     ("resume-unlogged", "i40_moved_clients_are_not_released"),
     ("held-answered", "i37_held_clients_get_nothing"),
     ("held-from-loss", "i38_holds_end_in_time"),
-    ("held-renewed", "i41_silent_sessions_expire"),
     ("answers-without-lease", "i39_answered_sessions_live"),
-    ("answers-unreported", "i39_answered_sessions_live"),
     ("adopted-above", "i26_client_promises"),
     ("watch-not-kept", "i26_client_promises"),
     ("observer-keeps-leader", "i29_every_request_ends"),
@@ -101,7 +97,6 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
         "ephemerals-of-others" => {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
         }
-        "deposed-admits" => Plan::deposed_leaders(),
         "sync-of-minority" => {
             let faults = vec![Fault::Halves, Fault::Mend];
             Plan { voters: 5, clients: 5, faults, fault_every_ms: 2000, ..Plan::deposed_leaders() }
@@ -119,8 +114,9 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
             let fits = |plan: &Plan| plan.voters == 1 && plan.faults.contains(&Fault::Standalone);
             (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have one voter")
         }
-        "released-unsynced" | "released-unapplied" | "resume-unlogged" | "held-renewed"
-        | "adopted-above" => Plan::held_clients(seed),
+        "released-unsynced" | "released-unapplied" | "resume-unlogged" | "adopted-above" => {
+            Plan::held_clients(seed)
+        }
         _ => Plan::of(seed),
     }
 }

@@ -6,6 +6,7 @@ use zk_core::Port;
 use zk_core::bugs::Bug;
 
 use super::disk::Loss;
+use super::net::Packet;
 use super::{World, repairs};
 use crate::history::Request;
 
@@ -14,6 +15,9 @@ pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (partitioned_minority_stops_answering, Bug::AnswersWithoutLease, "two lock holders"),
     (hold_counts_from_the_last_quorum, Bug::HeldFromLoss, "i38_"),
     (short_partition_only_delays, Bug::AnswersWithoutLease, "answered without a quorum"),
+    (late_request_waits_for_a_renewal, Bug::AnswersUnreported, "without a renewal"),
+    (deposed_leader_answers_no_sync, Bug::SyncUnconfirmed, "stale sync"),
+    (deposed_leader_admits_no_client, Bug::DeposedAdmits, "admitted"),
     (flapping_link_renews_no_session, Bug::HeldRenewed, "i41_"),
     (disk_stall_expires_no_waiting_client, Bug::WaitCounted, "no handshake"),
     (expiring_session_creates_nothing, Bug::Zk1208, "i25_"),
@@ -41,6 +45,16 @@ impl World {
                 .cut
                 .extend(side.iter().flat_map(|server| [(*server, other), (other, *server)]));
         }
+    }
+
+    /// The followers elect another leader so quickly that the old leader's lease is still valid.
+    fn depose_unnoticed(&mut self, leader: usize) {
+        self.isolate(leader);
+        for (_, other_end) in self.net.links_of(leader, self.servers[leader].boots) {
+            self.deliver(other_end, Packet::Closed);
+        }
+        assert!(self.pass_until(800, |world| world.newest_leader() != Some(leader)));
+        assert!(self.serves(leader));
     }
 
     fn lock_at(&mut self, server: usize) {
@@ -108,6 +122,44 @@ fn short_partition_only_delays() {
     assert!(world.waits(0), "answered without a quorum");
     assert!(world.answered(0));
     assert_eq!(world.connection(0), connection);
+    world.conclude();
+}
+
+/// A session is close to its expiry when its follower can no longer report to the leader.
+fn late_request_waits_for_a_renewal() {
+    let mut world = World::scripted_with(|plan| plan.timeout_ms = 8_000);
+    let leader = world.leader();
+    let follower = world.followers()[0];
+    world.lock_at(follower);
+    world.pass(6_000);
+    world.deafen(follower, leader);
+    world.send(0, read());
+    world.pass(200);
+    assert!(world.waits(0), "answered without a renewal");
+    world.conclude();
+}
+
+fn deposed_leader_answers_no_sync() {
+    let mut world = World::scripted(3, 0, 1);
+    let leader = world.leader();
+    world.lock_at(leader);
+    world.depose_unnoticed(leader);
+    world.send(0, Request::Sync);
+    world.pass(200);
+    assert!(world.waits(0), "stale sync");
+    world.conclude();
+}
+
+/// Without holds, a resume needs no transaction, so only the leader's own check stops it.
+fn deposed_leader_admits_no_client() {
+    let mut world = World::scripted_with(|plan| plan.hold_ms = 0);
+    let leader = world.leader();
+    world.lock_at(leader);
+    world.depose_unnoticed(leader);
+    world.disconnect(0);
+    world.connect_client(0, leader);
+    world.pass(200);
+    assert!(world.waits(0), "admitted by a deposed leader");
     world.conclude();
 }
 
