@@ -33,6 +33,10 @@ pub struct Kinds {
 }
 
 impl Kinds {
+    pub fn has_met_apache(&self) -> bool {
+        self.any_apache
+    }
+
     pub fn meet(&mut self, sid: Sid, is_ours: bool) {
         if sid >= 0 {
             self.met.insert(sid, is_ours);

@@ -80,7 +80,7 @@ impl Leader {
         let is_missing =
             |sid: &Sid| *sid != self.me && self.learners.values().all(|f| f.sid != *sid);
         // ZooKeeper would log each probe as a fault.
-        if host.peers.apache_member().is_none() {
+        if !host.peers.kinds.has_met_apache() || host.peers.apache_member().is_none() {
             for sid in Vec::from_iter(host.peers.known().committed.voters().filter(is_missing)) {
                 host.probe(sid);
             }
