@@ -11,7 +11,7 @@ use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server};
 /// A server's id (`myid`).
 pub type Sid = i64;
 
-/// Stands for the host of a member whose address this server has forgotten. It is never dialed.
+/// A placeholder for a member whose address this server has forgotten. It is never dialed.
 const UNKNOWN_HOST: &str = "unknown.invalid";
 
 /// One server of the ensemble.
@@ -294,7 +294,7 @@ impl Known {
         self.both().any(|members| members.servers.contains_key(&sid))
     }
 
-    /// The addresses at which a server is dialed: the stored ones, and those of the file.
+    /// Returns a server's stored addresses, followed by its addresses in the configuration file.
     pub fn addresses(&self, sid: Sid, port: Port) -> Vec<(String, u16)> {
         let lists = || self.both().chain(&self.edited);
         let stored = lists().filter_map(|members| members.servers.get(&sid));

@@ -79,7 +79,8 @@ pub fn run(
     let Stored { mut recovered, txn, lack } = load(folders, config, options)?;
     let warning = lack.map(|lack| lack.cause());
     warning.iter().for_each(|cause| say(&format!("warning: {cause}")));
-    let ((members, former), found) = (membership(folders), clients_znodes(&recovered.tree));
+    let (members, former) = membership(folders);
+    let found = clients_znodes(&recovered.tree);
     let (zxid, time_ms) = (recovered.tree.last_zxid(), newest_time_ms(&recovered, txn.as_deref()));
     let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_LEAP);
@@ -254,8 +255,9 @@ fn write(state: &mut Recovered, former: Cluster, dir: &Path, now_ms: i64) -> Res
     let draw = || Identity::draw(0, now_ms).context("draw an id for", dir);
     let zxid = state.tree.last_zxid();
     let Cluster { id, agreed } = former.after_recovery(draw()?.cluster as u64);
-    let (epoch, ensemble) = (zxid.epoch(), Some((id, agreed)));
-    let identity = Identity { ensemble, recovered_epoch: Some(epoch), ..draw()? };
+    let epoch = zxid.epoch();
+    let identity =
+        Identity { ensemble: Some((id, agreed)), recovered_epoch: Some(epoch), ..draw()? };
     let path = snapshot_path(dir, zxid);
     restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;
     files::own_like(&path, dir)?;

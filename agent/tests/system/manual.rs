@@ -37,9 +37,10 @@ fn row(key: &Key, name: &str, about: &str) -> String {
     };
     let range = match key.value_type {
         ValueType::Int { least, most, .. } if least > i64::MIN => {
-            match most < i64::from(i32::MAX) {
-                true => format!(" Range: {least} to {most}."),
-                false => format!(" Minimum: {least}."),
+            if most < i64::from(i32::MAX) {
+                format!(" Range: {least} to {most}.")
+            } else {
+                format!(" Minimum: {least}.")
             }
         }
         _ => String::new(),
