@@ -27,6 +27,7 @@ pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (newest_server_is_not_skipped, Bug::UnreachableWins, "the cause is not logged"),
     (minority_leader_joins_the_real_one, Bug::MinorityLeaderWaits, "still waiting"),
     (repairs::repair_outlasts_an_old_acknowledgement, Bug::RepairEndsEarly, "it votes"),
+    (World::exact_copy_outlasts_its_original, Bug::CopyTrusted, "i45_"),
     (World::quorum_outvotes_a_wrong_leader, Bug::LeaderAlwaysRight, "i34_"),
     (World::outvoted_tree_is_kept, Bug::OutvotedFilesRemoved, "the right tree is gone"),
 ];

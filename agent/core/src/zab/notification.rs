@@ -74,6 +74,8 @@ pub struct Trailer {
     pub recovery: Zxid,
     /// The process that sends it.
     pub process: ServerProcess,
+    /// The sender's server id. A probe has no other way to learn it.
+    pub sid: Sid,
 }
 
 impl Trailer {
@@ -84,6 +86,7 @@ impl Trailer {
         out.put_boolean(self.binds);
         out.put_long(self.recovery.0);
         self.process.encode(out);
+        out.put_long(self.sid);
     }
 
     /// That of a notification; `None` from Apache's servers and earlier releases.
@@ -93,7 +96,8 @@ impl Trailer {
         let (version, binds) = (reader.long("version").ok()?, reader.boolean("binds").ok()?);
         let recovery = Zxid(reader.long("recovery").unwrap_or(0));
         let process = ServerProcess::decode(&mut reader);
-        Some(Trailer { cluster: extension::cluster(mark)?, version, binds, recovery, process })
+        let sid = reader.long("sid").unwrap_or(0);
+        Some(Trailer { cluster: extension::cluster(mark)?, version, binds, recovery, process, sid })
     }
 }
 

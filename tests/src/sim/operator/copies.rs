@@ -27,10 +27,12 @@ pub enum CopyKind {
     WholeEnsemble,
     /// It was recovered, and still lists the original members.
     Recovered,
+    /// It has the file of the original. Members can tell it from a moved member only while both run.
+    SameFile,
 }
 
 impl CopyKind {
-    /// Every kind.
+    /// Every kind that has no effect, whether or not the original runs.
     pub const ALL: [CopyKind; 4] =
         [CopyKind::Alone, CopyKind::SameLine, CopyKind::WholeEnsemble, CopyKind::Recovered];
 }
@@ -76,17 +78,41 @@ impl World {
     pub fn run_copy(&mut self, original: usize, kind: CopyKind, ms: i64) {
         self.note(|| format!("a copy of S{} starts, {kind:?}", original + 1));
         let mut copy = self.boot_copy(original, kind);
+        self.drive_copy(&mut copy, ms);
+        self.close_links_of_copy();
+    }
+
+    /// An exact copy of a member starts beside it, and keeps running while each member restarts.
+    pub fn exact_copy_outlasts_its_original() {
+        for original in 0..5 {
+            let mut world = World::scripted(5, 0, 1);
+            world.pass(2_000);
+            let mut copy = world.boot_copy(original, CopyKind::SameFile);
+            for server in 0..5 {
+                world.drive_copy(&mut copy, 12_000);
+                assert!((0..5).all(|member| world.serves(member)), "the copy keeps a member out");
+                world.shut_down(server);
+                world.drive_copy(&mut copy, 3_000);
+                world.restart(server);
+            }
+        }
+    }
+
+    fn drive_copy(&mut self, copy: &mut CopiedServer, ms: i64) {
         for _ in 0..ms / STEP_MS {
             while let Some((peer, bytes)) = self.operator.copy_links.inbox.pop_front() {
                 let event = match &bytes {
                     Some(bytes) => Event::PeerBytes { peer, bytes },
                     None => Event::PeerClosed { peer },
                 };
-                self.step_copy(&mut copy, event);
+                self.step_copy(copy, event);
             }
-            self.step_copy(&mut copy, Event::Tick);
+            self.step_copy(copy, Event::Tick);
             self.pass(STEP_MS);
         }
+    }
+
+    fn close_links_of_copy(&mut self) {
         self.operator.copy_links.inbox.clear();
         for end in std::mem::take(&mut self.operator.copy_links.ends).into_keys() {
             self.step_member(end, Event::PeerClosed { peer: end.peer });
@@ -106,6 +132,7 @@ impl World {
             CopyKind::Alone => with_hosts(&alone, elsewhere),
             CopyKind::SameLine => alone.with_addresses(&member.members, |_| true),
             CopyKind::WholeEnsemble => with_hosts(&member.members, elsewhere),
+            CopyKind::SameFile => member.members.clone(),
             CopyKind::Recovered => {
                 disk = disk.recovered(&state.config, disk.epochs().accepted + 1_000);
                 member.cluster = Cluster { id: member.fresh_cluster, agreed: true };

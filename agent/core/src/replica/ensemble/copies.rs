@@ -35,6 +35,20 @@ impl Host<'_> {
             && !self.confirm_address(sid, process)
     }
 
+    /// Takes note of a process that uses a member's id, and returns whether it duplicates that member.
+    pub fn check_for_duplicate(&mut self, sid: Sid, process: ServerProcess) -> bool {
+        if sid == self.peers.me || !self.peers.known().has_member(sid) {
+            return false;
+        }
+        let probes = &mut self.peers.voting.probes;
+        let is_duplicate = probes.is_duplicate(sid, process.id);
+        // A duplicate becomes the member if the operator points the address at it.
+        if probes.on_claim(sid, process.id) || is_duplicate {
+            self.probe(sid);
+        }
+        is_duplicate
+    }
+
     fn predates(&self, recovery: Zxid) -> bool {
         let last = self.pipeline.logged().max(first_zxid(self.peers.epochs.saved.current));
         self.peers.custody.is_before(last, recovery)
@@ -53,7 +67,10 @@ impl Host<'_> {
         if reports_recovery {
             self.probe(from);
         }
-        if (reports_recovery && !self.confirm_address(from, process))
+        // A serving member still answers a duplicate, so that the leader can tell it what is wrong.
+        let is_duplicate = self.check_for_duplicate(from, process);
+        if (is_duplicate && !self.clients.are_served())
+            || (reports_recovery && !self.confirm_address(from, process))
             || self.suspects_copy(from, process)
         {
             // The connection has displaced that of the real member.
@@ -61,7 +78,7 @@ impl Host<'_> {
             voting.with_links(&mut self.cx, members.known(), |links, out| links.forget(from, out));
             return false;
         }
-        if self.peers.known().has_member(from) {
+        if !is_duplicate && self.peers.known().has_member(from) {
             self.peers.voting.process_ids.insert(from, process.id);
         }
         true

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::bugs::{self, Bug};
+use crate::ids::Cluster;
 use crate::members::Sid;
 use crate::zab::election::State;
 use crate::zab::notification::{self, Trailer};
@@ -14,6 +15,16 @@ use crate::zab::notification::{self, Trailer};
 const PAUSE_MS: i64 = 1_000;
 /// How long a probe may stay unanswered before another one replaces it, in ms.
 const TIMEOUT_MS: i64 = 6_000;
+/// How many processes are remembered for each member.
+const CLAIMANTS_MAX: usize = 8;
+
+/// A process that has used a member's id.
+#[derive(Debug)]
+struct Claimant {
+    process_id: u64,
+    /// Another process has since answered as that member, at the member's address.
+    is_duplicate: bool,
+}
 
 #[derive(Clone, Copy, Debug)]
 pub struct ProbeAnswer {
@@ -27,9 +38,34 @@ pub struct ProbeAnswer {
 pub struct AddressProbes {
     begun_ms: BTreeMap<Sid, i64>,
     answers: BTreeMap<Sid, ProbeAnswer>,
+    /// Oldest first.
+    claimants: BTreeMap<Sid, Vec<Claimant>>,
 }
 
 impl AddressProbes {
+    /// Records that a process uses a member's id. Returns true if the member has either restarted or
+    /// been copied. The caller must then begin a new probe, which tells the two cases apart.
+    pub fn on_claim(&mut self, sid: Sid, process_id: u64) -> bool {
+        let claimants = self.claimants.entry(sid).or_default();
+        if process_id == 0 || claimants.iter().any(|known| known.process_id == process_id) {
+            return false;
+        }
+        if claimants.len() == CLAIMANTS_MAX {
+            claimants.remove(0);
+        }
+        claimants.push(Claimant { process_id, is_duplicate: false });
+        // An earlier probe must be replaced, because the previous process may have answered it.
+        self.begun_ms.remove(&sid).is_some() || claimants.len() > 1
+    }
+
+    /// Whether this process has run at the same time as the real member. It remains a duplicate when
+    /// that member stops, because it lacks what the member has promised meanwhile.
+    pub fn is_duplicate(&self, sid: Sid, process_id: u64) -> bool {
+        let mut claimants = self.claimants.get(&sid).into_iter().flatten();
+        claimants.any(|known| known.process_id == process_id && known.is_duplicate)
+            && !bugs::on(Bug::CopyTrusted)
+    }
+
     /// Returns whether a probe is due, and if so records its beginning.
     pub fn begin(&mut self, sid: Sid, is_pending: bool, now_ms: i64) -> bool {
         let wait_ms = if is_pending { TIMEOUT_MS } else { PAUSE_MS };
@@ -40,10 +76,16 @@ impl AddressProbes {
         is_due
     }
 
-    pub fn on_answer(&mut self, sid: Sid, payload: &[u8], at_ms: i64) {
+    pub fn on_answer(&mut self, sid: Sid, payload: &[u8], cluster: Cluster, at_ms: i64) {
         if let Some(heard) = notification::decode(sid, payload) {
             let trailer = Trailer::of(payload).unwrap_or_default();
             self.answers.insert(sid, ProbeAnswer { state: heard.state, trailer, at_ms });
+            // After a move, the old address may belong to another member or to another ensemble.
+            if trailer.process.id != 0 && trailer.sid == sid && !trailer.cluster.clashes(cluster) {
+                for claimant in self.claimants.get_mut(&sid).into_iter().flatten() {
+                    claimant.is_duplicate = claimant.process_id != trailer.process.id;
+                }
+            }
         }
     }
 

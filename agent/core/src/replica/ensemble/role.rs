@@ -381,6 +381,9 @@ impl Role {
                 self.leave_if_asked(host, result);
             }
         }
+        if let Role::Leading(leader) = self {
+            leader.drop_duplicates(host);
+        }
         let result = host.check_for_recovery();
         self.leave_if_asked(host, result);
     }

@@ -59,7 +59,7 @@ impl Voting {
             process_ids: BTreeMap::new(),
             designated: None,
             list: String::new(),
-            trailer: Trailer { cluster, recovery, process, ..Trailer::default() },
+            trailer: Trailer { cluster, recovery, process, sid: me, ..Trailer::default() },
             ignored: BTreeMap::new(),
             waits_since_ms: None,
         }
@@ -158,7 +158,7 @@ impl Voting {
                     cx.log(Level::Warn, format!("election: closed peer={peer} {why}"));
                 }
                 LinkAction::Probed(sid, payload) => {
-                    self.probes.on_answer(sid, &payload, cx.now.mono_ms)
+                    self.probes.on_answer(sid, &payload, self.trailer.cluster, cx.now.mono_ms)
                 }
                 LinkAction::Heard(sid, payload) => received.push((sid, payload)),
             }

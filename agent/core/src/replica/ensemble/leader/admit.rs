@@ -9,7 +9,7 @@
 //! **Duplicate server ids.** Two processes with one id would make the leader count a false quorum. A new
 //! connection replaces the old one unless that one was active just now. A process that has exited has
 //! closed its connection, and a host that lost power was silent for long enough. At worst a legitimate
-//! server is refused once.
+//! server is refused once. Probes also detect two processes that connect to different leaders.
 
 use zk_wire::Zxid;
 
@@ -59,13 +59,21 @@ impl Leader {
         extensions: u32,
     ) -> PacketResult {
         let older = self.peers_where(|f| f.sid == sid && sid >= 0);
-        if sid == self.me || older.iter().any(|other| is_active(host, &self.learners[other])) {
+        let is_connected = older.iter().any(|other| is_active(host, &self.learners[other]));
+        let is_duplicate = host.check_for_duplicate(sid, self.learners[&peer].process);
+        if sid == self.me || is_connected || is_duplicate {
             if extensions & extension::DUPLICATES != 0 {
                 let mut data = PROTOCOL.to_be_bytes().to_vec();
                 extension::put_refusal(&mut data);
                 host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
             }
-            let holder = if sid == self.me { "this server" } else { "a server that follows" };
+            let holder = if sid == self.me {
+                "this server"
+            } else if is_connected {
+                "a server that follows"
+            } else {
+                "the server at that member's address"
+            };
             return refuse(format!("{}; {holder} has it already", duplicate_id(sid)));
         }
         // What the server acknowledged on an older connection may be truncated on this one.
@@ -73,6 +81,15 @@ impl Leader {
             self.drop_learner(host, other, "the server has connected again");
         }
         Ok(())
+    }
+
+    /// Drops the learners that were admitted before a probe showed them to be duplicates.
+    pub fn drop_duplicates(&mut self, host: &mut Host) {
+        let probes = &host.peers.voting.probes;
+        for peer in self.peers_where(|learner| probes.is_duplicate(learner.sid, learner.process.id))
+        {
+            self.drop_learner(host, peer, "another process runs at this member's address");
+        }
     }
 
     /// A voter that does not follow may have been recovered, and would then never call this ensemble.
