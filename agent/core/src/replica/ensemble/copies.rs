@@ -40,13 +40,10 @@ impl Host<'_> {
         if sid == self.peers.me || !self.peers.known().has_member(sid) {
             return false;
         }
-        let probes = &mut self.peers.voting.probes;
-        let is_duplicate = probes.is_duplicate(sid, process.id);
-        // A duplicate becomes the member if the operator points the address at it.
-        if probes.on_claim(sid, process.id) || is_duplicate {
+        if self.peers.voting.probes.on_claim(sid, process.id) {
             self.probe(sid);
         }
-        is_duplicate
+        self.peers.voting.probes.is_duplicate(sid, process.id, self.now_ms())
     }
 
     fn predates(&self, recovery: Zxid) -> bool {

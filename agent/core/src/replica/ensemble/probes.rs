@@ -17,13 +17,16 @@ const PAUSE_MS: i64 = 1_000;
 const TIMEOUT_MS: i64 = 6_000;
 /// How many processes are remembered for each member.
 const CLAIMANTS_MAX: usize = 8;
+/// How long the real member must have been gone before a duplicate may take its place, in ms. This
+/// outlasts a restart, and the longest pause between two attempts of the duplicate.
+const TAKEOVER_MS: i64 = 20_000;
 
 /// A process that has used a member's id.
 #[derive(Debug)]
 struct Claimant {
     process_id: u64,
-    /// Another process has since answered as that member, at the member's address.
-    is_duplicate: bool,
+    /// When another process last answered as that member, at the member's address.
+    rival_seen_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,26 +46,30 @@ pub struct AddressProbes {
 }
 
 impl AddressProbes {
-    /// Records that a process uses a member's id. Returns true if the member has either restarted or
-    /// been copied. The caller must then begin a new probe, which tells the two cases apart.
+    /// Records that a process uses a member's id. Returns true if the caller must probe that member,
+    /// because it may have been either restarted or copied.
     pub fn on_claim(&mut self, sid: Sid, process_id: u64) -> bool {
-        let claimants = self.claimants.entry(sid).or_default();
-        if process_id == 0 || claimants.iter().any(|known| known.process_id == process_id) {
+        if process_id == 0 {
             return false;
+        }
+        let claimants = self.claimants.entry(sid).or_default();
+        if let Some(known) = claimants.iter().find(|known| known.process_id == process_id) {
+            return known.rival_seen_ms.is_some();
         }
         if claimants.len() == CLAIMANTS_MAX {
             claimants.remove(0);
         }
-        claimants.push(Claimant { process_id, is_duplicate: false });
+        claimants.push(Claimant { process_id, rival_seen_ms: None });
         // An earlier probe must be replaced, because the previous process may have answered it.
         self.begun_ms.remove(&sid).is_some() || claimants.len() > 1
     }
 
-    /// Whether this process has run at the same time as the real member. It remains a duplicate when
-    /// that member stops, because it lacks what the member has promised meanwhile.
-    pub fn is_duplicate(&self, sid: Sid, process_id: u64) -> bool {
+    /// Whether this process has recently run at the same time as the real member.
+    pub fn is_duplicate(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         let mut claimants = self.claimants.get(&sid).into_iter().flatten();
-        claimants.any(|known| known.process_id == process_id && known.is_duplicate)
+        let claimant = claimants.find(|known| known.process_id == process_id);
+        let rival_seen_ms = claimant.and_then(|claimant| claimant.rival_seen_ms);
+        rival_seen_ms.is_some_and(|seen_ms| now_ms - seen_ms < TAKEOVER_MS)
             && !bugs::on(Bug::CopyTrusted)
     }
 
@@ -83,7 +90,8 @@ impl AddressProbes {
             // After a move, the old address may belong to another member or to another ensemble.
             if trailer.process.id != 0 && trailer.sid == sid && !trailer.cluster.clashes(cluster) {
                 for claimant in self.claimants.get_mut(&sid).into_iter().flatten() {
-                    claimant.is_duplicate = claimant.process_id != trailer.process.id;
+                    claimant.rival_seen_ms =
+                        (claimant.process_id != trailer.process.id).then_some(at_ms);
                 }
             }
         }

@@ -86,8 +86,10 @@ impl Leader {
     /// Drops the learners that were admitted before a probe showed them to be duplicates.
     pub fn drop_duplicates(&mut self, host: &mut Host) {
         let probes = &host.peers.voting.probes;
-        for peer in self.peers_where(|learner| probes.is_duplicate(learner.sid, learner.process.id))
-        {
+        let is_duplicate = |learner: &Follower| {
+            probes.is_duplicate(learner.sid, learner.process.id, host.now_ms())
+        };
+        for peer in self.peers_where(is_duplicate) {
             self.drop_learner(host, peer, "another process runs at this member's address");
         }
     }
