@@ -199,6 +199,8 @@ fn a_sync_that_another_connection_confirms_is_found() {
 #[test]
 fn each_scenario_fails_without_its_rule() {
     for (scenario, bug, expected) in SCENARIOS {
+        switch(None);
+        scenario();
         switch(Some(*bug));
         let Err(failure) = std::panic::catch_unwind(scenario) else { panic!("{bug:?} passes") };
         let formatted = failure.downcast_ref::<String>().map(String::as_str);

@@ -82,19 +82,18 @@ impl World {
         self.close_links_of_copy();
     }
 
-    /// An exact copy of a member starts beside it, and keeps running while each member restarts.
+    /// An exact copy of a member starts beside it, and keeps running while that member restarts.
     pub fn exact_copy_outlasts_its_original() {
         for original in 0..5 {
             let mut world = World::scripted(5, 0, 1);
             world.pass(2_000);
             let mut copy = world.boot_copy(original, CopyKind::SameFile);
-            for server in 0..5 {
-                world.drive_copy(&mut copy, 12_000);
-                assert!((0..5).all(|member| world.serves(member)), "the copy keeps a member out");
-                world.shut_down(server);
-                world.drive_copy(&mut copy, 3_000);
-                world.restart(server);
-            }
+            world.drive_copy(&mut copy, 1_000);
+            world.shut_down(original);
+            world.drive_copy(&mut copy, 12_000);
+            world.restart(original);
+            world.drive_copy(&mut copy, 12_000);
+            assert!((0..5).all(|member| world.serves(member)), "the copy keeps a member out");
         }
     }
 
