@@ -67,8 +67,11 @@ fn is_same(one: &Path, other: &Path) -> bool {
 fn seen_by(pid: u32, path: &Path) -> PathBuf {
     let (start, rest) = path.strip_prefix("/").map_or(("cwd", path), |rest| ("root", rest));
     let start = PathBuf::from(format!("/proc/{pid}/{start}"));
-    // Only its user and root may follow these links.
-    if start.exists() { start.join(rest) } else { path.to_owned() }
+    // Only its user and root may follow these links. A process that has exited means no file.
+    match start.metadata() {
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => path.to_owned(),
+        _ => start.join(rest),
+    }
 }
 
 /// The sockets that listen at an address, as the links in `/proc/PID/fd` name them.
@@ -251,6 +254,13 @@ pub fn split(text: &str, is_file: bool) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_file_of_an_exited_process_is_not_taken_for_ours() {
+        let file = Path::new("Cargo.toml");
+        assert!(is_same(&seen_by(std::process::id(), file), file));
+        assert!(!is_same(&seen_by(u32::MAX, file), file));
+    }
 
     #[test]
     fn options_stand_before_the_class() {
