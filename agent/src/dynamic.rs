@@ -14,8 +14,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use zk_config::keys::is_server_list_key;
 use zk_core::Members;
-use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::Document;
 
 use crate::disk::DiskError;

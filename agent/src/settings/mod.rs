@@ -35,8 +35,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+pub use zk_config::keys;
 use zk_core::{Config, EnsembleConfig};
-pub use zk_wire::keys;
 
 use effective::Effective;
 pub use four_letter::{Whitelist, Word};

@@ -21,7 +21,6 @@ pub mod request;
 pub mod multi;
 pub mod watch;
 pub mod properties;
-pub mod keys;
 pub mod ensemble;
 pub mod wording;
 pub mod duration;

@@ -1,6 +1,6 @@
 //! Fills in the templates of manual pages, with the table of keys as roff.
 
-use zk_wire::keys::{self, Key, Preset, Support};
+use zk_config::keys::{self, Key, Preset, Support};
 
 /// Replaces the placeholders for version, date and settings in a page.
 pub fn filled(page: &str, date: &str) -> String {

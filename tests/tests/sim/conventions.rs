@@ -14,14 +14,19 @@ const DAEMON_CRATES_MAX: usize = 60;
 const CRATES: &[(&str, &str, &[&str])] = &[
     ("common/wire", "zk-wire", &[]),
     ("common/secure", "zk-secure", &[]),
+    ("common/config", "zk-config", &["zk-wire"]),
     ("agent/core", "zk-core", &["zk-wire"]),
-    ("agent", "zk-agent", &["zk-core", "zk-secure", "zk-wire"]),
+    ("agent", "zk-agent", &["zk-config", "zk-core", "zk-secure", "zk-wire"]),
     ("libzkclient", "zkclient", &["zk-secure", "zk-wire"]),
     ("libzkclient/capi", "zkclient-capi", &["zkclient"]),
     ("libzkclient/dropin", "zkclient-dropin", &["zkclient"]),
-    ("zkctl", "zkctl", &["zkclient", "zk-secure", "zk-wire"]),
-    ("tests", "zk-tests", &["zk-wire", "zk-secure", "zk-core", "zk-agent", "zkclient"]),
-    ("packaging/xtask", "xtask", &["zkclient", "zk-wire"]),
+    ("zkctl", "zkctl", &["zkclient", "zk-config", "zk-secure", "zk-wire"]),
+    (
+        "tests",
+        "zk-tests",
+        &["zk-wire", "zk-secure", "zk-config", "zk-core", "zk-agent", "zkclient"],
+    ),
+    ("packaging/xtask", "xtask", &["zkclient", "zk-config"]),
 ];
 
 /// Folders in which `unsafe` is allowed.

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use zk_config::keys::is_server_list_key;
 use zk_wire::ensemble::{ConfigError, Ensemble, Rules};
-use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::{Document, without_mark};
 
 use crate::base::failure::{Failure, Result, exit};

@@ -4,8 +4,8 @@
 
 use std::path::{Path, PathBuf};
 
+use zk_config::keys;
 use zk_secure::sasl::jaas::{self, Mechanism};
-use zk_wire::keys;
 use zk_wire::properties::Document;
 use zkclient::{Sasl, Tls};
 

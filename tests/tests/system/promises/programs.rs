@@ -60,7 +60,7 @@ fn environment_variables_stay() {
     let mut today = Names::new();
     for program in ["agent", "zkctl"] {
         // Both read Java's options by the table of keys.
-        let code = sources(format!("{program}/src")) + &read("common/wire/src/keys/options.rs");
+        let code = sources(format!("{program}/src")) + &read("common/config/src/keys/options.rs");
         today.extend(code.split('"').filter(is_name).map(|name| format!("{program}: {name}")));
     }
     check("environment.txt", &today);

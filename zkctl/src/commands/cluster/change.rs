@@ -8,8 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
+use zk_config::keys::is_server_list_key;
 use zk_wire::ensemble::{Ensemble, HostPort, Server};
-use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::Document;
 
 use super::args::{START, STOP};

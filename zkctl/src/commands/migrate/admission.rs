@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use zk_wire::keys::Decides::{Access, Data};
-use zk_wire::keys::{self, Key};
+use zk_config::keys::Decides::{Access, Data};
+use zk_config::keys::{self, Key};
 use zk_wire::properties::is_secret;
 
 use super::found::{Found, InForce, names_a_file};

@@ -24,7 +24,7 @@ mod in_place;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use zk_wire::keys::{self, Decides};
+use zk_config::keys::{self, Decides};
 use zk_wire::properties::is_secret;
 
 use crate::base::failure::{Failure, Result, exit};

@@ -8,7 +8,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use zk_wire::keys;
+use zk_config::keys;
 
 use super::newest::Program;
 use crate::base::failure::Result;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use zk_wire::keys::OPTION_VARIABLES;
+use zk_config::keys::OPTION_VARIABLES;
 use zk_wire::properties::Document;
 
 use super::admission::{Admission, Anonymous};

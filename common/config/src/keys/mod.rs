@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn secrets_are_known_by_their_names() {
         for key in all().filter(|key| !key.name.ends_with("passwordPath")) {
-            let is_secret = crate::properties::is_secret(key.name);
+            let is_secret = zk_wire::properties::is_secret(key.name);
             assert_eq!(key.value_type == ValueType::Secret, is_secret, "{}", key.name);
         }
     }
