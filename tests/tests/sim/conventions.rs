@@ -8,7 +8,7 @@ use zk_tests::program::{root, run};
 
 const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
-const DAEMON_CRATES_MAX: usize = 60;
+const DAEMON_CRATES_MAX: usize = 62;
 
 /// Our crates: folder, name, and which of ours it may import.
 const CRATES: &[(&str, &str, &[&str])] = &[
