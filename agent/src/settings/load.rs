@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use zk_config::membership::server_list;
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
 
 use crate::settings::effective::Effective;
-use crate::settings::ensemble::{Locations, check_client_address, ensemble, server_list};
+use crate::settings::ensemble::{Locations, check_client_address, ensemble};
 use crate::settings::files::{parse, read_entries};
 use crate::settings::io_threads::IoThreads;
 use crate::settings::properties::Entry;
@@ -14,7 +15,7 @@ use crate::settings::source::Source;
 use crate::settings::values::{Origin, Refusal, Values};
 use crate::settings::{
     ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
-    Word, admin, client, credentials, digest, paths, quorum, quorum_sasl, sasl, secure,
+    Word, admin, client, credentials, digest, misspelt, paths, quorum, quorum_sasl, sasl, secure,
 };
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -53,7 +54,7 @@ fn collect(source: &Source, entries: Vec<Entry>) -> Result<Values, Refusal> {
         let name = name.strip_prefix("zookeeper.").unwrap_or(name);
         values.set_default(name, value.trim(), Origin::CommandLine);
     }
-    values.check_names()?;
+    values.check_names(misspelt::decisive)?;
     Ok(values)
 }
 

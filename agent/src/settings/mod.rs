@@ -8,18 +8,11 @@ pub mod properties;
 pub mod four_letter;
 pub mod digest;
 pub mod misspelt;
-pub mod hosts;
-pub mod values;
-pub mod source;
-pub mod servers;
-pub mod files;
-pub mod paths;
 pub mod effective;
 pub mod credentials;
 pub mod own_id;
 pub mod ensemble;
 pub mod stores;
-pub mod client;
 pub mod ids;
 pub mod secure;
 pub mod quorum;
@@ -35,7 +28,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-pub use zk_config::keys;
+pub use zk_config::client::PortKind;
+pub use zk_config::{client, files, hosts, keys, paths, servers, source, values};
 use zk_core::{Config, EnsembleConfig};
 
 use effective::Effective;
@@ -94,17 +88,6 @@ pub struct Settings {
     /// The value of each key.
     pub effective: Effective,
     pub warnings: Vec<Warning>,
-}
-
-/// Whether a port uses TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PortKind {
-    /// No TLS.
-    Plain,
-    /// TLS only.
-    Secure,
-    /// Each client chooses.
-    Either,
 }
 
 /// The settings of a member of an ensemble.

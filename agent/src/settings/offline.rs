@@ -4,9 +4,10 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use zk_config::membership::server_list;
 use zk_core::Config;
 
-use crate::settings::ensemble::{Locations, ensemble, server_list};
+use crate::settings::ensemble::{Locations, ensemble};
 use crate::settings::load::{directories, read};
 use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, secure};
 

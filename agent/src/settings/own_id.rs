@@ -1,22 +1,6 @@
-//! Finds this server in the list by the addresses of its host, so that all hosts can share one
-//! file.
-//!
-//! Used only without `myid`, and only if exactly one server's line has an address of this host.
-//! This is an extension: Apache's server refuses to start without `myid`.
+//! The addresses by which a server without `myid` finds itself in the membership.
 
 use std::net::IpAddr;
-
-use crate::settings::hosts;
-use crate::settings::servers::ServerList;
-
-/// Why this server was not found in the list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NotFound {
-    /// The reason, with all addresses that were compared; one line.
-    pub why: String,
-    /// A name does not resolve yet, or this host has no address yet.
-    pub may_pass: bool,
-}
 
 /// The addresses of this host's interfaces.
 pub fn own_addresses() -> Vec<IpAddr> {
@@ -32,106 +16,9 @@ pub fn own_addresses() -> Vec<IpAddr> {
     own
 }
 
-/// Returns the id and the address that matched. Blocks on the system's resolver.
-///
-/// # Errors
-/// If no server of the list, or more than one, is on this host.
-pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound> {
-    let mut here: Vec<(i64, IpAddr)> = Vec::new();
-    let mut unresolved = false;
-    let mut all = Vec::new();
-    for (id, line) in &list.servers {
-        let hosts = line.member.election.iter().chain(&line.member.quorum);
-        let mut names: Vec<&str> = hosts.map(|(host, _)| host.as_str()).collect();
-        names.sort();
-        names.dedup();
-        let answers: Vec<Vec<IpAddr>> = names.iter().map(|name| hosts::addresses(name)).collect();
-        unresolved |= answers.iter().any(Vec::is_empty);
-        let found = answers.into_iter().flatten().find(|ip| is_own(*ip, own));
-        here.extend(found.map(|ip| (*id, ip)));
-        all.push(format!("server.{id} {}", names.join("|")));
-    }
-    match here[..] {
-        [found] => Ok(found),
-        [] => Err(NotFound {
-            why: format!(
-                "the file is missing, and no server of the list has an address of this host \
-                 ({}): {}",
-                texts(own.iter().filter(|ip| !ip.is_loopback())),
-                all.join(", ")
-            ),
-            may_pass: unresolved || own.iter().all(IpAddr::is_loopback),
-        }),
-        _ => Err(NotFound {
-            why: format!(
-                "the file is missing, and more than one server of the list is on this host: {}",
-                texts(here.iter().map(|(id, ip)| format!("server.{id} {ip}")))
-            ),
-            may_pass: false,
-        }),
-    }
-}
-
-fn texts<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
-    let all: Vec<String> = all.into_iter().map(|one| one.to_string()).collect();
-    all.join(", ")
-}
-
-/// Some operators write the wildcard address in a server's own line.
-fn is_own(ip: IpAddr, own: &[IpAddr]) -> bool {
-    // All of 127.0.0.0/8 is this host, whatever addresses its interfaces have.
-    ip.is_unspecified() || ip.is_loopback() || own.contains(&ip)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::values::Origin;
-
-    fn list(lines: &[(i64, &str)]) -> ServerList {
-        let mut list = ServerList::default();
-        for (id, value) in lines {
-            list.add(&format!("server.{id}"), value, Origin::CommandLine).unwrap();
-        }
-        list
-    }
-
-    const THREE: [(i64, &str); 3] =
-        [(1, "10.9.0.1:1:2"), (2, "10.9.0.2:1:2|10.8.0.2:1:2"), (3, "[fd00::3]:1:2")];
-
-    fn ip(text: &str) -> IpAddr {
-        text.parse().unwrap()
-    }
-
-    #[test]
-    fn the_only_one_with_an_address_of_the_host_is_found() {
-        let find = |own: &[&str]| {
-            let own: Vec<IpAddr> = own.iter().map(|text| ip(text)).collect();
-            find(&list(&THREE), &own)
-        };
-        assert_eq!(find(&["127.0.0.1", "10.9.0.1"]), Ok((1, ip("10.9.0.1"))));
-        assert_eq!(find(&["fd00::3", "10.9.0.77"]), Ok((3, ip("fd00::3"))));
-        let NotFound { why: none, may_pass } = find(&["127.0.0.1", "10.9.0.77"]).unwrap_err();
-        assert!(!may_pass, "the addresses are there, and are others");
-        assert!(find(&["127.0.0.1", "::1"]).unwrap_err().may_pass, "the network comes later");
-        assert!(none.contains("(10.9.0.77)") && none.contains("server.3 fd00:"), "{none}");
-        let two = find(&["10.9.0.1", "10.8.0.2"]).unwrap_err().why;
-        assert!(two.contains("server.1 10.9.0.1, server.2 10.8.0.2"), "{two}");
-    }
-
-    #[test]
-    fn an_ensemble_on_loopback_is_ambiguous() {
-        let all = [(1, "127.0.0.1:1:2"), (2, "localhost:3:4"), (3, "127.0.0.1:5:6")];
-        let refusal = find(&list(&all), &[]).unwrap_err().why;
-        assert!(refusal.contains("more than one"), "{refusal}");
-    }
-
-    #[test]
-    fn a_name_without_an_answer_may_get_one() {
-        let all = [(1, "zk1..invalid:1:2"), (2, "10.9.0.2:1:2")];
-        assert!(find(&list(&all), &[ip("10.9.0.1")]).unwrap_err().may_pass);
-        assert_eq!(find(&list(&all), &[ip("10.9.0.2")]), Ok((2, ip("10.9.0.2"))));
-    }
 
     #[test]
     fn every_host_has_addresses() {

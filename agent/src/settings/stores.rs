@@ -2,42 +2,24 @@
 //! they name: certificates, keys, and the authorities that are trusted.
 
 use std::fs::File;
+use std::io;
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
 
+use zk_config::stores::{Password, StoreFile, store};
+pub(super) use zk_config::stores::{is_off, serve_admin};
 use zk_secure::certificate::{self, Info};
 use zk_secure::store::{self, Loaded, StoreError};
 use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as Tls};
 
 use crate::settings::values::{Refusal, Scope, Values};
-use crate::settings::{credentials, files, paths};
+use crate::settings::{credentials, files};
 
 /// Longest password in a file, in bytes.
 const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 /// Exists on a host that systemd has booted.
 const SYSTEMD: &str = "/run/systemd/system";
-
-#[derive(Clone, PartialEq, Eq)]
-pub struct StoreFile {
-    pub path: PathBuf,
-    password: Password,
-}
-
-#[derive(Clone, PartialEq, Eq)]
-enum Password {
-    Text(String),
-    /// The first line of this file.
-    File(PathBuf),
-}
-
-impl fmt::Debug for StoreFile {
-    /// Without the password.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.path.display())
-    }
-}
 
 /// The settings of a family.
 #[derive(Clone, Debug)]
@@ -305,24 +287,6 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
-    let given = |suffix: &str| {
-        let text = values.text(&format!("{family}{name}.{suffix}"));
-        text.filter(|text| !text.is_empty())
-    };
-    // The file is read as ISO-8859-1, and editors write UTF-8.
-    let path_of = |text: &str| {
-        let utf8 = paths::as_utf8(text).filter(|_| !Path::new(text).exists());
-        PathBuf::from(utf8.as_deref().unwrap_or(text))
-    };
-    let path = path_of(given("location")?);
-    let password = match given("passwordPath") {
-        Some(file) => Password::File(path_of(file)),
-        None => Password::Text(given("password").unwrap_or_default().to_owned()),
-    };
-    Some(StoreFile { path, password })
-}
-
 /// Revoked certificates come only from a file: a lookup over the network for each client would make
 /// the server depend on other services.
 fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
@@ -333,16 +297,6 @@ fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
         return Err(values.refuse(&key, reason, format!("name a file with them: {file}=")));
     }
     Ok(given)
-}
-
-/// Whether the admin port uses stores.
-pub(super) fn serve_admin(values: &Values) -> bool {
-    values.flag("admin.forceHttps") || values.flag("admin.portUnification")
-}
-
-/// Whether a key of a family is set to `false`.
-pub(super) fn is_off(values: &Values, key: &str) -> bool {
-    values.text(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
 }
 
 /// Refuses unsupported settings that control access, instead of ignoring them.

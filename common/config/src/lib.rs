@@ -4,3 +4,13 @@
 #![forbid(unsafe_code)]
 
 pub mod keys;
+pub mod hosts;
+pub mod values;
+pub mod source;
+pub mod files;
+pub mod paths;
+pub mod servers;
+pub mod own_id;
+pub mod membership;
+pub mod stores;
+pub mod client;

@@ -5,15 +5,26 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::settings::servers::{HostPort, ServerLine, ServerList};
-use crate::settings::source::Source;
-use crate::settings::values::{Refusal, Scope, Values};
-use crate::settings::{PortKind, hosts, stores};
+use crate::servers::{HostPort, ServerLine, ServerList};
+use crate::source::Source;
+use crate::values::{Refusal, Scope, Values};
+use crate::{hosts, stores};
 
 /// The port of a server that is started without a file.
 const PORT: i64 = 2181;
 const PLAIN: Keys = Keys { port: "clientPort", address: "clientPortAddress" };
 const SECURE: Keys = Keys { port: "secureClientPort", address: "secureClientPortAddress" };
+
+/// Whether a port uses TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PortKind {
+    /// No TLS.
+    Plain,
+    /// TLS only.
+    Secure,
+    /// Each client chooses.
+    Either,
+}
 
 /// The setting keys of one port.
 #[derive(Clone, Copy, Debug)]

@@ -8,8 +8,10 @@ use std::path::PathBuf;
 use zk_wire::properties::is_secret;
 use zk_wire::wording::printable;
 
-use crate::settings::keys::{self, Key, Part, Support, ValueType};
-use crate::settings::misspelt;
+use crate::keys::{self, Key, Part, Support, ValueType};
+
+/// Given an unknown key and its value, returns why the key must be refused, and the remedy.
+pub type UnknownKeyCheck = fn(&str, &str) -> Option<(String, String)>;
 
 /// Where a value was given.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -314,16 +316,16 @@ impl Values {
     }
 
     /// Checks every key: whether it is known, has a value of the right type, and has an effect.
-    pub fn check_names(&self) -> Result<(), Refusal> {
+    pub fn check_names(&self, decisive: UnknownKeyCheck) -> Result<(), Refusal> {
         self.check_repeated()?;
         for (name, given) in &self.given {
             match keys::find(name) {
                 // Every key of a provider of metrics has a row, also a misspelt one of ours.
                 Some(key) if key.name != name && is_in_another_case(name) => {
-                    self.check_unknown(name, &given.value)?;
+                    self.check_unknown(name, &given.value, decisive)?;
                 }
                 Some(key) => self.check_known(name, &given.value, key)?,
-                None => self.check_unknown(name, &given.value)?,
+                None => self.check_unknown(name, &given.value, decisive)?,
             }
         }
         Ok(())
@@ -385,8 +387,13 @@ impl Values {
         Ok(())
     }
 
-    fn check_unknown(&self, name: &str, value: &str) -> Result<(), Refusal> {
-        if let Some((reason, remedy)) = misspelt::decisive(name, value) {
+    fn check_unknown(
+        &self,
+        name: &str,
+        value: &str,
+        decisive: UnknownKeyCheck,
+    ) -> Result<(), Refusal> {
+        if let Some((reason, remedy)) = decisive(name, value) {
             return Err(self.refuse(name, &reason, remedy));
         }
         if let Some(rest) = name.strip_prefix("zookeeper.")

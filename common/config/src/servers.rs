@@ -4,22 +4,21 @@
 
 use std::collections::BTreeMap;
 
-use zk_core::{Member, Members};
-use zk_wire::ensemble::{Ensemble, Fault, Rules};
+use zk_wire::ensemble::{Ensemble, Fault, Rules, Server};
 
-use crate::settings::hosts;
-use crate::settings::values::{Origin, Refusal};
+use crate::hosts;
+use crate::values::{Origin, Refusal};
 
 /// Host and port; an empty host is any.
 pub type HostPort = (String, u16);
 
 /// A file may name several addresses of a server, and its port for clients with TLS.
-const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_clients: true };
+pub const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_clients: true };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerLine {
     /// Its addresses and role.
-    pub member: Member,
+    pub member: Server,
     /// Where its clients connect, if the line has that; an empty host is any.
     pub client: Option<HostPort>,
     pub given: String,
@@ -39,10 +38,21 @@ impl ServerLine {
         }
     }
 
+    /// The hosts at which the other servers reach this one.
+    pub fn peer_hosts(&self) -> impl Iterator<Item = &str> {
+        self.member.addresses.iter().map(|address| address.host.as_str())
+    }
+
+    /// The addresses of the quorum and election ports.
+    pub fn peer_endpoints(&self) -> impl Iterator<Item = HostPort> {
+        self.member.addresses.iter().flat_map(|address| {
+            [address.quorum_port, address.election_port].map(|port| (address.host.clone(), port))
+        })
+    }
+
     /// All hosts that the line names.
     pub fn hosts(&self) -> impl Iterator<Item = &str> {
-        let places = self.member.election.iter().chain(&self.member.quorum).chain(&self.client);
-        places.map(|(host, _)| host.as_str())
+        self.peer_hosts().chain(self.client.iter().map(|(host, _)| host.as_str()))
     }
 }
 
@@ -78,13 +88,10 @@ impl ServerList {
             let reason = format!("{} has this number already ({})", line.given, line.origin);
             return Err(refuse(reason, "give each server a number of its own"));
         }
-        let members = Members::of(&self.ensemble);
-        let member = members.servers[&id].clone();
-        let any = |host: &str| host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        let client = members.clients.get(&id);
-        let client = client.map(|place| match any(&place.host) {
-            true => (String::new(), place.port),
-            false => (place.host.clone(), place.port),
+        let member = self.ensemble.servers[&id].clone();
+        let client = member.client.as_ref().map(|place| {
+            let host = if hosts::is_wildcard(&place.host) { "" } else { &place.host };
+            (host.to_owned(), place.port)
         });
         let line = ServerLine { member, client, given: given.clone(), origin: origin.clone() };
         let odd = line.hosts().find_map(|host| Some((host, hosts::odd_character(host)?)));
@@ -139,8 +146,9 @@ mod tests {
         assert_eq!(list.servers[&2].client, Some((String::new(), 2181)));
         assert_eq!(list.servers[&3].client, Some(("0:0:0:0:0:0:0:1".to_owned(), 2181)));
         assert_eq!(list.servers[&4].client, None);
-        assert_eq!(list.servers[&4].member.quorum, [("a".to_owned(), 1), ("b".to_owned(), 3)]);
-        assert_eq!(list.servers[&4].member.election, [("a".to_owned(), 2), ("b".to_owned(), 4)]);
+        let endpoints =
+            list.servers[&4].peer_endpoints().map(|(host, port)| format!("{host}:{port}"));
+        assert_eq!(Vec::from_iter(endpoints), ["a:1", "a:2", "b:3", "b:4"]);
         assert_eq!(list.complete(), Ok(()));
         assert_eq!(list.ensemble.weights, [(1, 0), (2, 1), (4, 1)].into());
     }

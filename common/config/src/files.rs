@@ -4,9 +4,9 @@ use std::path::Path;
 use std::{fs, io};
 
 pub use zk_wire::properties::without_mark;
+use zk_wire::properties::{Entry, parse_bytes};
 
-use crate::settings::properties::{Entry, parse_properties};
-use crate::settings::values::{Origin, Refusal, Scope};
+use crate::values::{Origin, Refusal, Scope};
 
 /// A larger file cannot be a config file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -23,7 +23,7 @@ pub fn parse(path: &Path, what: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusa
     let text = without_mark(bytes);
     let bytes = text.map_err(|e| refuse_file(path, what, e.to_owned(), SAVE_AS_UTF8))?;
     let remedy = "write \\\\ for a backslash";
-    parse_properties(bytes).map_err(|e| refuse_file(path, what, e.to_string(), remedy))
+    parse_bytes(bytes).map_err(|e| refuse_file(path, what, e.to_string(), remedy))
 }
 
 /// Whether a read error may be temporary: caused by a disk, a mount or a limit, not by the

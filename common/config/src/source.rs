@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use crate::settings::values::Scope;
+use crate::values::Scope;
 
 #[derive(Clone, Debug, Default)]
 pub struct Source {

@@ -5,8 +5,13 @@
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// A host without the brackets that an IPv6 address has before a port.
-fn bare(host: &str) -> &str {
+pub fn bare(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
+}
+
+/// Whether a host is `0.0.0.0` or `::`.
+pub fn is_wildcard(host: &str) -> bool {
+    bare(host).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// The first character that cannot occur in a host name or address.
@@ -34,7 +39,6 @@ pub fn addresses(host: &str) -> Vec<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::UNKNOWN_HOST;
 
     #[test]
     fn ipv4_is_first_and_else_the_order_stays() {
@@ -54,7 +58,7 @@ mod tests {
         {
             assert_eq!(odd_character(host), Some(odd), "{host}");
         }
-        assert_eq!(addresses(UNKNOWN_HOST), [] as [IpAddr; 0]);
+        assert_eq!(addresses("unknown..invalid"), [] as [IpAddr; 0]);
         assert_eq!(addresses("[::ffff:127.0.0.1]"), ["127.0.0.1".parse::<IpAddr>().unwrap()]);
     }
 }

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::settings::values::{Refusal, Values};
+use crate::values::{Refusal, Values};
 
 /// The subdirectories that hold a database: Apache's and ours.
 const DATABASES: [&str; 2] = ["version-2", "zk-agent"];

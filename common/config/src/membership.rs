@@ -1,0 +1,217 @@
+//! The configured membership: where it is written, whether it forms an ensemble, and which member
+//! this server is.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use crate::files::{self, read_entries, without_mark};
+use crate::servers::{HostPort, ServerList};
+use crate::values::{Origin, Refusal, Scope, Values};
+use crate::{keys, own_id, paths};
+
+/// Bytes of `myid` that are read at most.
+const MYID_BYTES_MAX: usize = 64;
+
+/// Reads the server list from the config file or from the dynamic file that it names.
+pub fn server_list(values: &Values, file: Option<&Path>) -> Result<ServerList, Refusal> {
+    let mut list = ServerList::default();
+    let prefixes = keys::LIST_PREFIXES.iter();
+    let static_keys: Vec<_> = prefixes.flat_map(|prefix| values.with_prefix(prefix)).collect();
+    for &(key, value) in &static_keys {
+        list.add(key, value, values.origin(key))?;
+    }
+    if let Some(path) = values.text("dynamicConfigFile") {
+        if let Some((key, _)) = static_keys.first() {
+            let remedy = "keep the list in one file".into();
+            return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
+        }
+        // The list is printed instead, and each reconfig names another file.
+        values.settle_as_unset("dynamicConfigFile");
+        let path = file_beside(file, path);
+        dynamic_list(values, &path, &mut list)?;
+        list.ensemble.version = version_of(&path);
+    }
+    Ok(list)
+}
+
+fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(), Refusal> {
+    let mut before: BTreeMap<String, (String, usize)> = BTreeMap::new();
+    for entry in read_entries(path, "dynamicConfigFile")? {
+        let origin = Origin::File(path.to_owned(), entry.line);
+        let refuse = |reason: &str, remedy: &str| Refusal {
+            origin: origin.clone(),
+            given: format!("{}={}", entry.key, entry.value),
+            reason: reason.to_owned(),
+            remedy: remedy.to_owned(),
+            may_pass: false,
+        };
+        let known = keys::is_server_list_key(&entry.key);
+        if entry.key == "version" {
+            let remedy = "leave it out; the version is the end of the file's name";
+            return Err(refuse("a dynamic file has no version", remedy));
+        }
+        if !known {
+            let remedy = "only server, group and weight are allowed here";
+            return Err(refuse("unexpected key in a dynamic file", remedy));
+        }
+        match before.insert(entry.key.clone(), (entry.value.clone(), entry.line)) {
+            None => list.add(&entry.key, &entry.value, origin.clone())?,
+            Some((value, line)) if value == entry.value => {
+                values.warn_at(origin, &entry.key, format!("is given on line {line} too"));
+            }
+            Some((value, line)) => {
+                let reason = format!("it is given twice, on line {line} as {value}");
+                return Err(refuse(&reason, "give each server, group and weight its own number"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The version at the end of a dynamic file's name, in hexadecimal; 0 if there is none.
+fn version_of(path: &Path) -> i64 {
+    let name = path.to_string_lossy();
+    let digits = name.rsplit_once('.').map_or("", |(_, digits)| digits);
+    i64::from_str_radix(digits, 16).map_or(0, |version| version.max(0))
+}
+
+/// Resolves a path against the working directory, or else against the config file's directory.
+fn file_beside(file: Option<&Path>, path: &str) -> PathBuf {
+    let parent = file.and_then(Path::parent).unwrap_or(Path::new(""));
+    let utf8 = paths::as_utf8(path);
+    let readings = [Some(path), utf8.as_deref()].into_iter().flatten();
+    let places = readings.flat_map(|path| [PathBuf::from(path), parent.join(path)]);
+    places.into_iter().find(|path| path.exists()).unwrap_or_else(|| parent.join(path))
+}
+
+/// A single server line is no ensemble, but the other lines may be missing by mistake.
+pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Result<(), Refusal> {
+    let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
+    let path = data_dir.join("myid");
+    let given = fs::read(&path).ok().and_then(|text| first_line(&text).ok()?.parse::<i64>().ok());
+    if let Some(given) = given.filter(|given| given != id) {
+        return Err(Refusal {
+            origin: Origin::WholeFile(path),
+            given: format!("myid={given}"),
+            reason: format!("the server list has only {id}"),
+            remedy: "add the lines of the other servers, or correct the number".to_owned(),
+            may_pass: false,
+        });
+    }
+    if !values.has("standaloneEnabled") {
+        let text = "is the only server of the list, so it runs standalone; add the lines \
+                    of the others, or standaloneEnabled=true if there are none";
+        values.warn_at(line.origin.clone(), &format!("server.{id}"), text);
+    }
+    Ok(())
+}
+
+/// A single voter is standalone unless `standaloneEnabled=false`.
+pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> {
+    let may_stand_alone = values.flag("standaloneEnabled");
+    let (voters, observers) = list.counts();
+    let last = list.servers.values().next_back();
+    if voters == 0 && observers > 0 {
+        let remedy = "add a server line without :observer";
+        return Err(last.expect("there is one").refuse("observers need voters", remedy));
+    }
+    if voters == 0 && !may_stand_alone {
+        let remedy = "add server lines, or leave it out".into();
+        return Err(values.refuse("standaloneEnabled", "there are no server lines", remedy));
+    }
+    if voters == 1 && observers > 0 && may_stand_alone {
+        let observer = list.servers.values().find(|line| line.member.observer);
+        let reason = "a single voter is standalone and cannot have observers";
+        let remedy = "add voters, or standaloneEnabled=false";
+        return Err(observer.expect("there is one").refuse(reason, remedy));
+    }
+    Ok(voters > 1 || (voters == 1 && !may_stand_alone))
+}
+
+/// No address may be used twice, by two servers or by two ports of one server.
+pub fn check_places(list: &ServerList) -> Result<(), Refusal> {
+    let mut taken: BTreeMap<HostPort, i64> = BTreeMap::new();
+    for (id, line) in &list.servers {
+        let mut own: BTreeSet<HostPort> = line.peer_endpoints().collect();
+        own.extend(line.client.clone().filter(|(host, _)| !host.is_empty()));
+        for place in own {
+            if let Some(other) = taken.insert(place.clone(), *id) {
+                let reason = format!("{}:{} is also used by server {other}", place.0, place.1);
+                return Err(line.refuse(&reason, "give each server ports of its own"));
+            }
+        }
+        if let Some((_, client)) = line.client
+            && line.peer_endpoints().any(|(_, port)| port == client)
+        {
+            let reason = "the client port is one of the ports for servers";
+            return Err(line.refuse(reason, "give it another number"));
+        }
+    }
+    Ok(())
+}
+
+/// The first line of a `myid`.
+fn first_line(text: &[u8]) -> Result<String, &'static str> {
+    let text = without_mark(&text[..text.len().min(MYID_BYTES_MAX)])?;
+    Ok(String::from_utf8_lossy(text).lines().next().unwrap_or("").trim().to_owned())
+}
+
+/// Reads `myid` in the data directory and checks that the list has this id. Without the file, the
+/// id is that of the only server with an address of this host. Returns `None` if the check is
+/// deferred because only the target host can make it.
+pub fn my_id(
+    values: &Values,
+    list: &ServerList,
+    data_dir: &Path,
+    own_addresses: Option<fn() -> Vec<IpAddr>>,
+) -> Result<Option<i64>, Refusal> {
+    let path = data_dir.join("myid");
+    let refuse = |given: &str, reason: String, remedy: &str| Refusal {
+        origin: Origin::WholeFile(path.clone()),
+        given: given.to_owned(),
+        reason,
+        remedy: remedy.to_owned(),
+        may_pass: false,
+    };
+    const REMEDY: &str = "write this server's number from the server list into this file";
+    let id: i64 = match (fs::read(&path), own_addresses) {
+        (Err(error), Some(own)) if error.kind() == io::ErrorKind::NotFound => {
+            match own_id::find(list, &own()) {
+                Ok((id, ip)) => {
+                    let text = format!("is missing: this is server {id}, by its address {ip}");
+                    values.warn_at(Origin::WholeFile(path.clone()), "myid", text);
+                    id
+                }
+                Err(own_id::NotFound { why, may_pass }) => {
+                    values.defer(Scope::Host, Refusal { may_pass, ..refuse("myid", why, REMEDY) });
+                    return Ok(None);
+                }
+            }
+        }
+        (Err(error), _) => {
+            let may_pass = files::may_pass(&error);
+            let refusal = Refusal { may_pass, ..refuse("myid", error.to_string(), REMEDY) };
+            values.defer(files::scope(&path, &error), refusal);
+            return Ok(None);
+        }
+        (Ok(text), _) => {
+            let first = first_line(&text);
+            let first = first.map_err(|e| refuse("myid", e.to_owned(), files::SAVE_AS_UTF8))?;
+            let number = || "not a whole number".to_owned();
+            first.parse().map_err(|_| refuse(&format!("myid={first:?}"), number(), REMEDY))?
+        }
+    };
+    let given = format!("myid={id}");
+    if !list.servers.contains_key(&id) {
+        let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
+        let reason = format!("the server list has only {}", ids.join(", "));
+        return Err(refuse(&given, reason, "correct it, or add a server line"));
+    }
+    if id & 0xff == 0xff {
+        let reason = "its session ids would be mistaken for TTL markers".to_owned();
+        return Err(refuse(&given, reason, "give it a number from 1 to 254"));
+    }
+    Ok(Some(id))
+}
