@@ -1,15 +1,13 @@
 //! Secrets that the service manager passes as files: a digest, which overrides the settings, and
 //! TLS files, which are used if the settings name none.
 
-use std::fs;
 use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use zk_config::password::{PasswordExtent, PasswordFile};
+
 use crate::settings::files::may_pass;
 use crate::settings::values::{Origin, Refusal};
-
-/// Longest secret in bytes.
-const BYTES_MAX: u64 = 64 << 10;
 
 /// Reads the credential `name` from systemd's `$CREDENTIALS_DIRECTORY`, without the final line
 /// break. Returns `None` if it does not exist.
@@ -29,21 +27,11 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
         let may_pass = may_pass(&error);
         Refusal { may_pass, ..refuse(error.to_string()) }
     };
-    let length = match fs::metadata(&path) {
-        Ok(meta) => meta.len(),
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(unread(error)),
-    };
-    if length > BYTES_MAX {
-        return Err(refuse(format!("the file is too large ({length} bytes)")));
-    }
-    let bytes = fs::read(&path).map_err(unread)?;
-    let text = String::from_utf8(bytes).map_err(|error| refuse(error.to_string()))?;
-    // Editors on Windows add a byte order mark.
-    let text = text.trim_start_matches('\u{feff}');
-    match text.trim_end_matches(['\n', '\r']) {
-        "" => Err(refuse("it is empty".to_owned())),
-        text => Ok(Some(text.to_owned())),
+    match PasswordFile::read(&path).and_then(|file| file.text(PasswordExtent::AllLines)) {
+        Ok(text) if text.is_empty() => Err(refuse("it is empty".to_owned())),
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(unread(error)),
     }
 }
 
@@ -54,6 +42,8 @@ pub fn file(directory: Option<&Path>, name: &str) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

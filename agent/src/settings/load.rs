@@ -1,21 +1,20 @@
 //! Reads the file, the command line and the environment, and fills in [`Settings`].
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use zk_config::membership::server_list;
+use zk_config::ServerConfig;
+use zk_config::membership::DynamicSearch;
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
 
 use crate::settings::effective::Effective;
 use crate::settings::ensemble::{Locations, check_client_address, ensemble};
-use crate::settings::files::{parse, read_entries};
 use crate::settings::io_threads::IoThreads;
-use crate::settings::properties::Entry;
 use crate::settings::source::Source;
 use crate::settings::values::{Origin, Refusal, Values};
 use crate::settings::{
     ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
-    Word, admin, client, credentials, digest, misspelt, paths, quorum, quorum_sasl, sasl, secure,
+    Word, admin, client, credentials, digest, misspelt, quorum, quorum_sasl, sasl, secure,
 };
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -24,43 +23,29 @@ const READ_ONLY_AFTER_MS: i64 = 2000;
 
 /// Reads and checks everything.
 pub fn load(source: &Source) -> Result<Settings, Refusal> {
-    let values = read(source)?;
-    assemble(source, &values)
+    assemble(&read(source)?)
 }
 
 /// Checks `bytes` as if they were the content of `file`, which is not read.
 pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<Settings, Refusal> {
     let source = Source { file: Some(file.to_owned()), ..Source::default() };
-    let entries = parse(file, "config file", bytes)?;
-    let values = collect(&source, entries)?;
-    assemble(&source, &values)
+    assemble(&with_checked_names(ServerConfig::parse(&source, bytes)?)?)
 }
 
-pub(super) fn read(source: &Source) -> Result<Values, Refusal> {
-    let entries = match &source.file {
-        Some(file) => read_entries(file, "config file")?,
-        None => Vec::new(),
-    };
-    collect(source, entries)
+pub(super) fn read(source: &Source) -> Result<ServerConfig, Refusal> {
+    with_checked_names(ServerConfig::read(source)?)
 }
 
-fn collect(source: &Source, entries: Vec<Entry>) -> Result<Values, Refusal> {
-    let mut values = Values::of(source.file.clone());
-    for Entry { key, value, line } in entries {
-        let file = source.file.clone().unwrap_or_default();
-        values.set(&key, &value, Origin::File(file, line));
-    }
-    for (name, value) in source.overrides.iter().rev() {
-        let name = name.strip_prefix("zookeeper.").unwrap_or(name);
-        values.set_default(name, value.trim(), Origin::CommandLine);
-    }
-    values.check_names(misspelt::decisive)?;
-    Ok(values)
+fn with_checked_names(config: ServerConfig) -> Result<ServerConfig, Refusal> {
+    config.values().check_names(misspelt::decisive)?;
+    Ok(config)
 }
 
-fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
-    let mut list = server_list(values, source.file.as_deref())?;
-    let (data_dir, log_dir) = directories(values, source)?;
+fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
+    let source = config.source();
+    let values = config.values();
+    let mut list = config.members(DynamicSearch::Server)?;
+    let (data_dir, log_dir) = config.directories()?;
     let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, place, &mut list, source.own_addresses)?;
     let logins = quorum_sasl::read(values, source, ensemble.as_ref())?;
@@ -126,18 +111,6 @@ fn decide_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
         values.warn_at(origin, key, format!("{reason}; on the host itself: {remedy}"));
     }
     Ok(())
-}
-
-pub(super) fn directories(values: &Values, source: &Source) -> Result<(PathBuf, PathBuf), Refusal> {
-    let fallback = || source.state_dir.clone().filter(|_| source.file.is_none());
-    let Some(data) = paths::directory(values, "dataDir")?.or_else(fallback) else {
-        let remedy = "name the directory for snapshots and logs".into();
-        return Err(values.refuse("dataDir", "not given", remedy));
-    };
-    let log = paths::directory(values, "dataLogDir")?.unwrap_or_else(|| data.clone());
-    values.settle("dataDir", data.display());
-    values.settle("dataLogDir", log.display());
-    Ok((data, log))
 }
 
 fn backlog(values: &Values) -> Result<Option<i32>, Refusal> {
@@ -400,6 +373,11 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
         values.warn(&key, "fits no login: give the name, a colon, and the hash of name:password");
     }
     let credential = credentials::read(credentials, "superdigest")?;
+    if let Some(path) = credentials::file(credentials, "superdigest")
+        && credential.as_ref().is_some_and(|id| id.contains(['\n', '\r']))
+    {
+        values.warn_at(Origin::WholeFile(path), &key, "matches no login; remove the extra line");
+    }
     if credential.is_some() && super_digest.is_some() {
         values.warn(&key, "has no effect: the credential superdigest is used");
     }
@@ -509,11 +487,11 @@ mod tests {
         }
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
         let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let state_dir = Some(PathBuf::from("/x"));
+        let state_dir = Some("/x".into());
         let only_checks = Some(crate::settings::values::Scope::Anywhere);
         let source = Source { overrides, state_dir, only_checks, ..Source::default() };
-        let values = read(&source).unwrap();
-        assemble(&source, &values).unwrap();
+        let config = read(&source).unwrap();
+        assemble(&config).unwrap();
         // The content of a store decides its type.
         let is_read = |key: &keys::Key| {
             let needs_kerberos = key.name == "java.security.krb5.conf";
@@ -521,7 +499,7 @@ mod tests {
         };
         let honoured = keys::all().filter(|key| key.support == Support::Honoured && is_read(key));
         let honoured: BTreeSet<String> = honoured.map(|key| key.name.to_owned()).collect();
-        let asked = values.asked();
+        let asked = config.values().asked();
         assert_eq!(asked.symmetric_difference(&honoured).collect::<Vec<_>>(), [""; 0]);
     }
 }

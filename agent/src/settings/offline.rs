@@ -4,11 +4,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use zk_config::membership::server_list;
+use zk_config::membership::DynamicSearch;
 use zk_core::Config;
 
 use crate::settings::ensemble::{Locations, ensemble};
-use crate::settings::load::{directories, read};
+use crate::settings::load::read;
 use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, secure};
 
 /// Where a server's files are, and how to ask it.
@@ -23,10 +23,11 @@ pub struct Offline {
 
 /// Reads them. `asks`: the port is wanted, for which names may be looked up.
 pub fn load(source: &Source, asks: bool) -> Result<Offline, Refusal> {
-    let values = &read(source)?;
-    let (data_dir, log_dir) = directories(values, source)?;
+    let config = read(source)?;
+    let values = config.values();
+    let (data_dir, log_dir) = config.directories()?;
     let port = || {
-        let mut list = server_list(values, source.file.as_deref())?;
+        let mut list = config.members(DynamicSearch::Server)?;
         let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
         let own = ensemble(values, place, &mut list, source.own_addresses)?;
         let client = client::ports(values, source, &list, own.as_ref().map(|own| &own.line))?;

@@ -7,6 +7,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use zk_config::password::PasswordFile;
 use zk_config::stores::{Password, StoreFile, store};
 pub(super) use zk_config::stores::{is_off, serve_admin};
 use zk_secure::certificate::{self, Info};
@@ -14,10 +15,8 @@ use zk_secure::store::{self, Loaded, StoreError};
 use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as Tls};
 
 use crate::settings::values::{Refusal, Scope, Values};
-use crate::settings::{credentials, files};
+use crate::settings::{credentials, files, paths};
 
-/// Longest password in a file, in bytes.
-const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 /// Exists on a host that systemd has booted.
 const SYSTEMD: &str = "/run/systemd/system";
 
@@ -85,8 +84,7 @@ impl Stores {
         let has_list = values.text(&key("enabledProtocols")).is_some();
         let name = if has_list { "enabledProtocols" } else { "protocol" };
         if let Some(text) = values.text(&key(name)) {
-            // Between servers, `protocol=TLSv1.3` means both versions, as in Apache's server.
-            let both = family != "ssl." && name == "protocol" && text.trim() == "TLSv1.3";
+            let both = !has_list && means_both_versions(family, text);
             let (given, warnings) = Protocols::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
                 .map_err(|reason| refused(name, reason))?;
             parsed(name, warnings);
@@ -193,7 +191,7 @@ impl Stores {
         name: &str,
         file: &StoreFile,
         warnings: &mut Vec<(String, String)>,
-        open: impl FnOnce(&[u8], &str) -> Result<Loaded<T>, StoreError>,
+        open: impl Fn(&[u8], &str) -> Result<Loaded<T>, StoreError>,
     ) -> Result<T, Fault> {
         let key = |suffix: &str| format!("{}{name}.{suffix}", self.family);
         let unread = |path: &Path, error: io::Error| Fault {
@@ -201,20 +199,20 @@ impl Stores {
             scope: files::scope(path, &error),
             ..self.fault(&format!("{name}.location"), path, files::unread(&error))
         };
+        let bytes = read(&file.path, store::BYTES_MAX as u64);
         let password = match &file.password {
             Password::Text(text) => text.clone(),
             Password::File(path) => {
-                let bytes = read(path, PASSWORD_BYTES_MAX).map_err(|error| unread(path, error))?;
+                let contents = PasswordFile::read(path).map_err(|error| unread(path, error))?;
                 if std::fs::metadata(path).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
                     let text = "every user can read this password; run chmod o-r on it";
                     warnings.push((key("passwordPath"), format!("{}: {text}", path.display())));
                 }
-                let text = String::from_utf8_lossy(&bytes).into_owned();
-                let text = text.trim_start_matches('\u{feff}');
-                text.strip_suffix('\n').unwrap_or(text).trim_end_matches('\r').to_owned()
+                contents.store_password(|password| {
+                    bytes.as_ref().is_ok_and(|bytes| open(bytes, password).is_ok())
+                })
             }
         };
-        let bytes = read(&file.path, store::BYTES_MAX as u64);
         let bytes = bytes.map_err(|error| unread(&file.path, error))?;
         let fault = |error: StoreError| {
             // Only the server's unit may have the password, as a credential.
@@ -287,11 +285,19 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Whether a value of `protocol` enables both TLS 1.2 and 1.3. Java's generic names do. Except on
+/// the client port, `TLSv1.3` does too, as in ZooKeeper.
+fn means_both_versions(family: &str, protocol: &str) -> bool {
+    let protocol = protocol.trim();
+    let is_generic = ["TLS", "SSL"].iter().any(|name| protocol.eq_ignore_ascii_case(name));
+    is_generic || (family != "ssl." && protocol == "TLSv1.3")
+}
+
 /// Revoked certificates come only from a file: a lookup over the network for each client would make
 /// the server depend on other services.
 fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
     let (key, file) = (format!("{family}crl"), format!("{family}crlFile"));
-    let given = values.text(&file).filter(|text| !text.is_empty()).map(PathBuf::from);
+    let given = paths::file(values, &file);
     if values.flag(&key) && given.is_none() {
         let reason = "this server fetches no lists of revoked certificates";
         return Err(values.refuse(&key, reason, format!("name a file with them: {file}=")));

@@ -3,17 +3,20 @@
 //!
 //! A port without encryption is opened only if the settings ask for one.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv6Addr, SocketAddr};
 
-use crate::servers::{HostPort, ServerLine, ServerList};
+use zk_wire::ensemble::HostPort;
+
+use crate::servers::{ServerLine, ServerList};
 use crate::source::Source;
 use crate::values::{Refusal, Scope, Values};
-use crate::{hosts, stores};
+use crate::{hosts, names, stores};
 
 /// The port of a server that is started without a file.
-const PORT: i64 = 2181;
-const PLAIN: Keys = Keys { port: "clientPort", address: "clientPortAddress" };
-const SECURE: Keys = Keys { port: "secureClientPort", address: "secureClientPortAddress" };
+pub const DEFAULT_PORT: u16 = 2181;
+const PLAIN: Keys = Keys { port: names::CLIENT_PORT, address: names::CLIENT_PORT_ADDRESS };
+const SECURE: Keys =
+    Keys { port: names::SECURE_CLIENT_PORT, address: names::SECURE_CLIENT_PORT_ADDRESS };
 
 /// Whether a port uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,13 +47,64 @@ pub struct ClientPorts {
     pub secure: Option<SocketAddr>,
 }
 
-/// One port as given in a server's line in the list.
-struct Listed<'a> {
-    line: Option<&'a ServerLine>,
-    place: Option<HostPort>,
+/// The configured client ports, before any name lookup. The host `::` stands for all addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientEndpoints {
+    /// The port that accepts plaintext. With `client.portUnification` it accepts TLS too.
+    pub plain: Option<HostPort>,
+    /// The port that accepts only TLS.
+    pub secure: Option<HostPort>,
 }
 
-/// Reads the client ports. `own` is this server's line in an ensemble's list.
+impl ClientEndpoints {
+    /// Returns the TLS port if there is no plaintext port.
+    pub fn tls_only(&self) -> Option<&HostPort> {
+        if self.plain.is_some() { None } else { self.secure.as_ref() }
+    }
+
+    /// Returns both ports, the plaintext port first.
+    pub fn iter(&self) -> impl Iterator<Item = &HostPort> {
+        self.plain.iter().chain(&self.secure)
+    }
+}
+
+/// Combines the keys with the server's line. `own` is this server's line in an ensemble.
+pub(crate) fn endpoints(
+    values: &Values,
+    source: &Source,
+    list: &ServerList,
+    own: Option<&ServerLine>,
+) -> Result<ClientEndpoints, Refusal> {
+    let has_file = source.file.is_some();
+    let endpoint = |keys: Keys, listed_host: Option<&str>, default_port: Option<u16>| {
+        if !values.has(keys.port) && default_port.is_none() {
+            return Ok(None);
+        }
+        let port = values.int_or(keys.port, default_port.unwrap_or(0).into())? as u16;
+        let host = values.text(keys.address).or(listed_host).filter(|host| !host.is_empty());
+        let host = host.unwrap_or(if has_file { "::" } else { "127.0.0.1" });
+        Ok::<_, Refusal>(Some(HostPort { host: hosts::bare(host).to_owned(), port }))
+    };
+    let listed = own.and_then(|line| line.member.secure_client.as_ref());
+    let (host, port) = listed.map(|place| (place.host.as_str(), place.port)).unzip();
+    let secure = endpoint(SECURE, host, port)?.filter(|place| place.port != 0);
+
+    let listed = plain_line(list, own).and_then(|line| line.client.as_ref());
+    let (host, port) = listed.map(|(host, port)| (host.as_str(), *port)).unzip();
+    let mut plain = endpoint(PLAIN, host, if has_file { port } else { Some(DEFAULT_PORT) })?;
+    // Port 0 means any free port, unless there is a TLS port.
+    if secure.is_some() && values.number(PLAIN.port) == Some(0) {
+        plain = None;
+    }
+    Ok(ClientEndpoints { plain, secure })
+}
+
+/// A standalone server can have a line too, of which only the plaintext port applies.
+fn plain_line<'a>(list: &'a ServerList, own: Option<&'a ServerLine>) -> Option<&'a ServerLine> {
+    own.or(list.servers.values().find(|line| line.client.is_some()))
+}
+
+/// Checks the client ports and looks up their addresses. `own` is this server's line in an ensemble.
 ///
 /// # Errors
 /// If no port is configured, or the host name is invalid.
@@ -60,57 +114,38 @@ pub fn ports(
     list: &ServerList,
     own: Option<&ServerLine>,
 ) -> Result<ClientPorts, Refusal> {
-    let line = own.or(list.servers.values().find(|line| line.client.is_some()));
-    let plain = Listed { line, place: line.and_then(|line| line.client.clone()) };
-    let secure = Listed { line: own, place: secure_place(list, own) };
-    let default = match (source.file.is_some(), &plain.place) {
-        (false, _) => Some(PORT),
-        (true, Some((_, port))) => Some(i64::from(*port)),
-        (true, None) => None,
-    };
-    let secure_port = secure.place.as_ref().map_or(0, |(_, port)| i64::from(*port));
-    let secure_port = values.int_or(SECURE.port, secure_port)? as u16;
-    let wants_secure = secure_port != 0;
-    let wants_plain = match values.has(PLAIN.port) {
-        // Port 0 means any free port, unless there is a TLS port.
-        true => values.int_or(PLAIN.port, 0)? != 0 || !wants_secure,
-        false => default.is_some(),
-    };
-    if !wants_plain && !wants_secure {
-        let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
-        return Err(values.refuse(
-            PLAIN.port,
-            "missing, and there is no other port for clients",
-            remedy,
-        ));
-    }
-    let unified = values.flag("client.portUnification");
-    if !wants_plain {
-        let (address, host) = address(values, source, SECURE, &secure, secure_port)?;
+    let ClientEndpoints { plain, secure } = endpoints(values, source, list, own)?;
+    let unified = values.flag(names::CLIENT_PORT_UNIFICATION);
+    let Some(plain) = plain else {
+        let secure = secure.ok_or_else(|| no_port(values, list))?;
+        let (address, host) = look_up(values, SECURE, own, &secure)?;
         // Scripts find the main port's address under this key.
         values.settle(PLAIN.address, host);
         values.settle_as_unset(PLAIN.port);
         return Ok(ClientPorts { address, kind: PortKind::Secure, secure: None });
-    }
-    let port = values.int_or(PLAIN.port, default.unwrap_or(0))? as u16;
-    let (main, _) = address(values, source, PLAIN, &plain, port)?;
-    let mut place = ClientPorts { address: main, kind: PortKind::Plain, secure: None };
-    if unified {
-        place.kind = PortKind::Either;
-    }
-    if wants_secure {
-        if secure_port == port {
+    };
+    let (address, _) = look_up(values, PLAIN, plain_line(list, own), &plain)?;
+    let kind = if unified { PortKind::Either } else { PortKind::Plain };
+    let mut ports = ClientPorts { address, kind, secure: None };
+    if let Some(secure) = secure {
+        if secure.port == plain.port {
             let reason = "it is the port for clients without TLS";
             let remedy = "give another number; or set client.portUnification=true for one port that \
                           takes both, and leave this out";
             return Err(values.refuse(SECURE.port, reason, remedy.to_owned()));
         }
-        place.secure = Some(address(values, source, SECURE, &secure, secure_port)?.0);
+        ports.secure = Some(look_up(values, SECURE, own, &secure)?.0);
+    } else if !unified {
+        check_stores(values, plain.port)?;
     }
-    if !wants_secure && !unified {
-        check_stores(values, port)?;
-    }
-    Ok(place)
+    Ok(ports)
+}
+
+fn no_port(values: &Values, list: &ServerList) -> Refusal {
+    list.empty_file_refusal().unwrap_or_else(|| {
+        let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
+        values.refuse(PLAIN.port, "missing, and there is no other port for clients", remedy)
+    })
 }
 
 /// TLS stores have no effect without a TLS port. Together with `clientPort=0` they are refused: the
@@ -129,59 +164,29 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The address for TLS clients in this server's line.
-fn secure_place(list: &ServerList, own: Option<&ServerLine>) -> Option<HostPort> {
-    let id = list.servers.iter().find(|(_, line)| own.is_some_and(|own| own == *line))?.0;
-    let place = list.ensemble.servers.get(id)?.secure_client.as_ref()?;
-    Some((place.host.clone(), place.port))
-}
-
 /// Returns the address of a port, and its host as it is printed.
-fn address(
+fn look_up(
     values: &Values,
-    source: &Source,
     keys: Keys,
-    listed: &Listed<'_>,
-    port: u16,
+    line: Option<&ServerLine>,
+    HostPort { host, port }: &HostPort,
 ) -> Result<(SocketAddr, String), Refusal> {
-    let (address, unresolved) = resolve(values, source, keys, listed, port)?;
-    let host = unresolved.unwrap_or_else(|| address.ip().to_string());
-    values.settle(keys.address, &host);
-    values.settle(keys.port, port);
-    Ok((address, host))
-}
-
-/// Returns the address of a port, and the host name if it does not resolve here.
-fn resolve(
-    values: &Values,
-    source: &Source,
-    keys: Keys,
-    listed: &Listed<'_>,
-    port: u16,
-) -> Result<(SocketAddr, Option<String>), Refusal> {
-    let listed_host = listed.place.as_ref().map(|(host, _)| host.as_str());
-    let host = values.text(keys.address).or(listed_host).filter(|host| !host.is_empty());
-    let Some(host) = host else {
-        let ip = match source.file {
-            None => IpAddr::V4(Ipv4Addr::LOCALHOST),
-            Some(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-        };
-        return Ok((SocketAddr::new(ip, port), None));
-    };
     let remedy = "give an address of this machine, or leave it out for all";
     if let Some(odd) = hosts::odd_character(host) {
         let reason = format!("not a host name or address: it contains {odd:?}");
         return Err(values.refuse(keys.address, &reason, remedy.to_owned()));
     }
-    if let Some(address) = hosts::look_up(host, port).first() {
-        return Ok((*address, None));
+    let address = hosts::look_up(host, *port).first().copied();
+    if address.is_none() {
+        let reason = format!("the name {host} does not resolve");
+        let refusal = match line {
+            Some(line) if !values.has(keys.address) => line.refuse(&reason, remedy),
+            _ => values.refuse(keys.address, &reason, remedy.to_owned()),
+        };
+        values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
     }
-    let reason = format!("the name {host} does not resolve");
-    let refusal = match listed.line.filter(|_| !values.has(keys.address)) {
-        Some(line) => line.refuse(&reason, remedy),
-        None => values.refuse(keys.address, &reason, remedy.to_owned()),
-    };
-    values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
-    let everywhere = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
-    Ok((everywhere, Some(host.to_owned())))
+    let printed = address.map_or_else(|| host.clone(), |address| address.ip().to_string());
+    values.settle(keys.address, &printed);
+    values.settle(keys.port, port);
+    Ok((address.unwrap_or((Ipv6Addr::UNSPECIFIED, *port).into()), printed))
 }

@@ -29,8 +29,11 @@ pub fn parse(path: &Path, what: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusa
 /// Whether a read error may be temporary: caused by a disk, a mount or a limit, not by the
 /// settings.
 pub fn may_pass(error: &io::Error) -> bool {
-    use io::ErrorKind::{InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied};
-    let written = [NotFound, PermissionDenied, IsADirectory, NotADirectory, InvalidFilename];
+    use io::ErrorKind::{
+        InvalidData, InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied,
+    };
+    let written =
+        [NotFound, PermissionDenied, IsADirectory, NotADirectory, InvalidFilename, InvalidData];
     !written.contains(&error.kind())
 }
 

@@ -4,6 +4,8 @@
 #![forbid(unsafe_code)]
 
 pub mod keys;
+pub mod names;
+pub mod password;
 pub mod hosts;
 pub mod values;
 pub mod source;
@@ -14,3 +16,6 @@ pub mod own_id;
 pub mod membership;
 pub mod stores;
 pub mod client;
+mod server_config;
+
+pub use server_config::ServerConfig;

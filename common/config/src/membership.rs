@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::files::{self, read_entries, without_mark};
+use crate::names::{DYNAMIC_CONFIG_FILE, STANDALONE_ENABLED};
 use crate::servers::{HostPort, ServerList};
 use crate::values::{Origin, Refusal, Scope, Values};
 use crate::{keys, own_id, paths};
@@ -14,31 +15,91 @@ use crate::{keys, own_id, paths};
 /// Bytes of `myid` that are read at most.
 const MYID_BYTES_MAX: usize = 64;
 
-/// Reads the server list from the config file or from the dynamic file that it names.
-pub fn server_list(values: &Values, file: Option<&Path>) -> Result<ServerList, Refusal> {
-    let mut list = ServerList::default();
-    let prefixes = keys::LIST_PREFIXES.iter();
-    let static_keys: Vec<_> = prefixes.flat_map(|prefix| values.with_prefix(prefix)).collect();
-    for &(key, value) in &static_keys {
-        list.add(key, value, values.origin(key))?;
-    }
-    if let Some(path) = values.text("dynamicConfigFile") {
-        if let Some((key, _)) = static_keys.first() {
-            let remedy = "keep the list in one file".into();
-            return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
+/// Where to look for the file that `dynamicConfigFile` names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DynamicSearch {
+    /// In the working directory, and then in the directory of the configuration file.
+    Server,
+    /// Like `Server`, and then like `Migration`. A tool does not know the server's working directory.
+    Tool,
+    /// In the directory of the configuration file, in its parent, which is usually ZooKeeper's
+    /// working directory, and finally under the same file name next to the configuration file.
+    Migration,
+}
+
+impl DynamicSearch {
+    /// Returns the file that `value` names in the configuration file `config`, if it exists.
+    pub fn find(self, value: &str, config: Option<&Path>) -> Option<PathBuf> {
+        let directory = directory_of(config);
+        let utf8 = paths::as_utf8(value);
+        let readings = [Some(value), utf8.as_deref()].into_iter().flatten().map(Path::new);
+        let mut candidates = Vec::new();
+        if self != DynamicSearch::Migration {
+            candidates
+                .extend(readings.clone().flat_map(|path| [path.into(), directory.join(path)]));
         }
-        // The list is printed instead, and each reconfig names another file.
-        values.settle_as_unset("dynamicConfigFile");
-        let path = file_beside(file, path);
-        dynamic_list(values, &path, &mut list)?;
-        list.ensemble.version = version_of(&path);
+        if self != DynamicSearch::Server
+            && let Ok(directory) = std::path::absolute(directory.join("."))
+        {
+            for path in readings {
+                candidates.extend(directory.ancestors().take(2).map(|base| base.join(path)));
+                candidates.extend(path.file_name().map(|name| directory.join(name)));
+            }
+        }
+        candidates.into_iter().find(|path| path.exists())
+    }
+}
+
+fn directory_of(config: Option<&Path>) -> &Path {
+    config.and_then(Path::parent).unwrap_or(Path::new(""))
+}
+
+/// Reads the server list from the config file or from the dynamic file that it names.
+pub(crate) fn server_list(
+    values: &Values,
+    file: Option<&Path>,
+    search: DynamicSearch,
+) -> Result<ServerList, Refusal> {
+    let is_server = search == DynamicSearch::Server;
+    // A tool may be about to repair a file that the server refuses.
+    let Some(value) =
+        values.text(DYNAMIC_CONFIG_FILE).filter(|value| is_server || !value.is_empty())
+    else {
+        return static_list(values);
+    };
+    if is_server && let Some((key, _)) = static_entries(values).next() {
+        let remedy = "keep the list in one file".into();
+        return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
+    }
+    // The list is printed instead, and each reconfig names another file.
+    values.settle_as_unset(DYNAMIC_CONFIG_FILE);
+    let path = search.find(value, file).unwrap_or_else(|| directory_of(file).join(value));
+    let mut list = ServerList::default();
+    dynamic_list(values, &path, &mut list)?;
+    list.ensemble.version = version_of(&path);
+    list.dynamic_file = Some(path);
+    if let Some(Refusal { origin, given, reason, remedy, .. }) = list.empty_file_refusal() {
+        values.warn_at(origin, &given, format!("{reason}, so the server is standalone; {remedy}"));
+    }
+    Ok(list)
+}
+
+fn static_entries(values: &Values) -> impl Iterator<Item = (&str, &str)> {
+    keys::LIST_PREFIXES.iter().flat_map(|prefix| values.with_prefix(prefix))
+}
+
+/// Reads the server list from the values themselves, and ignores any dynamic file.
+pub fn static_list(values: &Values) -> Result<ServerList, Refusal> {
+    let mut list = ServerList::default();
+    for (key, value) in static_entries(values) {
+        list.add(key, value, values.origin(key))?;
     }
     Ok(list)
 }
 
 fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(), Refusal> {
     let mut before: BTreeMap<String, (String, usize)> = BTreeMap::new();
-    for entry in read_entries(path, "dynamicConfigFile")? {
+    for entry in read_entries(path, DYNAMIC_CONFIG_FILE)? {
         let origin = Origin::File(path.to_owned(), entry.line);
         let refuse = |reason: &str, remedy: &str| Refusal {
             origin: origin.clone(),
@@ -77,21 +138,11 @@ fn version_of(path: &Path) -> i64 {
     i64::from_str_radix(digits, 16).map_or(0, |version| version.max(0))
 }
 
-/// Resolves a path against the working directory, or else against the config file's directory.
-fn file_beside(file: Option<&Path>, path: &str) -> PathBuf {
-    let parent = file.and_then(Path::parent).unwrap_or(Path::new(""));
-    let utf8 = paths::as_utf8(path);
-    let readings = [Some(path), utf8.as_deref()].into_iter().flatten();
-    let places = readings.flat_map(|path| [PathBuf::from(path), parent.join(path)]);
-    places.into_iter().find(|path| path.exists()).unwrap_or_else(|| parent.join(path))
-}
-
 /// A single server line is no ensemble, but the other lines may be missing by mistake.
 pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Result<(), Refusal> {
     let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
     let path = data_dir.join("myid");
-    let given = fs::read(&path).ok().and_then(|text| first_line(&text).ok()?.parse::<i64>().ok());
-    if let Some(given) = given.filter(|given| given != id) {
+    if let Some(given) = stored_id(data_dir).filter(|given| given != id) {
         return Err(Refusal {
             origin: Origin::WholeFile(path),
             given: format!("myid={given}"),
@@ -100,7 +151,7 @@ pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> R
             may_pass: false,
         });
     }
-    if !values.has("standaloneEnabled") {
+    if !values.has(STANDALONE_ENABLED) {
         let text = "is the only server of the list, so it runs standalone; add the lines \
                     of the others, or standaloneEnabled=true if there are none";
         values.warn_at(line.origin.clone(), &format!("server.{id}"), text);
@@ -110,7 +161,7 @@ pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> R
 
 /// A single voter is standalone unless `standaloneEnabled=false`.
 pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> {
-    let may_stand_alone = values.flag("standaloneEnabled");
+    let may_stand_alone = values.flag(STANDALONE_ENABLED);
     let (voters, observers) = list.counts();
     let last = list.servers.values().next_back();
     if voters == 0 && observers > 0 {
@@ -119,7 +170,8 @@ pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> 
     }
     if voters == 0 && !may_stand_alone {
         let remedy = "add server lines, or leave it out".into();
-        return Err(values.refuse("standaloneEnabled", "there are no server lines", remedy));
+        let refusal = values.refuse(STANDALONE_ENABLED, "there are no server lines", remedy);
+        return Err(list.empty_file_refusal().unwrap_or(refusal));
     }
     if voters == 1 && observers > 0 && may_stand_alone {
         let observer = list.servers.values().find(|line| line.member.observer);
@@ -150,6 +202,11 @@ pub fn check_places(list: &ServerList) -> Result<(), Refusal> {
         }
     }
     Ok(())
+}
+
+/// Returns the number in `myid`, or `None` if the file is missing, unreadable or invalid.
+pub fn stored_id(data_dir: &Path) -> Option<i64> {
+    first_line(&fs::read(data_dir.join("myid")).ok()?).ok()?.parse().ok()
 }
 
 /// The first line of a `myid`.

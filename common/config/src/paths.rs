@@ -45,6 +45,16 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
     Ok(Some(PathBuf::from(text)))
 }
 
+/// Returns the file that a key names. The name is decoded as UTF-8, unless a file exists under the
+/// name that Java would read.
+pub fn file(values: &Values, key: &str) -> Option<PathBuf> {
+    let text = values.text(key).filter(|text| !text.is_empty())?;
+    match as_utf8(text) {
+        Some(utf8) if !Path::new(text).exists() => Some(utf8.into()),
+        _ => Some(text.into()),
+    }
+}
+
 /// Decodes a value that was read as ISO-8859-1 again as UTF-8, which editors write. Returns `None`
 /// if it is ASCII or not valid UTF-8.
 pub fn as_utf8(text: &str) -> Option<String> {

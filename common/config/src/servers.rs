@@ -3,10 +3,12 @@
 //! `zk_wire::ensemble` parses each line; this module adds where it was given.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use zk_wire::ensemble::{Ensemble, Fault, Rules, Server};
 
 use crate::hosts;
+use crate::names::DYNAMIC_CONFIG_FILE;
 use crate::values::{Origin, Refusal};
 
 /// Host and port; an empty host is any.
@@ -62,6 +64,8 @@ pub struct ServerList {
     pub servers: BTreeMap<i64, ServerLine>,
     /// The parsed configuration.
     pub ensemble: Ensemble,
+    /// The dynamic configuration file from which the lines were read.
+    pub dynamic_file: Option<PathBuf>,
 }
 
 impl ServerList {
@@ -101,6 +105,18 @@ impl ServerList {
         }
         self.servers.insert(id, line);
         Ok(())
+    }
+
+    /// Describes a dynamic file without servers, which is the real cause of some other errors.
+    pub fn empty_file_refusal(&self) -> Option<Refusal> {
+        let path = self.dynamic_file.as_ref()?;
+        self.servers.is_empty().then(|| Refusal {
+            origin: Origin::WholeFile(path.clone()),
+            given: DYNAMIC_CONFIG_FILE.to_owned(),
+            reason: "the file is empty or has no server lines".to_owned(),
+            remedy: "copy the server lines from another member".to_owned(),
+            may_pass: false,
+        })
     }
 
     /// How many servers vote, and how many don't.

@@ -1,7 +1,7 @@
 //! The key stores and trust stores that the configuration names, and their passwords.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::paths;
 use crate::values::Values;
@@ -15,7 +15,7 @@ pub struct StoreFile {
 #[derive(Clone, PartialEq, Eq)]
 pub enum Password {
     Text(String),
-    /// The first line of this file.
+    /// See [`crate::password::PasswordFile::store_password`].
     File(PathBuf),
 }
 
@@ -28,19 +28,11 @@ impl fmt::Debug for StoreFile {
 
 /// Returns the store `name`, such as `keyStore`, of a family such as `ssl.`.
 pub fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
-    let given = |suffix: &str| {
-        let text = values.text(&format!("{family}{name}.{suffix}"));
-        text.filter(|text| !text.is_empty())
-    };
-    // The file is read as ISO-8859-1, and editors write UTF-8.
-    let path_of = |text: &str| {
-        let utf8 = paths::as_utf8(text).filter(|_| !Path::new(text).exists());
-        PathBuf::from(utf8.as_deref().unwrap_or(text))
-    };
-    let path = path_of(given("location")?);
-    let password = match given("passwordPath") {
-        Some(file) => Password::File(path_of(file)),
-        None => Password::Text(given("password").unwrap_or_default().to_owned()),
+    let key = |suffix: &str| format!("{family}{name}.{suffix}");
+    let path = paths::file(values, &key("location"))?;
+    let password = match paths::file(values, &key("passwordPath")) {
+        Some(file) => Password::File(file),
+        None => Password::Text(values.word(&key("password")).to_owned()),
     };
     Some(StoreFile { path, password })
 }

@@ -1,0 +1,44 @@
+//! The names of the keys that more than one program reads.
+//!
+//! A name that is not in the table of keys fails to compile.
+
+use crate::keys::SECTIONS;
+
+pub const DATA_DIR: &str = declared("dataDir");
+pub const DATA_LOG_DIR: &str = declared("dataLogDir");
+pub const DYNAMIC_CONFIG_FILE: &str = declared("dynamicConfigFile");
+pub const STANDALONE_ENABLED: &str = declared("standaloneEnabled");
+pub const CLIENT_PORT: &str = declared("clientPort");
+pub const CLIENT_PORT_ADDRESS: &str = declared("clientPortAddress");
+pub const SECURE_CLIENT_PORT: &str = declared("secureClientPort");
+pub const SECURE_CLIENT_PORT_ADDRESS: &str = declared("secureClientPortAddress");
+pub const CLIENT_PORT_UNIFICATION: &str = declared("client.portUnification");
+pub const REQUIRE_SASL: &str = declared("sessionRequireClientSASLAuth");
+pub const ENFORCE_AUTH: &str = declared("enforce.auth.enabled");
+pub const JAAS_FILE: &str = declared("java.security.auth.login.config");
+pub const KRB5_CONF: &str = declared("java.security.krb5.conf");
+pub const SASL_USERS: &str = declared("sasl.users");
+
+const fn declared(name: &'static str) -> &'static str {
+    let mut sections = SECTIONS;
+    while let [section, later_sections @ ..] = sections {
+        let mut keys = section.2;
+        while let [key, later_keys @ ..] = keys {
+            if are_equal(key.name.as_bytes(), name.as_bytes()) {
+                return name;
+            }
+            keys = later_keys;
+        }
+        sections = later_sections;
+    }
+    panic!("the name is not in the table of keys")
+}
+
+/// The `==` operator cannot compare slices in a constant.
+const fn are_equal(left: &[u8], right: &[u8]) -> bool {
+    match (left, right) {
+        ([], []) => true,
+        ([a, left @ ..], [b, right @ ..]) => *a == *b && are_equal(left, right),
+        _ => false,
+    }
+}

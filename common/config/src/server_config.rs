@@ -1,0 +1,128 @@
+//! A server's configuration file merged with its options, and what follows from them.
+//!
+//! Each method validates only the keys that it needs. A tool can therefore find the data directory
+//! in a file that the server would refuse for another reason.
+
+use std::path::{Path, PathBuf};
+
+use zk_wire::properties::{Document, Entry, parse_bytes};
+
+use crate::client::{self, ClientEndpoints};
+use crate::membership::{self, DynamicSearch};
+use crate::servers::ServerList;
+use crate::source::Source;
+use crate::values::{Origin, Refusal, Values};
+use crate::{files, names, paths};
+
+/// How an error refers to the configuration file.
+const FILE_LABEL: &str = "config file";
+
+/// The configuration of one server.
+pub struct ServerConfig {
+    source: Source,
+    values: Values,
+}
+
+impl ServerConfig {
+    /// Reads the file of `source`, if it has one.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or has a syntax error.
+    pub fn read(source: &Source) -> Result<ServerConfig, Refusal> {
+        let entries = match &source.file {
+            Some(file) => files::read_entries(file, FILE_LABEL)?,
+            None => Vec::new(),
+        };
+        Ok(ServerConfig::merge(source.clone(), entries))
+    }
+
+    /// Uses `bytes` as the contents of the file, which is not read.
+    ///
+    /// # Errors
+    /// If the contents have a syntax error.
+    pub fn parse(source: &Source, bytes: &[u8]) -> Result<ServerConfig, Refusal> {
+        let file = source.file.clone().unwrap_or_default();
+        Ok(ServerConfig::merge(source.clone(), files::parse(&file, FILE_LABEL, bytes)?))
+    }
+
+    /// Uses a document as the contents of `file`, without any options.
+    pub fn of_document(file: &Path, document: &Document) -> ServerConfig {
+        let entries = parse_bytes(&document.bytes()).expect("a document has valid syntax");
+        ServerConfig::merge(Source { file: Some(file.to_owned()), ..Source::default() }, entries)
+    }
+
+    fn merge(source: Source, entries: Vec<Entry>) -> ServerConfig {
+        let mut values = Values::of(source.file.clone());
+        for Entry { key, value, line } in entries {
+            let file = source.file.clone().unwrap_or_default();
+            values.set(&key, &value, Origin::File(file, line));
+        }
+        for (name, value) in source.overrides.iter().rev() {
+            let name = name.strip_prefix("zookeeper.").unwrap_or(name);
+            values.set_default(name, value.trim(), Origin::CommandLine);
+        }
+        ServerConfig { source, values }
+    }
+
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    pub fn values(&self) -> &Values {
+        &self.values
+    }
+
+    /// Returns the data directory, or `None` if none is configured.
+    ///
+    /// # Errors
+    /// See [`paths::directory`].
+    pub fn data_dir(&self) -> Result<Option<PathBuf>, Refusal> {
+        match paths::directory(&self.values, names::DATA_DIR)? {
+            None if self.source.file.is_none() => Ok(self.source.state_dir.clone()),
+            configured => Ok(configured),
+        }
+    }
+
+    /// Returns the data directory and the directory of the transaction log.
+    ///
+    /// # Errors
+    /// If there is no data directory, or a path is invalid.
+    pub fn directories(&self) -> Result<(PathBuf, PathBuf), Refusal> {
+        let values = &self.values;
+        let Some(data) = self.data_dir()? else {
+            let remedy = "name the directory for snapshots and logs".into();
+            return Err(values.refuse(names::DATA_DIR, "not given", remedy));
+        };
+        let log = paths::directory(values, names::DATA_LOG_DIR)?.unwrap_or_else(|| data.clone());
+        values.settle(names::DATA_DIR, data.display());
+        values.settle(names::DATA_LOG_DIR, log.display());
+        Ok((data, log))
+    }
+
+    /// Returns the server lines of the configuration file or of its dynamic file.
+    ///
+    /// # Errors
+    /// If a line is invalid, or the dynamic file cannot be read.
+    pub fn members(&self, search: DynamicSearch) -> Result<ServerList, Refusal> {
+        membership::server_list(&self.values, self.source.file.as_deref(), search)
+    }
+
+    /// Returns the client ports of the member `id`. If there is no such member, the first line with
+    /// a plaintext port provides that port.
+    ///
+    /// # Errors
+    /// If a port number is invalid.
+    pub fn client_endpoints(
+        &self,
+        members: &ServerList,
+        id: Option<i64>,
+    ) -> Result<ClientEndpoints, Refusal> {
+        let own = id.and_then(|id| members.servers.get(&id));
+        client::endpoints(&self.values, &self.source, members, own)
+    }
+
+    /// Whether every client must authenticate.
+    pub fn requires_login(&self) -> bool {
+        self.values.flag(names::REQUIRE_SASL) || self.values.flag(names::ENFORCE_AUTH)
+    }
+}
