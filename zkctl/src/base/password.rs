@@ -3,6 +3,7 @@
 use std::io::{IsTerminal, stdin};
 
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+use zk_config::password::{PasswordExtent, PasswordFile};
 
 use super::failure::{Failure, Result};
 use super::{host, interrupt};
@@ -19,19 +20,20 @@ pub struct Password {
 impl Password {
     /// Errors never repeat it.
     pub fn read(&self) -> Result<String> {
-        let text = match &self.password_file {
-            Some(file) => host::read(file)?,
+        let first_line = |contents: PasswordFile| contents.text(PasswordExtent::FirstLine);
+        let password = match &self.password_file {
+            Some(file) => PasswordFile::read(file)
+                .and_then(first_line)
+                .map_err(|error| host::of_file(file, &error))?,
             None if stdin().is_terminal() => typed_twice()?,
-            None => line()?,
+            None => first_line(PasswordFile::new(line()?.into()))?,
         };
-        match text.trim_start_matches('\u{feff}').lines().next() {
-            Some(line) if !line.is_empty() && !line.contains(char::is_control) => {
-                Ok(line.to_owned())
-            }
-            _ => Err(Failure::usage(
+        if password.is_empty() || password.contains(char::is_control) {
+            return Err(Failure::usage(
                 "the password is empty, or has control characters; give one line of UTF-8",
-            )),
+            ));
         }
+        Ok(password)
     }
 }
 

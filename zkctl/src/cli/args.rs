@@ -3,6 +3,7 @@
 //! Help, completions, the man page and the shell's commands are all generated from this table.
 
 use clap::{Parser, Subcommand};
+use zk_config::password::{PasswordExtent, PasswordFile};
 
 use crate::base::duration;
 use crate::base::failure::{EXIT_CODES, Failure, Result};
@@ -163,11 +164,13 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     let credential = match credential.strip_prefix('@') {
         None => credential.as_bytes().to_vec(),
         Some(file) => {
-            let mut bytes = znode::read_file(file)?;
-            while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
-                bytes.pop();
+            // Existing ACLs may contain the digest of these exact bytes.
+            let extent = PasswordExtent::AllLinesWithMark;
+            let contents = PasswordFile::new(znode::read_file(file)?);
+            if let ("digest", Some(warning)) = (scheme, contents.warning(extent)) {
+                crate::output::printer::remark(&format!("--auth digest:@{file}: {warning}"));
             }
-            bytes
+            contents.bytes(extent).to_vec()
         }
     };
     Ok((scheme.to_owned(), credential))
