@@ -266,7 +266,7 @@ pub fn is_here(host: &str) -> bool {
 }
 
 /// The addresses of this machine.
-fn addresses() -> Vec<IpAddr> {
+pub fn addresses() -> Vec<IpAddr> {
     let found = nix::ifaddrs::getifaddrs().into_iter().flatten();
     let found = found.filter_map(|interface| {
         let address = interface.address?;

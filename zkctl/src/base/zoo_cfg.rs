@@ -3,9 +3,16 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use zk_config::keys::is_server_list_key;
-use zk_wire::ensemble::{ConfigError, Ensemble, Rules};
-use zk_wire::properties::{Document, without_mark};
+use zk_config::client::ClientEndpoints;
+pub use zk_config::membership::stored_id as my_id;
+use zk_config::membership::{self, DynamicSearch};
+pub use zk_config::names::DYNAMIC_CONFIG_FILE as DYNAMIC;
+pub use zk_config::servers::RULES;
+use zk_config::servers::ServerList;
+use zk_config::values::Refusal;
+use zk_config::{ServerConfig, own_id};
+use zk_wire::ensemble::{ConfigError, Ensemble};
+use zk_wire::properties::Document;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
@@ -13,11 +20,11 @@ use crate::base::host;
 /// The settings of this host's server, as the packages have them.
 pub const PACKAGED: &str = "/etc/zk-agent/zoo.cfg";
 
-/// The key that names a file with the list.
-pub const DYNAMIC: &str = "dynamicConfigFile";
-
-/// Accepts the lists of all servers.
-pub const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_clients: true };
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Failure {
+        Failure::new(exit::FAILED, refusal.to_string())
+    }
+}
 
 fn wrong(path: &Path, why: impl Display) -> Failure {
     Failure::new(exit::FAILED, format!("{}: {why}", path.display()))
@@ -34,25 +41,64 @@ pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, Config
     text.contains("server.").then(|| Ensemble::parse(text, &RULES)).transpose()
 }
 
+/// Reads a configuration file in order to interpret it as the server does.
+pub fn load(path: &Path) -> Result<ServerConfig> {
+    Ok(ServerConfig::of_document(path, &read(path)?))
+}
+
 /// The members that stand in the settings themselves.
-pub fn listed(settings: &Document) -> std::result::Result<Option<Ensemble>, ConfigError> {
-    let entries = settings.entries().filter(|(key, _)| is_server_list_key(key));
-    parse_members(&entries.map(|(key, value)| format!("{key}={value}\n")).collect::<String>())
+pub fn listed(settings: &Document) -> Result<Option<Ensemble>> {
+    let config = ServerConfig::of_document(Path::new("zoo.cfg"), settings);
+    completed(membership::static_list(config.values())?)
 }
 
 /// The members that a `zoo.cfg` or its dynamic file names.
 pub fn members(conf: &Path) -> Result<Option<Ensemble>> {
-    let mut settings = read(conf)?;
-    if let Some(path) = settings.path(DYNAMIC).map(PathBuf::from) {
-        settings = read(&host::dynamic_file(&path, host::parent(conf))?.unwrap_or(path))?;
-    }
-    listed(&settings).map_err(|why| wrong(conf, why))
+    completed(server_lines(&load(conf)?)?)
 }
 
-/// The number in `myid` of a data directory.
-pub fn my_id(data: &Path) -> Option<i64> {
-    let bytes = std::fs::read(data.join("myid")).ok()?;
-    String::from_utf8_lossy(without_mark(&bytes).ok()?).lines().next()?.trim().parse().ok()
+/// Returns the dynamic file of a configuration, if it names one that exists.
+pub fn dynamic_file(config: &ServerConfig) -> Option<PathBuf> {
+    DynamicSearch::Tool.find(config.values().text(DYNAMIC)?, config.source().file.as_deref())
+}
+
+/// Reads the server lines. A missing permission has an exit code of its own.
+pub fn server_lines(config: &ServerConfig) -> Result<ServerList> {
+    config.members(DynamicSearch::Tool).or_else(|refusal| {
+        dynamic_file(config).as_deref().map(read).transpose()?;
+        Err(refusal.into())
+    })
+}
+
+/// Validates the lines as a whole. Only a running server knows the membership's current version.
+pub fn completed(mut lines: ServerList) -> Result<Option<Ensemble>> {
+    if lines.servers.is_empty() {
+        return Ok(None);
+    }
+    lines.complete()?;
+    Ok(Some(Ensemble { version: 0, ..lines.ensemble }))
+}
+
+/// Returns the ID that this host's server would use. If the server could not tell, as before its
+/// name resolves, the only line with this host's name decides.
+pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
+    let by_address = || own_id::find(lines, &host::addresses()).ok().map(|(id, _)| id);
+    let by_name = || {
+        let mut here =
+            lines.servers.iter().filter(|(_, line)| line.peer_hosts().any(host::is_here));
+        let (id, _) = here.next()?;
+        here.next().is_none().then_some(*id)
+    };
+    data_dir.and_then(my_id).or_else(by_address).or_else(by_name)
+}
+
+/// Returns the client ports of this host's server, and its host name in the membership.
+pub fn own_endpoints(config: &ServerConfig) -> Result<(ClientEndpoints, Option<String>)> {
+    // A file that was copied from a member can name a dynamic file that exists only there.
+    let lines = server_lines(config).unwrap_or_default();
+    let id = member_id(config.data_dir()?.as_deref(), &lines);
+    let host = id.and_then(|id| lines.servers.get(&id)?.peer_hosts().next());
+    Ok((config.client_endpoints(&lines, id)?, host.map(str::to_owned)))
 }
 
 #[cfg(test)]

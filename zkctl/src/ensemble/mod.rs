@@ -6,5 +6,6 @@ pub mod quorum;
 pub mod servers;
 pub mod admin;
 pub mod stores;
+pub mod member_tls;
 pub mod reachability;
 pub mod states;

@@ -1,17 +1,52 @@
 //! The key stores and trust stores that a server's settings name.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use zk_config::ServerConfig;
+use zk_config::password::{PasswordExtent, PasswordFile};
+use zk_config::stores::{self, Password, StoreFile};
+use zk_secure::store;
 use zk_wire::properties::Document;
 use zkclient::Tls;
 
 use crate::base::failure::{Failure, Result, exit};
+use crate::output::printer::remark;
+
+fn unreadable(path: &Path, error: std::io::Error) -> Failure {
+    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
+}
 
 /// The password in a file.
 pub fn password(path: &Path) -> Result<String> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Failure::new(exit::FAILED, format!("{}: {error}", path.display())))?;
-    Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
+    let file = PasswordFile::read(path).map_err(|error| unreadable(path, error))?;
+    if let Some(warning) = file.warning(PasswordExtent::AllLines) {
+        remark(&format!("{}: {warning}", path.display()));
+    }
+    file.text(PasswordExtent::AllLines).map_err(|error| unreadable(path, error))
+}
+
+/// Returns the file and the password of a store, such as `keyStore`, in a family such as `ssl.`.
+pub fn configured(
+    config: &ServerConfig,
+    family: &str,
+    name: &str,
+) -> Result<Option<(PathBuf, String)>> {
+    let Some(StoreFile { path, password }) = stores::store(config.values(), family, name) else {
+        return Ok(None);
+    };
+    let opens = |password: &str| {
+        std::fs::read(&path).is_ok_and(|bytes| match name {
+            "keyStore" => store::identity(&bytes, password).is_ok(),
+            _ => store::trusted(&bytes, password).is_ok(),
+        })
+    };
+    let password = match password {
+        Password::Text(text) => text,
+        Password::File(file) => PasswordFile::read(&file)
+            .map_err(|error| unreadable(&file, error))?
+            .store_password(opens),
+    };
+    Ok(Some((path, password)))
 }
 
 /// The file and the password of the store `name`, such as `keyStore`, in a family such as `ssl.`.
@@ -31,9 +66,17 @@ pub fn named<'a>(
 /// The server's own stores, for asking the client ports of other members; `None` if the settings
 /// do not name them.
 pub fn as_client(settings: &Document) -> Result<Option<Tls>> {
-    let stores = named(settings, "ssl.", "trustStore")?.zip(named(settings, "ssl.", "keyStore")?);
-    Ok(stores.map(|((ca, ca_password), (own, password))| {
-        let certificate = Some(own.to_owned().into());
-        Tls { ca_password, certificate, password, ..Tls::new(ca.to_owned()) }
+    client_tls(&ServerConfig::of_document(Path::new("zoo.cfg"), settings))
+}
+
+/// Returns the server's own stores, with which a command can connect to the members' TLS ports.
+pub fn client_tls(config: &ServerConfig) -> Result<Option<Tls>> {
+    let stores =
+        configured(config, "ssl.", "trustStore")?.zip(configured(config, "ssl.", "keyStore")?);
+    Ok(stores.map(|((ca, ca_password), (own, password))| Tls {
+        ca_password,
+        certificate: Some(own.into()),
+        password,
+        ..Tls::new(ca)
     }))
 }

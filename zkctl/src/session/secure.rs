@@ -4,9 +4,10 @@
 //! are global because a process has one set of options.
 
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::Mutex;
 
 use clap::builder::FalseyValueParser;
+use zk_config::password::{PasswordExtent, PasswordFile};
 use zkclient::security::Security;
 use zkclient::{Sasl, Tls};
 
@@ -16,10 +17,9 @@ use crate::base::failure::{Failure, Result};
 const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// Longest password in a file, in bytes.
-const PASSWORD_BYTES_MAX: usize = 64 << 10;
+const NO_PANIC: &str = "no code panics while it holds the lock";
 
-static SECURITY: OnceLock<Security> = OnceLock::new();
+static SECURITY: Mutex<Option<Security>> = Mutex::new(None);
 
 /// Options for TLS and SASL.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -97,7 +97,7 @@ impl Secure {
             Failure::usage(format!("{error}{}", if is_locked { options } else { "" }))
         })?;
         // A second call would have the same options.
-        let _ = SECURITY.set(opened);
+        SECURITY.lock().expect(NO_PANIC).get_or_insert(opened);
         Ok((tls, sasl))
     }
 
@@ -161,14 +161,18 @@ pub fn system_cas() -> Option<PathBuf> {
 pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
-    let text = std::fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
-    match text.trim_start_matches('\u{feff}').lines().next() {
-        Some(line) if !line.is_empty() && line.len() <= PASSWORD_BYTES_MAX => Ok(line.to_owned()),
-        _ => Err(wrong("the first line must be the password")),
+    match PasswordFile::read(path).and_then(|file| file.text(PasswordExtent::FirstLine)) {
+        Ok(line) if line.is_empty() => Err(wrong("the first line must be the password")),
+        line => line.map_err(|error| wrong(&error.to_string())),
     }
 }
 
 /// The security settings of this process.
 pub fn security() -> Security {
-    SECURITY.get().cloned().unwrap_or_default()
+    SECURITY.lock().expect(NO_PANIC).clone().unwrap_or_default()
+}
+
+/// Replaces the security settings of this process, and returns the previous ones.
+pub fn replace_security(security: Security) -> Security {
+    SECURITY.lock().expect(NO_PANIC).replace(security).unwrap_or_default()
 }

@@ -18,6 +18,7 @@ use super::debug::collect::{Source, collect};
 use crate::base::durable::{FileAccess, IfExists, write_file};
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::admin::client::Client;
+use crate::ensemble::member_tls::{TlsRoute, with_route};
 use crate::output::printer::table;
 use crate::session::context::Context;
 
@@ -53,7 +54,8 @@ pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -
         return Err(Failure::usage("debug bundle -: redirect standard output to a file"));
     }
     let clients = Client::each(ctx, false)?;
-    let archive = Archive { time, sources: collect(ctx, &clients)? };
+    let route = TlsRoute::to_own_server(ctx);
+    let archive = Archive { time, sources: with_route(ctx, route, |ctx| collect(ctx, &clients))? };
     let is_plain = path.extension().is_some_and(|ending| ending == "tar");
     let bytes = archive.encode(is_plain).expect("writing to memory does not fail");
     let missing = archive.missing();

@@ -3,17 +3,20 @@
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
+use zk_config::client::DEFAULT_PORT;
 use zkclient::session::hosts::ConnectString;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::demo;
-use crate::session::conn::addresses;
+use crate::session::conn::{SERVERS, addresses};
 use crate::session::context::{Context, join};
+use crate::session::four_letter::connect;
 
-/// The port of a server without settings.
-const USUAL_PORT: u16 = 2181;
+/// Time limit for finding out whether something listens on the default port.
+const PROBE_LIMIT: Duration = Duration::from_secs(1);
 
 /// Whose files are read.
 #[derive(Clone, Debug, clap::Args)]
@@ -103,9 +106,17 @@ fn find(servers: &str) -> Result<Option<PathBuf>> {
             fits => found.extend(fits?.then_some(conf)),
         }
     }
+    // Without `-s`, the command means this host's server even if that has closed the default port.
+    if found.is_empty()
+        && servers == SERVERS
+        && let Some(conf) = default_tls_server(&installed)
+        && connect(SERVERS, PROBE_LIMIT).is_err()
+    {
+        return Ok(Some(conf.clone()));
+    }
     let why = match found[..] {
         [conf] => return Ok(Some(conf.clone())),
-        [] if installed.is_empty() && here.iter().any(|it| it.port() == USUAL_PORT) => {
+        [] if installed.is_empty() && here.iter().any(|it| it.port() == DEFAULT_PORT) => {
             return Ok(None);
         }
         [] if here.is_empty() => format!("{servers} is not this host; run this on a member, or"),
@@ -117,6 +128,16 @@ fn find(servers: &str) -> Result<Option<PathBuf>> {
     Err(Failure::usage(format!(
         "the history is in a server's files, and {why} name the server's settings with --conf"
     )))
+}
+
+/// Returns the package's server, or else the only installed one, if it accepts only TLS.
+fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
+    let conf = match installed {
+        [only] => only,
+        all => all.iter().find(|conf| *conf == Path::new(zoo_cfg::PACKAGED))?,
+    };
+    let (endpoints, _) = zoo_cfg::own_endpoints(&zoo_cfg::load(conf).ok()?).ok()?;
+    endpoints.tls_only().map(|_| conf)
 }
 
 /// The settings of the packages and their instances, and of a container.
@@ -136,11 +157,13 @@ fn installed() -> Vec<PathBuf> {
 
 /// The ports for clients in these settings, those of the other members included.
 fn ports(conf: &Path) -> Result<Vec<u16>> {
-    let settings = zoo_cfg::read(conf)?;
-    let keys = ["clientPort", "secureClientPort"].into_iter();
-    let own = keys.filter_map(|key| settings.value(key)?.trim().parse().ok());
-    let members = zoo_cfg::members(conf)?.into_iter().flat_map(|list| list.servers.into_values());
-    let listed = members.flat_map(|it| [it.client, it.secure_client]).flatten();
-    let ports: Vec<u16> = own.chain(listed.map(|place| place.port)).collect();
-    Ok(if ports.is_empty() { vec![USUAL_PORT] } else { ports })
+    let config = zoo_cfg::load(conf)?;
+    let lines = zoo_cfg::server_lines(&config)?;
+    let mut ports = Vec::new();
+    for id in lines.servers.keys().copied().map(Some).chain([None]) {
+        // Invalid ports in one instance's file must not hide the other instances.
+        let endpoints = config.client_endpoints(&lines, id).unwrap_or_default();
+        ports.extend(endpoints.iter().map(|place| place.port));
+    }
+    Ok(if ports.is_empty() { vec![DEFAULT_PORT] } else { ports })
 }

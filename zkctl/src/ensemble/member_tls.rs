@@ -1,0 +1,143 @@
+//! Lets an administrative command on a server reach an ensemble that accepts only TLS.
+//!
+//! The server's configuration provides the port and the certificate, unless the command line
+//! does. A login is never taken from the server's files.
+
+use std::path::Path;
+
+use zk_config::ServerConfig;
+use zk_config::hosts::is_wildcard;
+use zk_wire::ensemble::HostPort;
+use zk_wire::properties::Document;
+use zkclient::Tls;
+use zkclient::security::Security;
+
+use crate::base::failure::Result;
+use crate::base::zoo_cfg;
+use crate::ensemble::admin::Client;
+use crate::ensemble::servers::limit;
+use crate::ensemble::stores;
+use crate::output::printer::remark;
+use crate::session::conn::{SERVERS, Target, addresses};
+use crate::session::context::Context;
+use crate::session::four_letter::{connect, host};
+use crate::session::secure;
+
+/// TLS ports, and the certificates for connecting to them.
+pub struct TlsRoute {
+    target: Target,
+    security: Security,
+}
+
+impl TlsRoute {
+    /// Returns the route to the members in `-s`, which are expected to have the TLS port of `conf`.
+    /// Returns `None` if the command line should be used as it is.
+    pub fn to_members(ctx: &Context<'_>, conf: &Path) -> Option<TlsRoute> {
+        let config = zoo_cfg::load(conf).ok()?;
+        let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;
+        let is_open = |address: &str| connect(address, limit(ctx)).is_ok();
+        let servers = on_tls_port(&ctx.target.servers, port, is_open)?;
+        let route = TlsRoute::new(ctx, &config, servers, true)?;
+        remark(&format!(
+            "connecting to {} with TLS, as configured in {}",
+            route.target.servers,
+            conf.display()
+        ));
+        Some(route)
+    }
+
+    /// Returns the route to this host's server, if the command means that server and it accepts
+    /// only TLS.
+    pub fn to_own_server(ctx: &mut Context<'_>) -> Option<TlsRoute> {
+        let is_default = ctx.target.servers == SERVERS;
+        if !is_default && ctx.target.tls.is_some() {
+            return None;
+        }
+        let packaged = Path::new(zoo_cfg::PACKAGED);
+        let running = Client::local(ctx).ok().flatten().and_then(|client| client.settings().ok());
+        let mut documents =
+            Vec::from_iter(running.and_then(|text| Document::parse(text.as_bytes()).ok()));
+        // The server may be stopped, and it does not report the passwords of its stores.
+        if is_default && packaged.exists() && connect(SERVERS, limit(ctx)).is_err() {
+            documents.extend(zoo_cfg::read(packaged).ok());
+        }
+        documents.iter().find_map(|document| {
+            let config = ServerConfig::of_document(packaged, document);
+            let (endpoints, member_host) = zoo_cfg::own_endpoints(&config).ok()?;
+            let HostPort { host, port } = endpoints.tls_only()?;
+            if !is_default {
+                return TlsRoute::new(ctx, &config, ctx.target.servers.clone(), true);
+            }
+            let named = member_host.iter().chain([host]).find(|host| !is_wildcard(host));
+            let own = HostPort {
+                host: named.map_or("localhost", String::as_str).to_owned(),
+                port: *port,
+            };
+            // Only this host is contacted for a standalone server, and its public name is unknown.
+            TlsRoute::new(ctx, &config, own.to_string(), member_host.is_some())
+        })
+    }
+
+    fn new(
+        ctx: &Context<'_>,
+        config: &ServerConfig,
+        servers: String,
+        checks_names: bool,
+    ) -> Option<TlsRoute> {
+        let tls = match &ctx.target.tls {
+            Some(tls) => tls.clone(),
+            None => Tls { checks_names, ..stores::client_tls(config).ok()?? },
+        };
+        let security = Security::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
+        Some(TlsRoute {
+            target: Target { servers, tls: Some(tls), ..ctx.target.clone() },
+            security,
+        })
+    }
+}
+
+/// Runs a command over a route, if there is one. Later commands of a shell are not affected.
+pub fn with_route<T>(
+    ctx: &mut Context<'_>,
+    route: Option<TlsRoute>,
+    command: impl FnOnce(&mut Context<'_>) -> Result<T>,
+) -> Result<T> {
+    let route = match route {
+        Some(route) if !ctx.connected() => route,
+        _ => return command(ctx),
+    };
+    let previous_target = std::mem::replace(&mut ctx.target, route.target);
+    let previous_security = secure::replace_security(route.security);
+    let result = command(ctx);
+    let closed = ctx.close();
+    ctx.target = previous_target;
+    secure::replace_security(previous_security);
+    result.and_then(|value| closed.map(|()| value))
+}
+
+/// Adds `port` to servers that were given without ports, if their default ports are all closed.
+fn on_tls_port(servers: &str, port: u16, is_open: impl Fn(&str) -> bool) -> Option<String> {
+    let has_port = |server: &str| server.contains(':') && !server.trim_end().ends_with(']');
+    let defaults = addresses(servers).ok()?;
+    if servers.split(',').any(has_port) || defaults.iter().any(|address| is_open(address)) {
+        return None;
+    }
+    let with_port =
+        |address: &String| HostPort { host: host(address).to_owned(), port }.to_string();
+    Some(defaults.iter().map(with_port).collect::<Vec<_>>().join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_closed_default_port_is_replaced() {
+        let chosen = |servers| on_tls_port(servers, 2281, |address| address == "plain:2181");
+        assert_eq!(chosen("zk1").as_deref(), Some("zk1:2281"));
+        assert_eq!(chosen("zk1,[::1]").as_deref(), Some("zk1:2281,[::1]:2281"));
+        for servers in ["zk1:2181", "[::1]:2181", "zk1,zk2:5", "zk1,plain"] {
+            assert_eq!(chosen(servers), None, "{servers}");
+        }
+    }
+}
