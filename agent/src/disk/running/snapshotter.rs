@@ -307,7 +307,10 @@ impl Writing {
     fn write(&mut self, order: &Order) -> io::Result<Option<SnapshotEnd>> {
         match *order {
             Order::Begin { zxid, received, number } => {
-                lower_thread_priority(NICE);
+                // The steps add up, so only the thread's first snapshot takes them.
+                if self.number == 0 {
+                    lower_thread_priority(NICE);
+                }
                 self.discard();
                 self.number = number;
                 let SnapshotOptions { dir, cluster, .. } = &self.options;
