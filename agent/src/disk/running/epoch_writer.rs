@@ -31,10 +31,10 @@ pub struct EpochWriter {
 
 impl EpochWriter {
     /// Writes this file. `wake` runs when there is a report.
-    pub fn new(path: PathBuf, wake: Wake) -> EpochWriter {
+    pub fn new(path: PathBuf, wake: Wake) -> Result<EpochWriter> {
         let pool = Pool::new("zk-epochs", 1, &wake);
-        let saved = load_epochs(&path).ok().flatten();
-        EpochWriter { saved, path, pool, inline: None, wake, waiting: None, logged: false }
+        let saved = load_epochs(&path)?;
+        Ok(EpochWriter { saved, path, pool, inline: None, wake, waiting: None, logged: false })
     }
 
     /// Starts to replace the epochs durably; one call at a time.
@@ -118,7 +118,7 @@ mod tests {
         let test = tempfile::tempdir().unwrap();
         let temporary = test.path().join("tmp-epochs");
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
-        let mut writer = EpochWriter::new(test.path().join("epochs"), Arc::new(|| ()));
+        let mut writer = EpochWriter::new(test.path().join("epochs"), Arc::new(|| ())).unwrap();
         let epochs = Epochs { accepted: 7, current: 6 };
         writer.save(epochs);
         let deadline = Instant::now() + PATIENCE;
@@ -135,7 +135,8 @@ mod tests {
     #[test]
     fn another_error_than_a_full_disk_is_reported() {
         let test = tempfile::tempdir().unwrap();
-        let mut writer = EpochWriter::new(test.path().join("missing/epochs"), Arc::new(|| ()));
+        let mut writer =
+            EpochWriter::new(test.path().join("missing/epochs"), Arc::new(|| ())).unwrap();
         writer.save(Epochs { accepted: 1, current: 1 });
         assert!(wait(&mut writer).is_err());
     }

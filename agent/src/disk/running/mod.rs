@@ -171,8 +171,8 @@ impl Disk {
         let snapshots = SnapshotWriter::start(options.clone(), wake);
         let mut disk = Disk {
             snapshots: snapshots.context("start a thread for", dir.data())?,
-            epochs: EpochWriter::new(dir.epochs_path(), Arc::clone(wake)),
-            provenance: ProvenanceWriter::new(dir.data().to_owned(), Arc::clone(wake)),
+            epochs: EpochWriter::new(dir.epochs_path(), Arc::clone(wake))?,
+            provenance: ProvenanceWriter::new(dir.data().to_owned(), Arc::clone(wake))?,
             schedule: SnapshotSchedule::new(txns_max, config.seed),
             expects_snapshot: false,
             activity: (0, i64::MIN),

@@ -7,6 +7,7 @@ use std::time::Instant;
 use crate::disk::directory::identity::replace;
 use crate::disk::directory::provenance::{Encoded, MEMBERS, PROVENANCE};
 use crate::disk::error::{Context, Result};
+use crate::disk::files::exists;
 use crate::disk::log::allocator::RETRY;
 use crate::worker::{Task, Wake, Worker};
 
@@ -52,10 +53,15 @@ pub struct ProvenanceWriter {
 
 impl ProvenanceWriter {
     /// Writes into this folder. `wake` runs when a write has ended.
-    pub fn new(dir: PathBuf, wake: Wake) -> ProvenanceWriter {
-        let read = |name| Some((name, std::fs::read(dir.join(name)).ok()?));
-        let newest = [PROVENANCE, MEMBERS].into_iter().filter_map(read).collect();
-        ProvenanceWriter {
+    pub fn new(dir: PathBuf, wake: Wake) -> Result<ProvenanceWriter> {
+        let mut newest = BTreeMap::new();
+        for name in [PROVENANCE, MEMBERS] {
+            let path = dir.join(name);
+            if exists(&path)? {
+                newest.insert(name, std::fs::read(&path).context("read", &path)?);
+            }
+        }
+        Ok(ProvenanceWriter {
             folder: Folder(dir),
             thread: None,
             wake,
@@ -63,7 +69,7 @@ impl ProvenanceWriter {
             waiting: None,
             newest,
             retry_at: None,
-        }
+        })
     }
 
     /// Queues both files again, because another program may have removed them.
