@@ -37,7 +37,7 @@ impl Server {
                 Effect::Resume { conn } => clients.set_paused(conn.0, false),
                 Effect::SnapshotBegin { zxid, replaces } => {
                     meters.snapshots.began_ms = self.now.mono_ms;
-                    disk.schedule.on_begun(self.now.mono_ms);
+                    disk.schedule.on_begun(self.now.mono_ms, disk.queued_bytes());
                     disk.snapshots.begin(zxid, replaces);
                 }
                 Effect::SnapshotBytes { piece, last } => disk.snapshots.piece(&bytes[piece], last),

@@ -101,7 +101,9 @@ impl Replica {
                 clients.on_role_ended(cx, pipeline, Some(contact), Forwarded::default());
             }
             Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
-            Event::SnapshotWanted if clients.are_served() => pipeline.begin_snapshot_if_idle(cx),
+            Event::SnapshotWanted if may_snapshot(pipeline, clients, ensemble) => {
+                pipeline.begin_snapshot_if_idle(cx)
+            }
             Event::SnapshotWanted => {}
             Event::SnapshotLost => pipeline.on_snapshot_lost(),
             Event::SnapshotTaken { zxid } => {
@@ -158,7 +160,7 @@ impl Replica {
             clients.apply_committed(cx, pipeline, &mut Duty::Standalone);
         }
         with_role(ensemble, |up| clients.release_throttled(cx, pipeline, up));
-        if pipeline.is_snapshot_due() && clients.are_served() {
+        if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
             pipeline.begin_snapshot_if_idle(cx);
         }
     }
@@ -179,7 +181,7 @@ impl Replica {
             with_role(ensemble, |up| pipeline.reap(cx, up));
         }
         pipeline.end_snapshot_pause(now);
-        if pipeline.is_snapshot_due() && clients.are_served() {
+        if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
             pipeline.begin_snapshot_if_idle(cx);
         }
         pipeline.sweep_acls();
@@ -210,6 +212,13 @@ impl Replica {
             None => self.pipeline.pending().is_empty(),
         }
     }
+}
+
+/// Whether a snapshot may begin. Without clients, that is only while a member logs the transactions
+/// that it has missed, which may not all fit on its disk at once.
+fn may_snapshot(pipeline: &Pipeline, clients: &Clients, ensemble: &Option<Box<Ensemble>>) -> bool {
+    let has_backlog = pipeline.committed() > pipeline.durable();
+    clients.are_served() || has_backlog && ensemble.as_deref().is_some_and(Ensemble::is_catching_up)
 }
 
 fn with_role<T>(of: &mut Option<Box<Ensemble>>, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {

@@ -13,6 +13,8 @@ const LOG_BYTES_MIN: u64 = 64 << 20;
 const WAIT_MS_MAX: i64 = 60_000;
 /// The core repeats a failed snapshot within this time, after a purge has made room.
 const RETRY_MS: i64 = 3_000;
+/// Limits the work if another program removes each new snapshot too.
+const REPLACEMENT_PAUSE_MS: i64 = 1_000;
 
 /// Why a snapshot is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,9 +61,10 @@ impl SnapshotSchedule {
         self.bytes += bytes as u64;
     }
 
-    pub fn on_begun(&mut self, now_ms: i64) {
+    /// The snapshot does not cover the `queued_bytes` that are still on their way to the log.
+    pub fn on_begun(&mut self, now_ms: i64, queued_bytes: usize) {
         self.txns = 0;
-        self.bytes = 0;
+        self.bytes = queued_bytes as u64;
         self.percent = draw_percent(&mut self.rng);
         self.waits_since_ms = None;
         self.began_ms = now_ms;
@@ -87,8 +90,7 @@ impl SnapshotSchedule {
         if self.is_failing() {
             return None;
         }
-        // The pause bounds the work if each new snapshot is removed too.
-        if kept.is_incomplete && now_ms >= self.began_ms + RETRY_MS / 3 {
+        if kept.is_incomplete && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS {
             return Some(SnapshotReason::FilesRemoved);
         }
         let needs_space = kept.snapshot_interval_bytes.is_some_and(|interval| {
@@ -129,7 +131,7 @@ mod tests {
                 is_due,
                 "{txns} {log_mib} {later_ms}"
             );
-            schedule.on_begun(later_ms);
+            schedule.on_begun(later_ms, 0);
             assert_eq!(schedule.due(&kept, later_ms), None);
         }
     }

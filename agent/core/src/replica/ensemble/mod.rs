@@ -143,6 +143,10 @@ impl Ensemble {
     }
 
     /// The epoch whose history this server has.
+    pub fn is_catching_up(&self) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.is_catching_up())
+    }
+
     pub fn current_epoch(&self) -> i64 {
         self.peers.epochs.saved.current
     }

@@ -3,6 +3,7 @@
 use zk_wire::{Code, Zxid};
 
 use super::testbed::Testbed;
+use crate::event::Event;
 use crate::members::Sid;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
@@ -178,4 +179,23 @@ fn much_is_written_while_the_database_is_sent() {
         is_whole(&mut bed);
         assert!((0..40).all(|number| bed.has(1, &format!("/e{number}"))), "{}", bed.story());
     }
+}
+
+/// Goal: a learner can shorten its log before all of a long DIFF is on its disk, where it may not fit.
+#[test]
+fn a_learner_takes_a_snapshot_while_it_catches_up() {
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    bed.create(2, "/a");
+    bed.crash(1);
+    bed.create(2, "/b");
+    bed.start(1);
+    bed.slow.insert(1);
+    bed.pass(700);
+    assert!(!bed.nodes[&1].serves, "{}", bed.story());
+    bed.step(1, Event::SnapshotWanted);
+    let is_taken = bed.nodes[&1].lines.iter().any(|line| line.starts_with("snapshot: taken"));
+    assert!(is_taken, "{}", bed.story());
+    bed.hurry(1);
+    bed.pass(700);
+    assert!(bed.nodes[&1].serves && bed.has(1, "/b"), "{}", bed.story());
 }

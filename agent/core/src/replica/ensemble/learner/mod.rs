@@ -150,6 +150,11 @@ impl Learner {
         }
     }
 
+    /// Whether this server has a prefix of the leader's history, and receives the rest.
+    pub fn is_catching_up(&self) -> bool {
+        matches!(self.phase, Phase::Syncing | Phase::Flushing | Phase::Entering | Phase::Offered)
+    }
+
     pub fn serves(&self) -> bool {
         matches!(self.phase, Phase::Serving(_))
     }
@@ -263,10 +268,7 @@ impl Learner {
     }
 
     fn on_packet(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let is_syncing = matches!(
-            self.phase,
-            Phase::Syncing | Phase::Flushing | Phase::Entering | Phase::Offered
-        );
+        let is_syncing = self.is_catching_up();
         match (&self.phase, packet.kind) {
             (Phase::Serving(_), _) => self.on_broadcast(host, packet),
             (Phase::Introduced, kind::LEADERINFO) => self.on_epoch(host, packet),
