@@ -319,12 +319,16 @@ impl Read<'_> {
 
     /// setWatches and setWatches2: sets the watches whose znodes have not changed, and writes an
     /// event for each other one. Returns the number of events, and the error of a null list.
+    ///
+    /// If the caller may not read a znode that has changed, its watch is consumed without an event,
+    /// as it would have been had the caller stayed connected.
     pub fn set_watches(
         &mut self,
         request: &SetWatchesRequest<'_>,
         out: &mut Vec<u8>,
     ) -> (u64, Answer) {
         let mut events = 0;
+        let mut permits = Permits::default();
         for (number, list) in request.lists.iter().enumerate() {
             let Some(list) = list else {
                 return (events, Err(Refused::with(Code::MARSHALLING_ERROR)));
@@ -341,6 +345,7 @@ impl Read<'_> {
                 };
                 match self.missed(number, path, request.relative_zxid) {
                     Ok(marks) => self.watches.add(self.conn, path, marks),
+                    Err(_) if !self.may_notify(path, &mut permits) => {}
                     Err(kind) => {
                         put_event(out, Zxid::NONE, kind, path);
                         events += 1;
@@ -349,6 +354,14 @@ impl Read<'_> {
             }
         }
         (events, Ok(()))
+    }
+
+    /// Whether the caller may receive a missed event. A deleted znode has no ACL left to check.
+    fn may_notify(&self, path: &str, permits: &mut Permits) -> bool {
+        self.tree.find(path).is_none_or(|number| {
+            let acl = self.tree.node(number).acl;
+            permits.check(self.config, &self.tree.acls, acl, perms::READ, self.ids)
+        })
     }
 
     /// Returns the marks to set for a watch of list `number`, or the event that it has missed.

@@ -2,7 +2,7 @@
 
 use zk_tests::fixture::Conn;
 use zk_tests::{fixture, record};
-use zk_wire::{Code, Op, Writer};
+use zk_wire::{Acl, Code, Op, Writer, perms};
 
 /// I15, I16: the matrix of the three lists, sent before the answer and with zxid -1.
 #[test]
@@ -80,5 +80,30 @@ fn null_lists_are_refused() {
             }
             assert_eq!(w.code(op, &record), Code::MARSHALLING_ERROR, "{op:?} {null}");
         }
+    }
+}
+
+/// Goal: a missed event requires the READ permission, like any other event.
+/// Method: two clients restore the same watches, and only the owner may read `/private`.
+#[test]
+fn missed_events_require_read_permission() {
+    let server = fixture::server();
+    let mut owner = Conn::open(server.address());
+    owner.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
+    let all_but_read = Acl::new(perms::ALL & !perms::READ, "world", "anyone");
+    let acl = [Acl::new(perms::ALL, "auth", ""), all_but_read];
+    owner.ok(Op::CREATE, &record::create_acl("/private", Some(b""), &acl, 0));
+    let lists: [&[&str]; 5] = [&["/private", "/gone"], &["/private"], &["/private"], &[], &[]];
+    let any_watch = record::path_int("/private", 3);
+    for (op, count) in [(Op::SET_WATCHES, 3), (Op::SET_WATCHES2, 5)] {
+        let request = record::set_watches(0, &lists[..count]);
+        owner.ok(op, &request);
+        let kinds: Vec<i32> = owner.kept().iter().map(|event| event.kind).collect();
+        assert_eq!(kinds, [3, 2, 1, 4], "{op:?}");
+
+        let mut other = Conn::open(server.address());
+        other.ok(op, &request);
+        assert_eq!(other.happened(), [(2, "/gone".to_owned())], "{op:?}");
+        assert_eq!(other.code(Op::CHECK_WATCHES, &any_watch), Code::NO_WATCHER, "{op:?}");
     }
 }
