@@ -180,7 +180,8 @@ impl Preparer<'_> {
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 1, data_bytes as i64)?;
         self.check_size(out, path.len() + data_bytes + self.tree.acls.bytes(acl).len())?;
-        let added = weight::of(1, (path.len() + data_bytes) as u64);
+        let shared = weight::shared_path_bytes(path.as_bytes(), path::name(path).len(), ephemeral);
+        let added = weight::of(1, (path.len() - shared + data_bytes) as u64);
         self.take_room(added + self.tree.acls.added_weight(acl))?;
         let counted = parent.stat.cversion.wrapping_add(1);
         let list = self.tree.acls.bytes(acl);

@@ -41,6 +41,8 @@ pub struct DataTree {
     pub quotas: Quotas,
     pub(super) digest: u64,
     pub(super) content_bytes: u64,
+    /// The part of `content_bytes` that does not count toward the weight.
+    pub(super) shared_path_bytes: u64,
     pub(super) emulate_353: bool,
     pub(super) cursor: Cursor,
     pub(super) last_zxid: Zxid,
@@ -65,6 +67,7 @@ impl DataTree {
             quotas: Quotas::default(),
             digest: 0,
             content_bytes: 1,
+            shared_path_bytes: 0,
             emulate_353,
             cursor: Cursor::default(),
             last_zxid: Zxid::ZERO,
@@ -321,6 +324,7 @@ impl DataTree {
         }
         self.acls.hold(acl);
         self.content_bytes += (path.len() + data_bytes) as u64;
+        self.shared_path_bytes += self.shared_path_bytes_of(node, path);
     }
 
     /// Changes a znode's fields; keeps the digest and lets a running snapshot take the old state.
@@ -432,6 +436,7 @@ impl DataTree {
         self.arena.free(block, block_bytes);
         self.nodes.remove(number);
         self.content_bytes -= (path.len() + data_bytes) as u64;
+        self.shared_path_bytes -= self.shared_path_bytes_of(&node, path.as_bytes());
         self.account(path, -1, -(data_bytes as i64));
         self.quota_deleted(path);
         Ok(acl)

@@ -73,3 +73,22 @@ fn small_writes_go_on_after_large_ones() {
     assert!(fill(bed, 0) >= 7);
     assert!((BYTES_MAX - 150..=BYTES_MAX).contains(&bed.replica(1).tree().weight()));
 }
+
+/// Goal: children of a long path fill the budget by their names, and the limit still applies.
+/// Method: counted with their full paths, fewer than 30 of these znodes would fit.
+#[test]
+fn a_long_parent_path_counts_once() {
+    let bed = &mut Testbed::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
+    let parent = format!("/{}", "p".repeat(500));
+    let mut create_at = |path: &str| {
+        let xid = bed.ask(1, Op::CREATE, |out| {
+            encode_create(out, path, None, &Acl::open(), 0, None);
+        });
+        bed.answer(1, xid)
+    };
+    assert_eq!(create_at(&parent), Some(Code::OK));
+    let codes: Vec<_> = (0..150).map(|number| create_at(&format!("{parent}/{number}"))).collect();
+    assert_eq!(codes[..100], [Some(Code::OK); 100]);
+    assert_eq!(codes[149], Some(Code::SYSTEM_ERROR));
+    assert!((BYTES_MAX - 150..=BYTES_MAX).contains(&bed.replica(1).tree().weight()));
+}
