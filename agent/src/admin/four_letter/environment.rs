@@ -5,6 +5,9 @@ use std::env;
 use std::fmt::Write;
 use std::fs;
 
+use nix::sys::sysinfo::sysinfo;
+use nix::sys::utsname::uname;
+
 /// The value of a key that has no meaning here.
 const NONE: &str = "<NA>";
 
@@ -20,12 +23,12 @@ pub fn text(version: &str) -> String {
 /// All keys with their values.
 pub fn pairs(version: &str) -> [(&'static str, String); 18] {
     let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
-    let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let kernel = uname().map(|names| names.release().to_string_lossy().into_owned());
     let variable = |name: &str| env::var(name).unwrap_or_else(|_| NONE.to_owned());
     let path = |path: std::io::Result<std::path::PathBuf>| {
         path.map_or_else(|_| NONE.to_owned(), |path| path.display().to_string())
     };
-    let (total, free) = memory_mib();
+    let (total, free) = memory_mib(&fs::read_to_string("/proc/meminfo").unwrap_or_default());
     [
         ("zookeeper.version", version.to_owned()),
         ("host.name", host.unwrap_or_else(|| NONE.to_owned())),
@@ -38,7 +41,7 @@ pub fn pairs(version: &str) -> [(&'static str, String); 18] {
         ("java.compiler", NONE.to_owned()),
         ("os.name", "Linux".to_owned()),
         ("os.arch", java_arch().to_owned()),
-        ("os.version", kernel.trim().to_owned()),
+        ("os.version", kernel.unwrap_or_else(|_| NONE.to_owned())),
         ("user.name", variable("USER")),
         ("user.home", variable("HOME")),
         ("user.dir", path(env::current_dir())),
@@ -56,15 +59,18 @@ fn java_arch() -> &'static str {
     }
 }
 
-/// Memory of the machine in MiB: all of it, and what is available.
-fn memory_mib() -> (u64, u64) {
-    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+/// Returns the machine's total and available memory in MiB, given the text of `/proc/meminfo`.
+///
+/// The systemd unit hides that file. The system call that replaces it reports only unused memory
+/// as available, without the caches that the kernel could reclaim.
+fn memory_mib(meminfo: &str) -> (u64, u64) {
     let value = |key: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(key));
-        let number = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-        number.unwrap_or(0) / 1024
+        let line = meminfo.lines().find_map(|line| line.strip_prefix(key))?;
+        Some(line.split_whitespace().next()?.parse::<u64>().ok()? / 1024)
     };
-    (value("MemTotal:"), value("MemAvailable:"))
+    value("MemTotal:").zip(value("MemAvailable:")).unwrap_or_else(|| {
+        sysinfo().map_or((0, 0), |system| (system.ram_total() >> 20, system.ram_unused() >> 20))
+    })
 }
 
 #[cfg(test)]
@@ -80,5 +86,18 @@ mod tests {
         assert_eq!(keys.len(), 18);
         assert!(text.contains("zookeeper.version=3.9.5-x\n"));
         assert!(!text.contains("os.memory.total=0MB"));
+    }
+
+    #[test]
+    fn memory_is_reported_when_proc_is_hidden() {
+        assert_eq!(memory_mib("MemTotal: 4096 kB\nMemAvailable: 2048 kB\n"), (4, 2));
+        let (total, free) = memory_mib("");
+        assert!(0 < free && free < total, "{free} of {total} MiB");
+    }
+
+    #[test]
+    fn the_os_version_is_the_kernel_release() {
+        let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+        assert!(text("").contains(&format!("os.version={release}")));
     }
 }
