@@ -11,6 +11,16 @@ use crate::net::Clients;
 use crate::net::clients::conn::Conn;
 use crate::sys::date::Date;
 
+/// An answer holds its text this many times: as a copy, and in a buffer that grows by doubling.
+const COPIES: usize = 3;
+/// The bytes that a value of an answer takes beside its text.
+const VALUE_BYTES: usize = 96;
+
+/// Estimates the memory needed to build an answer from `values` values with this much text in all.
+pub fn building_bytes(values: usize, text_bytes: usize) -> usize {
+    values * VALUE_BYTES + text_bytes * COPIES
+}
+
 /// The mean as Apache prints it: up to four decimals, rounded half up, at least one.
 pub fn average(total_ms: i64, count: u64) -> String {
     if count == 0 {

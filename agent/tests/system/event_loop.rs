@@ -8,13 +8,15 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use mio::{Events, Interest};
+use zk_agent::admin::{Asked, answer};
 use zk_agent::net::clients::conn::Place;
 use zk_agent::server::{DISK, Server};
-use zk_agent::settings::{self, Source};
+use zk_agent::settings::{self, Source, Whitelist, Word};
 use zk_agent::start::assemble;
 use zk_agent::sys::signal::Signals;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode_set_data};
+use zk_wire::wording::is_refusal;
 use zk_wire::{Acl, Op, Reader, Writer};
 
 use crate::support::{PATIENCE, wait_until};
@@ -447,4 +449,46 @@ fn threads_go_on_after_the_loop_has_stood_still() {
     });
     assert!(clients.iter_mut().all(|client| receive(client)[..4] == 7i32.to_be_bytes()));
     running.wait_until("empty buffers", |server| server.view().clients.buffered_bytes() == (0, 0));
+}
+
+/// Answers a word while the output of all clients is limited to `output_bytes`. Both happen within
+/// one visit, because a server in a limited cgroup recalculates its bounds periodically.
+fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
+    running.visit(move |server| {
+        let view = server.view();
+        view.clients.bound(output_bytes, 32 << 20);
+        let (whitelist, _) = Whitelist::parse("*");
+        let asked = Asked {
+            word,
+            mask: None,
+            whitelist: &whitelist,
+            now: view.now,
+            stepped_ms: view.stepped_ms,
+            sizes: &|| (0, 0),
+            obstacles: None,
+        };
+        answer(asked, view.core, view.clients, view.info)
+    })
+}
+
+/// Goal: a list is either complete or refused, and short answers are available at any limit.
+/// Method: one client owns and watches ephemerals whose paths have 2 MB in total.
+#[test]
+fn words_that_need_too_much_memory_are_refused() {
+    let running = run(&[]);
+    let mut client = running.client();
+    for number in 0..20 {
+        let path = format!("/{number}{}", "p".repeat(100_000));
+        let ephemeral =
+            request(1, Op::CREATE, |out| encode_create(out, &path, None, &Acl::open(), 1, None));
+        assert_eq!(call(&mut client, &ephemeral), 0);
+        assert_eq!(call(&mut client, &get(2, &path, true)), 0);
+    }
+    for word in [Word::Wchc, Word::Wchp, Word::Dump] {
+        assert!(answer_within(&running, word, 32 << 20).len() > 2_000_000, "{word}");
+        assert!(is_refusal(&answer_within(&running, word, 4 << 20)), "{word}");
+    }
+    for word in [Word::Wchs, Word::Cons, Word::Stat, Word::Srvr] {
+        assert!(!is_refusal(&answer_within(&running, word, 0)), "{word}");
+    }
 }

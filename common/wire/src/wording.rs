@@ -5,6 +5,15 @@ use std::borrow::Cow;
 /// What Rust writes between the text of a system error and its number.
 const ERRNO: &str = " (os error ";
 
+/// Labels the single line that replaces a four-letter word's answer if that would be too large.
+/// The label is part of the protocol, whereas the reason after it may change.
+pub const REFUSED_LABEL: &str = "Refused: ";
+
+/// Whether the answer to a four-letter word is a refusal with [`REFUSED_LABEL`].
+pub fn is_refusal(answer: &str) -> bool {
+    answer.starts_with(REFUSED_LABEL) && answer.lines().count() == 1
+}
+
 /// A message without the numbers of system errors: their text means the same.
 pub fn without_errno(message: &str) -> Cow<'_, str> {
     let Some((first, rest)) = message.split_once(ERRNO) else { return Cow::Borrowed(message) };

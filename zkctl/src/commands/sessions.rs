@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use zk_wire::wording::is_refusal;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::commands::ephemerals::session_id;
@@ -48,6 +49,9 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
 fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
     let failed = |code, why: &str| Err(Failure::new(code, format!("sessions {server}: {why}")));
     let text = match ask(server, "cons", limit(ctx)) {
+        Answer::Text(text) if is_refusal(&text) => {
+            return failed(exit::FAILED, &printable(text.trim_end()));
+        }
         Answer::Text(text) => text,
         Answer::Forbidden => {
             return failed(exit::FAILED, &(remedy("cons") + ", or run this as root on its host"));
@@ -61,6 +65,10 @@ fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
         }
     };
     let owned = match ask(server, "dump", limit(ctx)) {
+        Answer::Text(text) if is_refusal(&text) => {
+            remark(&format!("{server}: ephemerals are not counted: the list is too large"));
+            Default::default()
+        }
         Answer::Text(text) => ephemerals(&text),
         _ => Default::default(),
     };

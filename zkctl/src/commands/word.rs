@@ -1,6 +1,7 @@
 //! word and srvr: send a four-letter word.
 
 use serde_json::json;
+use zk_wire::wording::{is_refusal, printable};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::servers::{limit, servers};
@@ -24,6 +25,10 @@ pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
     let servers = servers(ctx, false)?;
     for server in &servers {
         match ask(server, &args.word, limit(ctx)) {
+            Answer::Text(text) if is_refusal(&text) => {
+                let what = format!("word {server}: {}", printable(text.trim_end()));
+                failed = Some(Failure::new(exit::FAILED, what));
+            }
             Answer::Text(text) if ctx.printer.json() => {
                 let fields = fields(&text);
                 match fields.is_empty() {

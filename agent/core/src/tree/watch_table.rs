@@ -25,6 +25,8 @@ pub mod mark {
     pub const PERSISTENT: u32 = 4;
     /// Persistent for the whole subtree, without changes of children.
     pub const RECURSIVE: u32 = 8;
+    /// The watches that a change of a znode's data fires.
+    pub const ON_DATA: u32 = DATA | PERSISTENT | RECURSIVE;
     /// Any of them.
     pub const ALL: u32 = 15;
 }
@@ -78,7 +80,7 @@ pub struct WatchTable {
 }
 
 fn data_marks(marks: u32) -> usize {
-    (marks & (mark::DATA | mark::PERSISTENT | mark::RECURSIVE)).count_ones() as usize
+    (marks & mark::ON_DATA).count_ones() as usize
 }
 
 fn child_marks(marks: u32) -> usize {

@@ -1,5 +1,6 @@
 //! The answers to the four-letter words.
 
+mod budget;
 pub mod environment;
 pub mod mntr;
 
@@ -8,6 +9,7 @@ use std::fmt::Write;
 
 use zk_core::measures::Sizes;
 use zk_core::start::clients_znodes;
+use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
 
@@ -71,6 +73,9 @@ pub fn answer(
             _ => NOT_SERVING.to_owned(),
         };
     }
+    if let Some(refusal) = budget::refusal(word, core, clients) {
+        return refusal;
+    }
     match word {
         Word::Ruok => "imok".to_owned(),
         Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
@@ -110,7 +115,7 @@ pub fn answer(
             connections(&mut out, core, clients, false);
             out + &srvr(core, clients, info, obstacles, now)
         }
-        Word::Wchs => watch_counts(core),
+        Word::Wchs => watch_counts(core, clients),
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
@@ -127,8 +132,14 @@ fn record_backup(info: &mut Info, token: Option<i64>, now: Now) {
     }
 }
 
-fn watch_counts(core: &Replica) -> String {
-    let (sessions, paths) = (paths_by_session(core).len(), core.watched_paths().len());
+fn watch_counts(core: &Replica, clients: &Clients) -> String {
+    fn has_data_watch<T>(mut watches: impl Iterator<Item = (T, u32)>) -> bool {
+        watches.any(|(_, marks)| marks & mark::ON_DATA != 0)
+    }
+    let table = core.watches();
+    let sessions =
+        clients.iter().filter(|(slot, _)| has_data_watch(table.of_conn(ConnId(*slot)).1)).count();
+    let paths = (0..table.entries()).filter(|entry| has_data_watch(table.entry(*entry).1)).count();
     let watches = core.status().data_watches;
     format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
 }

@@ -11,13 +11,9 @@ use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, path, perms};
 
 use super::shared::{Outcome, Shared};
+use crate::admin::format::building_bytes;
 use crate::admin::http::Response;
 use crate::admin::queries::lock;
-
-/// An answer holds its text this many times: as a copy, and in a buffer that grows by doubling.
-const COPIES: usize = 3;
-/// The bytes that a value of an answer takes beside its text.
-const VALUE_BYTES: usize = 96;
 
 /// The identities of one request, for queries to the loop. Clones share the memory that is booked.
 #[derive(Clone)]
@@ -119,7 +115,8 @@ impl Rights {
 
     /// Books memory for values with this much text in all. After `false` the answer is refused.
     pub fn book(&self, values: usize, text_bytes: usize) -> bool {
-        let (shared, bytes) = (self.shared(), values * VALUE_BYTES + text_bytes * COPIES);
+        let shared = self.shared();
+        let bytes = building_bytes(values, text_bytes);
         let fits = |used: usize| Some(used + bytes).filter(|it| *it <= shared.building_bytes_max);
         if self.is_too_large()
             || shared.building_bytes.fetch_update(Relaxed, Relaxed, fits).is_err()

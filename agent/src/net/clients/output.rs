@@ -76,6 +76,14 @@ impl Clients {
         self.make_dirty(slot);
     }
 
+    /// The memory that building the answer to a four-letter word may take, in bytes.
+    ///
+    /// It shrinks while clients leave output unread, so that large answers cannot accumulate.
+    pub fn word_bytes_max(&self) -> usize {
+        let (_, unsent_bytes) = self.buffered_bytes();
+        (self.output_total_max.saturating_sub(unsent_bytes) / 2).max(OUTPUT_SOFT_BYTES)
+    }
+
     /// The number of clients that wait to be flushed.
     pub fn dirty_count(&self) -> usize {
         self.dirty.len() + self.later.len()

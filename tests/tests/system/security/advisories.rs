@@ -281,3 +281,23 @@ fn the_page_names_these_tests() {
         assert!(!is_one || page.contains(&format!("`advisories::{name}`")), "{name}");
     }
 }
+
+/// Goal: `wchs` counts watches without copying their paths.
+/// Method: a copy of the one long path for each of its watchers would take 50 MB.
+#[test]
+fn cve_2017_5637_counting_watches_copies_no_paths() {
+    let server = Server::start(Options::new(Kind::Ours));
+    let watch = record::path_int(&format!("/{}", "p".repeat(500_000)), 0);
+    let mut watchers: Vec<Conn> = (0..100).map(|_| Conn::open(server.address())).collect();
+    for watcher in &mut watchers {
+        watcher.ok(Op::ADD_WATCH, &watch);
+    }
+    let peak_kib = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+        field(&status, "VmHWM").unwrap().trim_end_matches(" kB").parse::<u64>().unwrap()
+    };
+    let before_kib = peak_kib();
+    let counts = ask(server.address(), "wchs");
+    assert_eq!(counts, "100 connections watching 1 paths\nTotal watches:100\n");
+    assert!(peak_kib() < before_kib + 20_000, "from {before_kib} to {} KiB", peak_kib());
+}

@@ -1,0 +1,83 @@
+//! Limits the memory of the four-letter words that list connections, sessions, watches or znodes.
+//!
+//! An answer is measured before it is built, so it is either complete or refused.
+
+use std::iter::repeat_n;
+
+use zk_core::Replica;
+use zk_core::tree::watch_table::mark;
+use zk_secure::certificate;
+use zk_wire::wording::REFUSED_LABEL;
+
+use crate::admin::format::building_bytes;
+use crate::net::Clients;
+use crate::net::clients::conn::Conn;
+use crate::settings::Word;
+
+/// The approximate length of a line with a session ID.
+const SESSION_BYTES: usize = 21;
+/// The approximate length of a connection's line in `stat` and `dump`.
+const BRIEF_CONNECTION_BYTES: usize = 80;
+/// The approximate length of a connection's line in `cons`, without its certificate's subject.
+const FULL_CONNECTION_BYTES: usize = 256;
+
+/// Returns the line to send instead of an answer that would need too much memory.
+pub fn refusal(word: Word, core: &Replica, clients: &Clients) -> Option<String> {
+    let mut lines = line_lengths(word, core, clients)?;
+    let bytes_max = clients.word_bytes_max();
+    let left = lines.try_fold(bytes_max, |left, text| left.checked_sub(building_bytes(1, text)));
+    left.is_none().then(|| {
+        format!(
+            "{REFUSED_LABEL}{word} needs more than the {} MiB of memory available for an answer; \
+             use srvr or wchs for totals, or /api/sessions on the admin port for details\n",
+            bytes_max >> 20
+        )
+    })
+}
+
+/// Estimates the length of each line of an answer. Returns `None` for answers of a bounded size.
+fn line_lengths<'a>(
+    word: Word,
+    core: &'a Replica,
+    clients: &'a Clients,
+) -> Option<Box<dyn Iterator<Item = usize> + 'a>> {
+    let connections = repeat_n(BRIEF_CONNECTION_BYTES, clients.count());
+    let watched = core.watches().iter().filter_map(|(path, watchers)| {
+        let count = watchers.filter(|(_, marks)| marks & mark::ON_DATA != 0).count();
+        (count > 0).then_some((path.len(), count))
+    });
+    match word {
+        Word::Stat => Some(Box::new(connections)),
+        Word::Cons => Some(Box::new(clients.iter().map(|(_, conn)| connection_bytes(conn)))),
+        Word::Wchc => Some(Box::new(watched.flat_map(|(bytes, count)| repeat_n(bytes, count)))),
+        Word::Wchp => Some(Box::new(watched.map(|(bytes, count)| bytes + count * SESSION_BYTES))),
+        Word::Dump => {
+            let status = core.status();
+            let sessions = repeat_n(SESSION_BYTES, status.sessions + status.local_sessions);
+            let ephemerals = core.tree().owners().flat_map(|(_, numbers)| numbers);
+            let paths = ephemerals.map(move |number| core.tree().path(number).len());
+            Some(Box::new(sessions.chain(connections).chain(paths)))
+        }
+        // There is no wildcard, so that the size of a new word has to be considered here.
+        Word::Conf
+        | Word::Crst
+        | Word::Dirs
+        | Word::Envi
+        | Word::Gtmk
+        | Word::Hash
+        | Word::Isro
+        | Word::Itself
+        | Word::Mntr
+        | Word::Ruok
+        | Word::Srst
+        | Word::Srvr
+        | Word::Stmk
+        | Word::Telnet
+        | Word::Wchs => None,
+    }
+}
+
+fn connection_bytes(conn: &Conn) -> usize {
+    let subject = conn.place.certificate().map(certificate::subject).and_then(Result::ok);
+    FULL_CONNECTION_BYTES + subject.map_or(0, |subject| subject.len())
+}
