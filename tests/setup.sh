@@ -91,12 +91,6 @@ jars() { # jars POM
     mv -f "$work/zk39.jsa" "$PWD.jsa"
 }
 
-# The same jars, with another release of ZooKeeper.
-release_jars() { # release_jars POM RELEASE
-    sed "/>org.apache.zookeeper</s|<version>.*</version>|<version>$2</version>|" "$1" > "$work/pom.xml"
-    jars "$work/pom.xml"
-}
-
 go_program() { # go_program FILE..: the sources, go.mod and go.sum
     cp "$@" .
     "$ZKPEER/go/env/bin/go" build -buildvcs=false .
@@ -199,7 +193,7 @@ kubernetes() {
 comparison() {
     packages javac=default-jdk-headless mvn=maven iproute2 nftables util-linux mount e2fsprogs gcc libkrb5-dev \
         python3-dev python3-venv python3-pip
-    folder zk396 release_jars "$here/pom.xml" 3.9.6
+    apache
     # Debian 12's Go is too old for the benchmark's etcd.
     folder go conda_forge go-nocgo=1.26.3
     folder porcupine go_program "$here"/faults/chaos/porcupine/{main.go,go.mod,go.sum}
@@ -216,7 +210,7 @@ everything() {
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     comparison
-    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
+    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.7
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"

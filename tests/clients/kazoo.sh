@@ -16,7 +16,7 @@ ours)
     ZK_AGENT_BIN=$(realpath "${ZK_AGENT_BIN:?the server to test}")
     export ZK_AGENT_BIN PATH="$here/shim:$PATH" ZOOKEEPER_CLASSPATH=unused
     ;;
-apache) export ZOOKEEPER_CLASSPATH="${ZKPEER:-/opt/zkpeer}/zk39/*" ;;
+apache) export ZOOKEEPER_CLASSPATH="${ZKPEER:-/opt/zkpeer}/zk39/*" JDK_JAVA_OPTIONS=-Dzookeeper.fips-mode=false ;;
 *) echo "kazoo.sh: $target is neither ours nor apache" >&2; exit 2 ;;
 esac
 servers=${KAZOO_SERVERS:-1}
@@ -24,7 +24,7 @@ list=$here/kazoo-left-out.txt
 [ "$servers" = 1 ] || list=/dev/null
 # The harness counts its ports up from one; it takes ten for each server.
 take_ports
-export ZOOKEEPER_VERSION=3.9.5 ZOOKEEPER_CLUSTER_SIZE=$servers ZOOKEEPER_PORT_OFFSET=$port
+export ZOOKEEPER_VERSION=3.9.6 ZOOKEEPER_CLUSTER_SIZE=$servers ZOOKEEPER_PORT_OFFSET=$port
 left_out=()
 while read -r test _; do
     case $test in '' | '#'*) ;; *) left_out+=(--deselect "kazoo/tests/$test") ;; esac

@@ -31,6 +31,8 @@ Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="b
 JAAS
 fi
 take_ports
+# ZooKeeper refuses DIGEST-MD5 in FIPS mode, which is its default.
+[ "$target" != apache ] || SERVER_FLAGS="${SERVER_FLAGS-} -Dzookeeper.fips-mode=false"
 export ZK_FILES SERVER_FLAGS="${SERVER_FLAGS-} -Djava.security.auth.login.config=$ZK_FILES/jaas.conf"
 export SERVER_LINES="${SERVER_LINES-}
 serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory

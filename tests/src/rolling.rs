@@ -31,7 +31,11 @@ pub fn host(at: usize) -> String {
 }
 
 /// Gives a server a certificate for its host, and has it know the others by this CA.
-pub fn certified(ca: &Authority, at: usize, options: Options) -> Options {
+pub fn certified(ca: &Authority, at: usize, mut options: Options) -> Options {
+    if options.kind.is_apache() {
+        // ZooKeeper would look for the source address, 127.0.0.1, in every member's certificate.
+        options = options.property("zookeeper.ssl.quorum.clientHostnameVerification", "false");
+    }
     let own =
         ca.issue(Wish { name: format!("zk{}", at + 1), hosts: vec![host(at)], ..Wish::default() });
     options

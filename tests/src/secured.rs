@@ -70,6 +70,7 @@ impl Files {
         let jaas = self.write("jaas.conf", &text).display().to_string();
         let provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
         options
+            .allow_digest_md5()
             .property("java.security.auth.login.config", &jaas)
             .property("zookeeper.authProvider.1", provider)
     }

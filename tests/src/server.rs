@@ -28,7 +28,7 @@ impl Kind {
     pub fn from_env() -> Kind {
         match std::env::var("ZK_TEST_TARGET").as_deref() {
             Ok("apache") => Kind::Apache(Release::Apache39),
-            Ok("apache38") => Kind::Apache(Release::Debian38),
+            Ok("apache38") => Kind::Apache(Release::LATEST_38),
             _ => Kind::Ours,
         }
     }
@@ -125,6 +125,11 @@ impl Options {
             }
         }
         self
+    }
+
+    /// Allows SASL passwords. ZooKeeper refuses them in FIPS mode, which is its default.
+    pub fn allow_digest_md5(self) -> Options {
+        if self.kind.is_apache() { self.property("zookeeper.fips-mode", "false") } else { self }
     }
 
     fn write_config(&self, home: &Path, port: u16) {

@@ -20,6 +20,11 @@ pub enum Release {
     Older(&'static str),
 }
 
+impl Release {
+    /// The reference for the 3.8 line. Debian's package is 3.8.0.
+    pub const LATEST_38: Release = Release::Older("3.8.7");
+}
+
 /// Where the jars of the peers are.
 pub fn peer_root() -> PathBuf {
     std::env::var_os("ZKPEER").map_or_else(|| PathBuf::from("/opt/zkpeer"), PathBuf::from)

@@ -32,8 +32,8 @@ pub struct Known {
 pub const TABLE: &[Known] = &[
     Known {
         name: "deleteContainer from a client",
-        reason: "the operation has no permission check: any client could delete any empty znode",
-        of_apache: Some("OK(0), then open"),
+        reason: "both servers refuse the operation, and an error code tells the client why",
+        of_apache: Some("closed"),
         ours: "UNIMPLEMENTED(-6), then closed",
         probe: |server| {
             Conn::open(server.address()).create("/victim", 0);

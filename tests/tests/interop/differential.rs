@@ -51,7 +51,7 @@ fn an_apache_server_answers_as_itself() {
 /// one.
 #[test]
 fn releases_are_told_apart() {
-    let subject = Kind::Apache(Release::Debian38);
+    let subject = Kind::Apache(Release::LATEST_38);
     let setup = Setup { subject, kinds_max: 2, ..Setup::new(1, 4_000) };
     let outcome = run(&setup);
     assert_eq!(outcome.differences.len(), 2, "{}", transcripts(&outcome));

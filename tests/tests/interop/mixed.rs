@@ -22,7 +22,8 @@ use zk_tests::tools::Release;
 use zk_wire::Op;
 
 const OURS: Kind = Kind::Ours;
-const A38: Kind = Kind::Apache(Release::Debian38);
+const DEBIAN: Kind = Kind::Apache(Release::Debian38);
+const A38: Kind = Kind::Apache(Release::LATEST_38);
 const A39: Kind = Kind::Apache(Release::Apache39);
 
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
@@ -55,7 +56,7 @@ impl Mixed {
             let usage = if kind.is_apache() { Use::Writes } else { Use::All };
             (ensemble.address(at), usage)
         });
-        let create2_in_multi = all.iter().all(|(kind, _)| *kind != A38);
+        let create2_in_multi = all.iter().all(|(kind, _)| *kind != DEBIAN);
         let plan = Plan { readers: 3, writers: 3, timeout_ms: 20_000, seed, create2_in_multi };
         let load = Load::start(places.collect(), plan);
         println!("{name}: seed {seed}");
@@ -169,7 +170,7 @@ impl Mixed {
             self.load.resume();
             self.progress(50);
         }
-        if self.kinds[leader] == A38 {
+        if [DEBIAN, A38].contains(&self.kinds[leader]) {
             // Under load an Apache leader sends more than a 3.8.0 understands while it catches up
             // (ZOOKEEPER-4394): it begins again and again, and writes its log twice.
             self.load.pause();
@@ -234,7 +235,7 @@ fn an_apache_38_member_leads_and_follows() {
 
 #[test]
 fn one_of_ours_leads_and_follows_a_38_and_a_39_member() {
-    programme("3.9, 3.8, and one of ours", &[A39, A38, OURS], &[], &[1, 2]);
+    programme("3.9, 3.8, and one of ours", &[A39, DEBIAN, OURS], &[], &[1, 2]);
 }
 
 /// Goal: Apache's observer master needs the answers to REVALIDATE in order, though only that for a living

@@ -1,4 +1,4 @@
-//! Everything that clients can ask for, on ensembles of our servers and Apache 3.9.5 ones.
+//! Everything that clients can ask for, on ensembles of our servers and Apache 3.9.6 ones.
 //!
 //! Goal: members of both kinds hold the same znodes, whatever clients write, whichever program leads, and
 //! while snapshots are taken.

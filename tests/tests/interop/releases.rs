@@ -118,8 +118,8 @@ fn a_member_of_3_8_0_follows() {
 }
 
 #[test]
-fn a_member_of_3_8_6_follows() {
-    follows(Release::Older("3.8.6"));
+fn a_member_of_3_8_7_follows() {
+    follows(Release::LATEST_38);
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn kind(name: &str) -> Result<Kind, String> {
     match name {
         "ours" => Ok(Kind::Ours),
         "apache39" => Ok(Kind::Apache(Release::Apache39)),
-        "apache38" => Ok(Kind::Apache(Release::Debian38)),
+        "apache38" => Ok(Kind::Apache(Release::LATEST_38)),
         other => Err(format!("{other} is none of ours, apache39, apache38")),
     }
 }

@@ -44,7 +44,7 @@ impl TestSubject {
 
 /// The command line that runs a Java class, with options for a fast startup and little CPU use.
 pub(super) fn java(class: &str) -> Vec<String> {
-    let jars = tools::installed(tools::peer_root().join("zk396"));
+    let jars = tools::installed(tools::peer_root().join("zk39"));
     let words = [
         "java",
         "-Xmx256m",

@@ -93,6 +93,12 @@ fn one_of_ours_and_two_apache_members_get_sasl_without_a_stop() {
     introduce("sasl-two-39", &[A39, A39, OURS], false);
 }
 
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn a_mixed_ensemble_gets_sasl_inside_tls_without_a_stop() {
+    introduce("sasl-tls-39", &[A39, A39, OURS], true);
+}
+
 /// Goal: a server with another password is no member, and both logs have the reason, but not several times a
 /// second. It comes in when the right one is in the file, without another start, and connections that are
 /// silent do not delay it.

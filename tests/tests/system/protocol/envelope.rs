@@ -143,15 +143,16 @@ fn trailing_bytes_are_ignored() {
 }
 
 /// C10, a difference on purpose: what only a server may ask of itself is refused like an unknown
-/// operation. An Apache server lets any client delete any empty znode this way.
+/// operation. ZooKeeper closes the connection without a reply.
 #[test]
 fn a_client_cannot_ask_what_only_a_server_may() {
     let server = fixture::server();
     if server.kind().is_apache() {
         let mut conn = Conn::open(server.address());
         conn.create("/victim", 0);
-        assert_eq!(conn.code(Op::DELETE_CONTAINER, &record::path("/victim")), Code::OK);
-        return assert_eq!(conn.children("/"), ["zookeeper"]);
+        conn.send(Op::DELETE_CONTAINER, &record::path("/victim"));
+        assert!(conn.receive_or_end().is_none());
+        return assert_eq!(Conn::open(server.address()).children("/"), ["victim", "zookeeper"]);
     }
     let mut owner = Conn::open(server.address());
     owner.create("/victim", 0);

@@ -24,7 +24,7 @@ fn with_users(options: Options) -> Options {
 
 fn with_jaas(options: Options, text: &str) -> Options {
     let options = options.file("jaas.conf", text.as_bytes().to_vec()).line(PROVIDER);
-    options.property("java.security.auth.login.config", "data/jaas.conf")
+    options.allow_digest_md5().property("java.security.auth.login.config", "data/jaas.conf")
 }
 
 /// A response of a client. Its hash fits these fields.
