@@ -146,3 +146,18 @@ fn the_audit_log_is_off_by_default() {
     server.terminate();
     assert_eq!(lines(&server, session), [""; 0]);
 }
+
+/// Goal: control characters in a user name or a path add neither a field nor a line.
+#[test]
+fn a_client_cannot_forge_audit_fields() {
+    let server = fixture::server_with(audited);
+    let mut conn = Conn::open(server.address());
+    conn.ok(Op::AUTH, &record::auth("digest", b"ann\tip=forged:pw"));
+    conn.call(Op::DELETE, &record::path_int("/a\tresult=success\nb", -1));
+    let line = wait::value("the line of the delete", || {
+        let found = lines(&server, conn.session.session_id);
+        found.into_iter().find(|line| line.contains("operation=delete"))
+    });
+    assert!(line.contains("annip=forged"), "{line}");
+    assert!(line.ends_with("\tznode=/aresult=successb\tresult=failure"), "{line}");
+}
