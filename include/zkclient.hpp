@@ -23,6 +23,9 @@
  * Errors of blocking calls are exceptions (zkc::Error). Completions and watchers run on the same
  * thread as those of the C API, and must not throw. A Client may be used by any thread; it is
  * closed when the last copy is gone, or by close(). zkclient.h documents each call in full.
+ *
+ * A result is [[nodiscard]] if destroying it undoes the call. For example, a lock is held only for
+ * as long as you keep the result of lock() in a variable.
  */
 #ifndef ZKCLIENT_HPP
 #define ZKCLIENT_HPP
@@ -47,6 +50,7 @@ class Client {
   /* The same for a list: Client({"zk1:2181", "zk2:2181"}). */
   explicit Client(std::initializer_list<std::string> servers) : Client(options_for(servers)) {}
   /* Opens a session without waiting for a server: calls may be made at once. */
+  [[nodiscard]]
   static Client open(const Options &options) { return Client(options, false); }
 
   /* The C handle. */
@@ -305,23 +309,28 @@ class Client {
   /* ---- Recipes. They block, and return nothing (or false) when `wait` is over. ---- */
 
   /* Waits for a lock, first come first served. */
+  [[nodiscard]]
   std::optional<Held> lock(const std::string &path, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_lock, path.c_str(), detail::wait_ms(wait));
   }
   /* Waits for the shared side of a read-write lock. */
+  [[nodiscard]]
   std::optional<Held> read_lock(const std::string &path, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_read_lock, path.c_str(), detail::wait_ms(wait));
   }
   /* Waits for the exclusive side of a read-write lock. */
+  [[nodiscard]]
   std::optional<Held> write_lock(const std::string &path, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_write_lock, path.c_str(), detail::wait_ms(wait));
   }
   /* Waits for one of `permits` permits; all users of a path must give the same number. */
+  [[nodiscard]]
   std::optional<Held> semaphore(const std::string &path, std::uint32_t permits,
                                 Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_semaphore, path.c_str(), permits, detail::wait_ms(wait));
   }
   /* Becomes a candidate under a name, and waits until it leads. */
+  [[nodiscard]]
   std::optional<Held> elect(const std::string &path, std::string_view name, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_elect, path.c_str(), detail::bytes(name), name.size(),
                                     detail::wait_ms(wait));
@@ -346,6 +355,7 @@ class Client {
     return detail::take(code, raw).text();
   }
   /* Claims the first unclaimed item. Delivery is at least once. */
+  [[nodiscard]]
   std::optional<Claim> queue_claim(const std::string &path, Wait wait = forever) {
     return obtain<Claim, zkc_claim_t>(zkc_queue_claim, path.c_str(), detail::wait_ms(wait));
   }
@@ -373,6 +383,7 @@ class Client {
   }
 
   /* Opens a cache of a subtree, which need not exist yet. Cache::wait_ready waits for it. */
+  [[nodiscard]]
   Cache cache(const std::string &path, Cache::Listener listener = {}) {
     const zkc_cache_fn told = [](std::int32_t kind, const char *of, void *data) {
       if (auto &callback = *static_cast<Cache::Listener *>(data)) callback(kind, of);

@@ -115,7 +115,7 @@ static void refused(zkc::Client &client, const std::string &path, std::int32_t c
         client.async_watch(path, ZKC_WATCH_RECURSIVE, std::move(watcher)).get();
       },
       [&](zkc::Watcher watcher) {
-        client.cache(path, [kept = std::move(watcher)](std::int32_t, const std::string &) {});
+        (void)client.cache(path, [kept = std::move(watcher)](std::int32_t, const std::string &) {});
       },
   };
   for (const auto &call : watching) {
@@ -124,15 +124,15 @@ static void refused(zkc::Client &client, const std::string &path, std::int32_t c
     CHECK(watched.seen.expired());
   }
   const Calls recipes = {
-      [&] { client.lock(path); },
-      [&] { client.read_lock(path); },
-      [&] { client.write_lock(path); },
-      [&] { client.semaphore(path, 2); },
-      [&] { client.elect(path, "me"); },
+      [&] { (void)client.lock(path); },
+      [&] { (void)client.read_lock(path); },
+      [&] { (void)client.write_lock(path); },
+      [&] { (void)client.semaphore(path, 2); },
+      [&] { (void)client.elect(path, "me"); },
       [&] { client.leader(path); },
       [&] { client.queue_put(path, "x"); },
       [&] { client.queue_take(path); },
-      [&] { client.queue_claim(path); },
+      [&] { (void)client.queue_claim(path); },
       [&] { client.counter_add(path, 1); },
       [&] { client.barrier_set(path); },
       [&] { client.barrier_remove(path); },
@@ -262,7 +262,7 @@ static void watches_and_caches(zkc::Client &client) {
 static void recipes(zkc::Client &client, zkc::Client &other) {
   const auto one = client.read_lock("/rw"), two = other.read_lock("/rw", zkc::no_wait);
   CHECK(one && two && !other.write_lock("/rw", 1ms) && other.read_lock("/rw", -1ms));
-  all_fail({[&] { other.lock("/rw", -2ms); }}, ZKC_BAD_ARGUMENTS, "wait_ms");
+  all_fail({[&] { (void)other.lock("/rw", -2ms); }}, ZKC_BAD_ARGUMENTS, "wait_ms");
   CHECK(!client.leader("/vote"));
   const auto leads = client.elect("/vote", "ann");
   CHECK(other.leader("/vote")->name == "ann" && other.leader("/vote")->term == leads->token());

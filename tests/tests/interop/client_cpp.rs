@@ -27,6 +27,46 @@ fn the_layer_wraps_every_function_of_c() {
     assert_eq!(missing, ["zkc_result_count"], "a vector has its own size; all else is wrapped");
 }
 
+/// Goal: the compiler warns about a discarded result exactly where discarding it undoes the call.
+/// Method: each call has a line of its own, and the warnings are matched by line number.
+#[test]
+fn discarding_a_result_warns_only_if_that_undoes_the_call() {
+    let undone = [
+        "client.lock(path)",
+        "client.read_lock(path)",
+        "client.write_lock(path)",
+        "client.semaphore(path, 2)",
+        "client.elect(path, path)",
+        "client.queue_claim(path)",
+        "client.cache(path)",
+        "zkc::Client::open({})",
+    ];
+    let lasting = [
+        "client.create(path)",
+        "client.async_create(path)",
+        "client.exists(path)",
+        "client.multi({})",
+        "client.queue_take(path)",
+        "client.counter_add(path, 1)",
+        "client.barrier_wait(path)",
+        "client.double_barrier(path, 2)",
+    ];
+    let calls = [undone, lasting].concat();
+    let scratch = Scratch::new("client-cpp");
+    let source = scratch.path().join("calls.cpp");
+    let head = "#include <zkclient.hpp>\nvoid work(zkc::Client &client, const char *path) {";
+    std::fs::write(&source, format!("{head}\n{};\n}}\n", calls.join(";\n"))).unwrap();
+    let mut compiler = Command::new(tool("c++"));
+    compiler.args(["-std=c++17", "-fsyntax-only", "-I"]).arg(root().join("include"));
+    let output = compiler.arg(source).output().unwrap();
+    let warnings = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{warnings}");
+    for (line, call) in (3..).zip(calls) {
+        let has_warning = warnings.contains(&format!("calls.cpp:{line}:"));
+        assert_eq!(has_warning, undone.contains(&call), "{call}: {warnings}");
+    }
+}
+
 /// Builds a program of `tests/clients/c` with the sanitizers.
 fn build(scratch: &Scratch, name: &str) -> PathBuf {
     let (compiler, prefix) = (tool("c++"), c_library("capi"));

@@ -55,6 +55,7 @@ type Listener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 /// assert_eq!(*config.get("/config/color").unwrap().data.unwrap(), *b"blue");
 /// # Ok::<(), zkclient::Error>(())
 /// ```
+#[must_use = "the cache is closed when this value is dropped"]
 pub struct Cache {
     shared: Arc<Shared>,
     watcher: Watcher,

@@ -35,6 +35,7 @@ pub struct Election {
 
 /// A candidate that has won.
 #[derive(Debug)]
+#[must_use = "the leader resigns when this value is dropped"]
 pub struct Leader(Held);
 
 impl Election {

@@ -38,6 +38,7 @@ pub enum Holding {
 /// Something that was acquired: released by `release`, by being dropped, by the end of the session
 /// and by the death of the process.
 #[derive(Debug)]
+#[must_use = "the lock or permit is released when this value is dropped"]
 pub struct Held {
     client: Client,
     node: Option<OwnNode>,
@@ -228,6 +229,9 @@ impl Lock {
 
     /// Waits for the lock for at most `wait`: `None` means no limit, and zero takes the lock only
     /// if it is free. Returns `None` on timeout. Must not be called in a callback.
+    ///
+    /// Keep the result in a variable. `lock.acquire(FOREVER)?;` releases the lock immediately, and
+    /// the compiler does not warn about a discarded `Option`.
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         self.acquire_as(b"", wait)
     }

@@ -231,6 +231,7 @@ impl Queue {
 
 /// An item that was claimed. Dropped without `done`, it goes back to the queue.
 #[derive(Debug)]
+#[must_use = "the item returns to the queue when this value is dropped"]
 pub struct Claimed {
     client: Client,
     entry: String,
