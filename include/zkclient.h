@@ -603,6 +603,10 @@ typedef struct zkc_op_t {
   int64_t ttl_ms;
 } zkc_op_t;
 
+// Callback for the new state of a lock: `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. Runs on the same
+// thread as watchers.
+typedef void (*zkc_held_fn)(int32_t state, void *user_data);
+
 // Callback for a change in a cache: `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with a path, or
 // `ZKC_EVENT_SESSION` with "" when the whole subtree was read. Runs on the same thread as
 // watchers.
@@ -1005,6 +1009,21 @@ int64_t zkc_held_token(const struct zkc_held_t *held);
 
 // `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`; `ZKC_LOST` for NULL.
 int32_t zkc_held_state(const struct zkc_held_t *held);
+
+// Calls `callback` when the state of a lock, permit or leadership changes.
+//
+// Stop exclusive work at `ZKC_SUSPECT`: a client that cannot reach a server does not learn that
+// its session has expired. `ZKC_LOST` is final. If the lock is already suspect or lost, the
+// callback gets that state first. `zkc_release` does not trigger the callback.
+//
+// The callback replaces any previous one, and may be NULL. Outside a callback, this function and
+// `zkc_release` wait for a running callback to return, so do not hold a mutex that it needs.
+// `drop` frees `user_data` when the callback is replaced, the lock is released, or this call
+// fails. Returns `ZKC_CLOSING` if the client is closed, and `ZKC_BAD_ARGUMENTS` if `held` is NULL.
+int32_t zkc_held_on_change(const struct zkc_held_t *held,
+                           zkc_held_fn callback,
+                           void *user_data,
+                           zkc_drop_fn drop);
 
 // Releases and frees `held`, whatever code it returns. After an error the lock may be held until
 // the session ends. `ZKC_BAD_ARGUMENTS` for NULL.

@@ -12,11 +12,24 @@ namespace zkc {
 /* A lock, a permit or the leadership: released when it goes out of scope. */
 class Held {
  public:
+  /* Gets the new state. It runs on the thread of the watchers and must not block or throw. */
+  using Listener = std::function<void(std::int32_t state)>;
+
   explicit Held(zkc_held_t *held) : held_(held) {}
   /* The fencing token: larger for every later holder. */
   std::int64_t token() const { return zkc_held_token(held_.get()); }
   /* ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
   std::int32_t state() const { return zkc_held_state(held_.get()); }
+  /* Calls `listener` when state() changes, in place of any previous listener. Stop exclusive work
+   * at ZKC_SUSPECT. Outside a callback, this function, release() and the destructor wait for a
+   * running listener to return. See zkc_held_on_change for details. */
+  void on_change(Listener listener) const {
+    const zkc_held_fn forward = [](std::int32_t new_state, void *data) {
+      if (auto &callback = *static_cast<Listener *>(data)) callback(new_state);
+    };
+    detail::must(zkc_held_on_change(held_.get(), forward, new Listener(std::move(listener)),
+                                    detail::drop<Listener>));
+  }
   /* Releases it; throws if that fails. */
   void release() { detail::must(zkc_release(held_.release())); }
 

@@ -1,7 +1,7 @@
 //! The recipes: locks, elections, queues, counters, barriers and caches.
 //!
-//! Everything here blocks, and is refused in a callback. `wait_ms` is how long to wait, in ms: -1
-//! for no limit, 0 for not at all. `ZKC_NOTHING` means a timeout.
+//! Calls that block are refused in a callback. `wait_ms` is how long to wait, in ms: -1 for
+//! no limit, 0 for not at all. `ZKC_NOTHING` means a timeout.
 
 use std::ffi::{c_char, c_void};
 use std::time::Duration;
@@ -45,6 +45,10 @@ pub struct zkc_cache_t(Cache);
 
 /// A participant of a double barrier. Freed with `zkc_double_barrier_free`.
 pub struct zkc_double_barrier_t(DoubleBarrier);
+
+/// Callback for the new state of a lock: `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. Runs on the same
+/// thread as watchers.
+pub type zkc_held_fn = Option<unsafe extern "C" fn(state: i32, user_data: *mut c_void)>;
 
 /// Callback for a change in a cache: `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with a path, or
 /// `ZKC_EVENT_SESSION` with "" when the whole subtree was read. Runs on the same thread as
@@ -227,11 +231,49 @@ pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
             Some(zkc_held_t(Kept::Lock(held))) => held.holding(),
             Some(zkc_held_t(Kept::Leader(leader))) => leader.holding(),
         };
-        match holding {
-            Holding::Held => ZKC_HELD,
-            Holding::Suspect => ZKC_SUSPECT,
-            Holding::Lost => ZKC_LOST,
-        }
+        state_of(holding)
+    })
+}
+
+fn state_of(holding: Holding) -> i32 {
+    match holding {
+        Holding::Held => ZKC_HELD,
+        Holding::Suspect => ZKC_SUSPECT,
+        Holding::Lost => ZKC_LOST,
+    }
+}
+
+/// Calls `callback` when the state of a lock, permit or leadership changes.
+///
+/// Stop exclusive work at `ZKC_SUSPECT`: a client that cannot reach a server does not learn that
+/// its session has expired. `ZKC_LOST` is final. If the lock is already suspect or lost, the
+/// callback gets that state first. `zkc_release` does not trigger the callback.
+///
+/// The callback replaces any previous one, and may be NULL. Outside a callback, this function and
+/// `zkc_release` wait for a running callback to return, so do not hold a mutex that it needs.
+/// `drop` frees `user_data` when the callback is replaced, the lock is released, or this call
+/// fails. Returns `ZKC_CLOSING` if the client is closed, and `ZKC_BAD_ARGUMENTS` if `held` is NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_held_on_change(
+    held: *const zkc_held_t,
+    callback: zkc_held_fn,
+    user_data: *mut c_void,
+    drop: zkc_drop_fn,
+) -> i32 {
+    border(|| {
+        let data = UserData::new(user_data, drop);
+        let listener = move |holding: Holding| {
+            let Some(callback) = callback else { return };
+            // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
+            unsafe { callback(state_of(holding), data.get()) };
+        };
+        // SAFETY: NULL, or the caller's own that was not released.
+        let registered = match unsafe { held.as_ref() } {
+            None => Err(Error::argument("held", "NULL")),
+            Some(zkc_held_t(Kept::Lock(held))) => held.on_change(listener),
+            Some(zkc_held_t(Kept::Leader(leader))) => leader.on_change(listener),
+        };
+        registered.map_or_else(|error| fail(&error), |()| ZKC_OK)
     })
 }
 

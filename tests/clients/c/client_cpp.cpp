@@ -170,6 +170,7 @@ static void closed(zkc::Client &client) {
       [&] { client.reconfig({}); },
       [&] { client.async_reconfig({}).get(); },
       [&] { claim->done(); },
+      [&] { held->on_change([](std::int32_t) {}); },
       [&] { held->release(); },
       [&] { barrier->leave(); },
   };
@@ -355,6 +356,21 @@ static void holding(zkc::Client &client, zkc::Client &other) {
   }
 }
 
+// A holder is called back when its znode is deleted, and each listener is freed.
+static void losing(zkc::Client &other, const std::string &path, std::optional<zkc::Held> held) {
+  auto state = std::make_shared<std::promise<std::int32_t>>();
+  auto reported = state->get_future();
+  held->on_change([state](std::int32_t) { CHECK(false); });
+  held->on_change(nullptr);
+  CHECK(state.use_count() == 1);
+  held->on_change([state](std::int32_t now) { state->set_value(now); });
+  other.remove(path + "/" + other.children(path).at(0));
+  CHECK(reported.wait_for(60s) == std::future_status::ready && reported.get() == ZKC_LOST);
+  held->release();
+  CHECK(failure([&] { held->on_change([state](std::int32_t) {}); }).code() == ZKC_BAD_ARGUMENTS);
+  CHECK(state.use_count() == 1);
+}
+
 static int dropped = 0;
 
 // A C program that passes NULL for the handle's address still gets its data dropped.
@@ -379,6 +395,9 @@ int main(int argc, char **argv) {
   CHECK(client.async_get("/there").get().data == "x");
   CHECK(failure([&] { client.async_get("/not-there").get(); }).code() == ZKC_NO_NODE);
   holding(client, other);
+  losing(other, "/lost-lock", client.lock("/lost-lock"));
+  losing(other, "/lost-permit", client.semaphore("/lost-permit", 2));
+  losing(other, "/lost-election", client.elect("/lost-election", "me"));
   znodes(client);
   permissions(client, other);
   several(client);

@@ -190,9 +190,12 @@ impl Kind for ClientKind {
                     self.set_state(State::Closed);
                     let waits = matches!(done, Some(Done::Wait(_)));
                     let idle = self.lane.as_ref().is_none_or(|lane| lane.is_idle());
-                    match waits && idle && batch.is_empty() {
-                        true => self.run(bytes, outcome),
-                        false => batch.push(outcome),
+                    // Observers call the program's listeners, which must run on the lane.
+                    let is_observed = !locked(&self.observers).is_empty();
+                    if waits && idle && batch.is_empty() && !is_observed {
+                        self.run(bytes, outcome);
+                    } else {
+                        batch.push(outcome);
                     }
                 }
                 outcome => {

@@ -428,6 +428,16 @@ impl Client {
         locked(&self.shared.handle.kind.observers).remove(observer);
     }
 
+    /// Runs `callback` after the callbacks of this client that are already queued.
+    pub(crate) fn queue_callback(&self, callback: impl FnOnce() + Send + 'static) {
+        let Some(lane) = &self.shared.handle.kind.lane else { return dispatch::inline(callback) };
+        let handle = Arc::clone(&self.shared.handle);
+        lane.push(Box::new(move || {
+            callback();
+            handle.flush();
+        }));
+    }
+
     /// Whether an expired session is replaced by a new one.
     pub(crate) fn recreates(&self) -> bool {
         self.shared.handle.kind.recreates

@@ -5,7 +5,8 @@ use std::time::Duration;
 use zk_wire::Code;
 
 use super::contender::line;
-use super::lock::{Held, Holding, Lock};
+use super::holding::Holding;
+use super::lock::{Held, Lock};
 use super::waiting::Deadline;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
@@ -88,6 +89,11 @@ impl Leader {
     /// Whether it still leads.
     pub fn holding(&self) -> Holding {
         self.0.holding()
+    }
+
+    /// Calls `listener` when [`Leader::holding`] changes. See [`Held::on_change`] for the rules.
+    pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
+        self.0.on_change(listener)
     }
 
     /// Resigns, and waits for the server's confirmation.

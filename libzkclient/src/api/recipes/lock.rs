@@ -1,16 +1,15 @@
 //! Locks, read-write locks and semaphores, all first come, first served.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use zk_wire::Code;
 
 use super::contender::{Contender, OwnNode, in_order, line};
-use super::waiting::{Deadline, Waiter, is_lost};
-use crate::api::client::{Client, Watcher};
+use super::holding::{HoldMonitor, Holding};
+use super::waiting::{Deadline, Waiter};
+use crate::api::client::Client;
 use crate::error::{Error, Result};
-use crate::state::{State, WatchEvent};
 
 /// What a contender waits for.
 enum Blocker {
@@ -22,19 +21,6 @@ enum Blocker {
     AnyEarlier,
 }
 
-/// Whether something that was acquired is still held.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holding {
-    /// Held, as far as the client can know. The server's view may differ within the session
-    /// timeout; only a fencing token is safe.
-    Held,
-    /// The connection is lost. The lock is held until the session expires, which the client will
-    /// not notice. Stop any work that must be exclusive.
-    Suspect,
-    /// Lost: the session has expired, or another client has deleted the znode.
-    Lost,
-}
-
 /// Something that was acquired: released by `release`, by being dropped, by the end of the session
 /// and by the death of the process.
 #[derive(Debug)]
@@ -43,23 +29,13 @@ pub struct Held {
     client: Client,
     node: Option<OwnNode>,
     token: i64,
-    session: i64,
-    gone: Arc<AtomicBool>,
+    monitor: Arc<HoldMonitor>,
 }
 
 impl Held {
-    fn new(client: &Client, node: OwnNode) -> Result<Held> {
-        let gone = Arc::new(AtomicBool::new(false));
-        let (token, session) = (node.token, node.session);
-        let held = Held { client: client.clone(), token, session, gone, node: Some(node) };
-        held.watch();
-        Ok(held)
-    }
-
-    /// Watches for the deletion of the znode; a change of its data only renews the watch.
-    fn watch(&self) {
-        let Some(node) = &self.node else { return };
-        watch_own(self.client.clone(), node.path.clone(), self.gone.clone());
+    fn new(client: &Client, node: OwnNode) -> Held {
+        let monitor = HoldMonitor::start(client, &node);
+        Held { client: client.clone(), token: node.token, monitor, node: Some(node) }
     }
 
     /// The fencing token: the czxid of the znode, which is larger for every later holder of any
@@ -75,18 +51,28 @@ impl Held {
 
     /// Whether it is still held.
     pub fn holding(&self) -> Holding {
-        let state = self.client.state();
-        let other = self.client.identity().id != self.session;
-        match state {
-            _ if self.gone.load(Ordering::Acquire) || other || state.is_final() => Holding::Lost,
-            State::Connected => Holding::Held,
-            _ => Holding::Suspect,
-        }
+        self.monitor.holding()
+    }
+
+    /// Calls `listener` with the new state when [`Held::holding`] changes.
+    ///
+    /// Stop exclusive work at [`Holding::Suspect`]: a client that cannot reach a server does not
+    /// learn that its session has expired. [`Holding::Lost`] is final. If the lock is already
+    /// suspect or lost, the listener gets that state first. Releasing the lock is not reported.
+    ///
+    /// The listener replaces any previous one. It runs on the library's callback thread and must
+    /// not block. Outside a callback, replacing the listener and releasing or dropping the lock
+    /// wait for a running listener to return, so do not hold a mutex that the listener needs.
+    ///
+    /// Fails with [`Error::Closing`] if the client is closed, and [`Error::Forked`] after a fork.
+    pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
+        Arc::clone(&self.monitor).listen(Arc::new(listener))
     }
 
     /// Releases it and waits for the confirmation. After an error it may be held until the session
     /// ends.
     pub fn release(mut self) -> Result<()> {
+        self.monitor.stop_listening();
         match self.node.take() {
             Some(node) => node.leave(&self.client),
             None => Ok(()),
@@ -94,29 +80,10 @@ impl Held {
     }
 }
 
-fn watch_own(client: Client, path: String, gone: Arc<AtomicBool>) {
-    let (again, node, deleted) = (client.clone(), path.clone(), gone.clone());
-    let watcher = Watcher::new(move |event| match event {
-        WatchEvent::Node { kind, .. } if *kind == zk_wire::watch::event::DELETED => {
-            deleted.store(true, Ordering::Release);
-        }
-        WatchEvent::Node { .. } => watch_own(again.clone(), node.clone(), deleted.clone()),
-        WatchEvent::Session(_) => {}
-    });
-    let (again, node) = (client.clone(), path.clone());
-    // Unlike exists, this leaves no watch if the znode is gone.
-    let call = crate::api::calls::get(&path, true);
-    // This fails only if the session has ended, which `holding` detects.
-    let _ = client.start_with(call, Some(watcher), 0, move |found| match found {
-        Err(Error::Server(Code::NO_NODE)) => gone.store(true, Ordering::Release),
-        Err(error) if is_lost(&error) => watch_own(again, node, gone),
-        _ => {}
-    });
-}
-
 impl Drop for Held {
     fn drop(&mut self) {
         if let Some(node) = self.node.take() {
+            self.monitor.stop_listening();
             node.leave_later(&self.client);
         }
     }
@@ -141,7 +108,7 @@ fn acquire_in_line(
         }
     };
     match turn {
-        Ok(true) => Held::new(client, node).map(Some),
+        Ok(true) => Ok(Some(Held::new(client, node))),
         Ok(false) => {
             node.leave(client)?;
             Ok(None)

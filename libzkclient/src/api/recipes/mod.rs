@@ -9,6 +9,7 @@
 
 mod waiting;
 mod contender;
+mod holding;
 mod lock;
 mod election;
 mod queue;
@@ -22,7 +23,8 @@ pub use barrier::{Barrier, DoubleBarrier};
 pub use cache::{Cache, CacheEvent, Cached};
 pub use counter::Counter;
 pub use election::{Election, Leader};
-pub use lock::{Held, Holding, Lock, RwLock, Semaphore};
+pub use holding::Holding;
+pub use lock::{Held, Lock, RwLock, Semaphore};
 pub use queue::{Claimed, Queue};
 
 /// As a `wait` argument: no time limit.

@@ -2,7 +2,7 @@
 //! them when a holder dies or the server goes away.
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
 use zk_tests::fixture::{self, Conn};
@@ -115,6 +115,83 @@ fn a_lock_outlives_a_restart_of_the_server() {
     assert_eq!(client.exists(held.path(), false).unwrap().czxid, token);
     held.release().unwrap();
     assert_eq!(client.children("/l", false).unwrap().len(), 0);
+}
+
+/// Returns a listener, and the states that it is called with.
+fn state_recorder() -> (impl Fn(Holding) + Send + Sync + 'static, Receiver<Holding>) {
+    let (sender, states) = channel();
+    let listener = move |holding: Holding| {
+        assert_eq!(std::thread::current().name(), Some("zkc-callbacks"));
+        // The test may have ended.
+        let _ = sender.send(holding);
+    };
+    (listener, states)
+}
+
+#[test]
+fn a_listener_follows_the_connection_and_the_znode() {
+    let mut server = fixture::server();
+    let client = connect(&server);
+    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let (listener, states) = state_recorder();
+    held.on_change(listener).unwrap();
+    server.kill();
+    assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Suspect));
+    server.restart();
+    assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Held));
+    client.set(held.path(), Some(b"x"), -1).unwrap();
+    client.delete(held.path(), -1).unwrap();
+    assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Lost));
+
+    let (late_listener, late_states) = state_recorder();
+    held.on_change(late_listener).unwrap();
+    assert_eq!(states.try_recv(), Err(TryRecvError::Disconnected));
+    assert_eq!(late_states.recv_timeout(DEADLINE), Ok(Holding::Lost));
+    client.close().unwrap();
+    assert_eq!(late_states.try_recv(), Err(TryRecvError::Empty), "a loss is reported once");
+}
+
+#[test]
+fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
+    let server = fixture::server();
+    let client = recreating(&server);
+    let lead = || {
+        let leader = Election::new(&client, "/e").campaign(b"me", WAIT).unwrap().unwrap();
+        let (listener, states) = state_recorder();
+        leader.on_change(listener).unwrap();
+        (leader, states)
+    };
+    let (leader, states) = lead();
+    leader.resign().unwrap();
+    assert_eq!(states.try_recv(), Err(TryRecvError::Disconnected));
+
+    let (_expired, states) = lead();
+    expire(&server, &client);
+    while states.recv_timeout(DEADLINE).unwrap() != Holding::Lost {}
+
+    let (leader, states) = lead();
+    client.close().unwrap();
+    assert_eq!(states.try_iter().last(), Some(Holding::Lost));
+    assert_eq!(leader.on_change(|_| ()), Err(Error::Closing));
+}
+
+#[test]
+fn a_listener_may_drop_its_own_lock() {
+    let server = fixture::server();
+    let client = connect(&server);
+    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let path = held.path().to_owned();
+    let slot = std::sync::Arc::new(std::sync::Mutex::new(None));
+    let listeners_slot = slot.clone();
+    let (record, states) = state_recorder();
+    let listener = move |holding: Holding| {
+        *listeners_slot.lock().unwrap() = None;
+        record(holding);
+    };
+    held.on_change(listener).unwrap();
+    *slot.lock().unwrap() = Some(held);
+    client.delete(&path, -1).unwrap();
+    assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Lost));
 }
 
 #[test]

@@ -1,0 +1,165 @@
+//! Tracks whether a lock is still held, and reports changes to the holder's listener.
+//!
+//! The listener runs as a callback of the client. It never gets the same state twice in a row, and
+//! it may release the lock or replace itself.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use zk_wire::Code;
+use zk_wire::watch::event::DELETED;
+
+use super::contender::OwnNode;
+use super::waiting::is_lost;
+use crate::api::calls;
+use crate::api::client::{Client, Watcher};
+use crate::error::{Error, Result};
+use crate::runtime::dispatch;
+use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::state::{State, WatchEvent};
+
+/// Whether something that was acquired is still held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Holding {
+    /// Held, as far as the client can know. The server's view may differ within the session
+    /// timeout; only a fencing token is safe.
+    Held,
+    /// The connection is lost. The lock is held until the session expires, which the client will
+    /// not notice. Stop any work that must be exclusive.
+    Suspect,
+    /// Lost: the session has expired, or another client has deleted the znode.
+    Lost,
+}
+
+type HoldListener = Arc<dyn Fn(Holding) + Send + Sync>;
+
+/// Follows the znode and the session of one holder.
+pub(super) struct HoldMonitor {
+    client: Client,
+    path: String,
+    session: i64,
+    is_deleted: AtomicBool,
+    /// Never locked while a listener runs or is dropped.
+    subscription: Mutex<Option<HoldSubscription>>,
+    /// Locked while the listener runs, so that other threads can wait for it to return. It guards
+    /// no data, so poisoning by a listener that panics is harmless.
+    running: Mutex<()>,
+}
+
+struct HoldSubscription {
+    listener: HoldListener,
+    /// Receives the state changes of the session.
+    observer: Watcher,
+    /// The last state that the listener knows about.
+    reported: Holding,
+}
+
+impl HoldMonitor {
+    pub(super) fn start(client: &Client, node: &OwnNode) -> Arc<HoldMonitor> {
+        let monitor = Arc::new(HoldMonitor {
+            client: client.clone(),
+            path: node.path.clone(),
+            session: node.session,
+            is_deleted: AtomicBool::new(false),
+            subscription: Mutex::new(None),
+            running: Mutex::new(()),
+        });
+        monitor.watch_znode();
+        monitor
+    }
+
+    pub(super) fn holding(&self) -> Holding {
+        let state = self.client.state();
+        let has_session_ended = state.is_final() || self.client.identity().id != self.session;
+        if has_session_ended || self.is_deleted.load(Ordering::Acquire) {
+            Holding::Lost
+        } else if state == State::Connected {
+            Holding::Held
+        } else {
+            Holding::Suspect
+        }
+    }
+
+    /// Replaces the listener. This takes its own reference to the monitor, because the listener may
+    /// free the holder before this function returns.
+    pub(super) fn listen(self: Arc<Self>, listener: HoldListener) -> Result<()> {
+        self.client.same_process()?;
+        if self.client.state() == State::Closed {
+            return Err(Error::Closing);
+        }
+        let monitor = Arc::clone(&self);
+        let observer = Watcher::new(move |_| monitor.report());
+        self.client.observe(observer.clone());
+        self.replace(Some(HoldSubscription { listener, observer, reported: Holding::Held }));
+        // The state may have changed before there was a listener.
+        let monitor = Arc::clone(&self);
+        self.client.queue_callback(move || monitor.report());
+        Ok(())
+    }
+
+    /// Removes the listener. Outside a callback, this waits for a running listener to return.
+    pub(super) fn stop_listening(&self) {
+        // After a fork, the mutexes may belong to a thread that no longer exists.
+        if self.client.same_process().is_ok() {
+            self.replace(None);
+        }
+    }
+
+    fn replace(&self, subscription: Option<HoldSubscription>) {
+        let previous = std::mem::replace(&mut *self.subscription(), subscription);
+        if let Some(previous) = &previous {
+            self.client.unobserve(&previous.observer);
+        }
+        if !dispatch::in_callback() {
+            drop(self.running.lock());
+        }
+    }
+
+    /// Calls the listener if the state has changed since its last call.
+    fn report(&self) {
+        let _running = self.running.lock();
+        let holding = self.holding();
+        let listener = match &mut *self.subscription() {
+            Some(subscription) if subscription.reported != holding => {
+                subscription.reported = holding;
+                Arc::clone(&subscription.listener)
+            }
+            _ => return,
+        };
+        listener(holding);
+    }
+
+    /// Watches for the deletion of the znode. A change of its data only renews the watch.
+    fn watch_znode(self: &Arc<Self>) {
+        let monitor = Arc::clone(self);
+        let watcher = Watcher::new(move |event| match event {
+            WatchEvent::Node { kind: DELETED, .. } => monitor.on_deleted(),
+            WatchEvent::Node { .. } => monitor.watch_znode(),
+            WatchEvent::Session(_) => {}
+        });
+        let monitor = Arc::clone(self);
+        // Unlike exists, this leaves no watch if the znode is gone.
+        let call = calls::get(&self.path, true);
+        // This fails only if the session has ended, which `holding` detects.
+        let _ = self.client.start_with(call, Some(watcher), 0, move |found| match found {
+            Err(Error::Server(Code::NO_NODE)) => monitor.on_deleted(),
+            Err(error) if is_lost(&error) => monitor.watch_znode(),
+            _ => {}
+        });
+    }
+
+    fn on_deleted(&self) {
+        self.is_deleted.store(true, Ordering::Release);
+        self.report();
+    }
+
+    fn subscription(&self) -> MutexGuard<'_, Option<HoldSubscription>> {
+        self.subscription.lock().expect("no listener runs while the subscription is locked")
+    }
+}
+
+impl std::fmt::Debug for HoldMonitor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "HoldMonitor({:?})", self.holding())
+    }
+}
