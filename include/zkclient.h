@@ -916,7 +916,7 @@ int32_t zkc_add_auth(struct zkc_client_t *client,
 
 // Does all operations or none. The code is that of the operation that failed; each has a result of
 // its own (`zkc_result_item`): `ZKC_OK` before the one that failed, `ZKC_RUNTIME_INCONSISTENCY`
-// after it.
+// after it. The error message names the index, type and path of the operation that failed.
 int32_t zkc_multi(struct zkc_client_t *client,
                   const struct zkc_op_t *ops,
                   size_t count,

@@ -124,9 +124,11 @@ struct Result {
 /* A multi that the server has refused; none of its operations was executed. */
 class MultiError : public Error {
  public:
-  MultiError(std::int32_t code, std::size_t index)
+  MultiError(std::int32_t code, std::size_t index) : MultiError(code, index, zkc_strerror(code)) {}
+  /* `reason` is the message of the operation that failed, which names its type and path. */
+  MultiError(std::int32_t code, std::size_t index, const std::string &reason)
       : Error(code, "the operation at index " + std::to_string(index) +
-                        " of the multi failed: " + zkc_strerror(code)),
+                        " of the multi failed: " + reason),
         index_(index) {}
   /* The position of the operation that failed, from 0. */
   std::size_t index() const noexcept { return index_; }
@@ -138,7 +140,7 @@ class MultiError : public Error {
 inline Result Result::checked() && {
   if (code == ZKC_OK) return std::move(*this);
   for (std::size_t i = 0; i < items.size(); ++i) {
-    if (items[i].code == code) throw MultiError(code, i);
+    if (items[i].code == code) throw MultiError(code, i, items[i].message);
   }
   throw Error(code, message, maybe_executed);
 }

@@ -122,7 +122,7 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
     how: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
     call: impl FnOnce(&Entry, bool) -> Result<Call<'a, R, E>>,
-    result: fn(R) -> zkc_result_t,
+    result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> i32 {
     border(|| {
         if !out.is_null() {
@@ -184,7 +184,7 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     how: &zkc_call_t,
     owned: Owned,
     call: Call<'_, R, E>,
-    result: fn(R) -> zkc_result_t,
+    result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> Result<Option<zkc_result_t>> {
     let client = &entry.client;
     let session = client.clone().downgrade();

@@ -2,9 +2,9 @@
 
 use std::ffi::{CString, c_char, c_void};
 
-use zk_wire::{Acl, Stat};
+use zk_wire::{Acl, Op, Stat};
 
-use super::codes::{ZKC_OK, zkc_strerror};
+use super::codes::{self, ZKC_OK, ZKC_RUNTIME_INCONSISTENCY, zkc_strerror};
 use super::failure::record;
 use super::types::zkc_stat_t;
 use crate::api::calls::Data;
@@ -40,7 +40,11 @@ fn c_string(text: impl Into<Vec<u8>>) -> CString {
 }
 
 impl zkc_result_t {
-    pub(super) fn of<R>(client: &WeakClient, result: Result<R>, fill: fn(R) -> Self) -> Self {
+    pub(super) fn of<R>(
+        client: &WeakClient,
+        result: Result<R>,
+        fill: impl FnOnce(R) -> Self,
+    ) -> Self {
         match result {
             Ok(value) => fill(value),
             Err(error) => zkc_result_t::described(&error, client.explain(&error)),
@@ -113,13 +117,29 @@ impl zkc_result_t {
         zkc_result_t { acl: acl.collect(), ..zkc_result_t::default() }
     }
 
-    /// A multi: the code is that of the first operation that failed.
-    pub(super) fn with_outcomes(list: Vec<Outcome>) -> zkc_result_t {
-        let items: Vec<_> = list.into_iter().map(zkc_result_t::with_outcome).collect();
-        let failed = items.iter().find(|item| {
-            item.code != ZKC_OK && item.code != super::codes::ZKC_RUNTIME_INCONSISTENCY
-        });
-        zkc_result_t { code: failed.map_or(ZKC_OK, |item| item.code), items, ..Default::default() }
+    /// A multi: the code and the message are those of the first operation that failed.
+    /// `operations` has the type and path of each operation in the request.
+    pub(super) fn with_outcomes(list: Vec<Outcome>, operations: &[(Op, String)]) -> zkc_result_t {
+        let mut multi = zkc_result_t::default();
+        for (index, outcome) in list.into_iter().enumerate() {
+            let mut item = zkc_result_t::with_outcome(outcome);
+            if item.code != ZKC_OK && item.code != ZKC_RUNTIME_INCONSISTENCY {
+                let mut reason = codes::text(item.code).to_string_lossy().into_owned();
+                // A faulty server may send more results than there were operations.
+                if let Some((op, path)) = operations.get(index) {
+                    reason = format!("{} {path}: {reason}", op.name().unwrap_or_default());
+                }
+                if multi.code == ZKC_OK {
+                    multi.code = item.code;
+                    multi.message = Some(c_string(format!(
+                        "the operation at index {index} of the multi failed: {reason}"
+                    )));
+                }
+                item.message = Some(c_string(reason));
+            }
+            multi.items.push(item);
+        }
+        multi
     }
 
     fn with_outcome(outcome: Outcome) -> zkc_result_t {

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_char, c_void};
 
-use zk_wire::Acl;
+use zk_wire::{Acl, Op};
 
 use super::border::{bytes, list, text};
 use super::call::{make, zkc_call_t};
@@ -10,7 +10,7 @@ use super::data::mode_of;
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::types::{acl_of, zkc_acl_t};
-use crate::api::multi::{Read, Write, check_reads, check_writes, multi, multi_read};
+use crate::api::multi::{Outcome, Read, Write, check_reads, check_writes, multi, multi_read};
 use crate::error::{Error, Result};
 
 /// Creates: `path`, `data`, `length`, `acl`, `acl_count`, `mode`, `ttl_ms`.
@@ -73,9 +73,31 @@ unsafe fn write_of<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
     })
 }
 
+/// Returns the function that builds the result of these operations. It owns copies of the paths for
+/// error messages, because the caller may free `ops` before a completion runs. Invalid arguments
+/// are ignored here, since the call itself rejects them.
+///
+/// # Safety
+/// `ops` and the pointers in it are as the header requires.
+unsafe fn result_builder(
+    ops: *const zkc_op_t,
+    count: usize,
+) -> impl FnOnce(Vec<Outcome>) -> zkc_result_t + Send + 'static {
+    let mut operations = Vec::new();
+    // SAFETY: as promised by the caller.
+    let ops = unsafe { list("ops", ops, count) }.unwrap_or_default();
+    for op in ops {
+        // SAFETY: as promised by the caller.
+        let Ok(path) = (unsafe { text("op.path", op.path) }) else { break };
+        // The `ZKC_OP_*` constants are the protocol's opcodes.
+        operations.push((Op(op.op), path.to_owned()));
+    }
+    move |outcomes| zkc_result_t::with_outcomes(outcomes, &operations)
+}
+
 /// Does all operations or none. The code is that of the operation that failed; each has a result of
 /// its own (`zkc_result_item`): `ZKC_OK` before the one that failed, `ZKC_RUNTIME_INCONSISTENCY`
-/// after it.
+/// after it. The error message names the index, type and path of the operation that failed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_multi(
     client: *mut zkc_client_t,
@@ -104,7 +126,7 @@ pub unsafe extern "C" fn zkc_multi(
                 check_writes(&entry.client, writes)?;
                 Ok(multi(writes))
             },
-            zkc_result_t::with_outcomes,
+            result_builder(ops, count),
         )
     }
 }
@@ -141,7 +163,7 @@ pub unsafe extern "C" fn zkc_multi_read(
                 check_reads(&entry.client, reads)?;
                 Ok(multi_read(reads))
             },
-            zkc_result_t::with_outcomes,
+            result_builder(ops, count),
         )
     }
 }

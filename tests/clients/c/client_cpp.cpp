@@ -229,9 +229,17 @@ static void several(zkc::Client &client) {
   } catch (const zkc::MultiError &error) {
     CHECK(error.code() == ZKC_BAD_VERSION && error.index() == 1);
   }
+  all_fail({[&] { client.multi({Op::check("/m"), Op::remove("/m", 7)}); },
+            [&] {
+              // The operations are freed before the result is read.
+              auto future = client.async_multi({Op::check("/m"), Op::remove("/m", 7)});
+              future.get();
+            }},
+           ZKC_BAD_VERSION, "index 1 of the multi failed: delete /m: bad version");
   const std::vector<Op> reads = {Op::get("/m"), Op::get("/missing"), Op::children("/z")};
   for (const auto &read : {client.multi_read(reads), client.async_multi_read(reads).get().items}) {
     CHECK(read.at(0).data == "2" && read.at(1).code == ZKC_NO_NODE);
+    CHECK(read.at(1).message.find("getData /missing: ") == 0);
     CHECK(read.at(2).strings == Names{"e"});
   }
 }

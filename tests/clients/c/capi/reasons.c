@@ -90,6 +90,20 @@ static void connected(const char *server) {
   OK(zkc_close(client));
 }
 
+static void failed_multi(const char *server) {
+  const zkc_op_t ops[] = {{.op = ZKC_OP_CREATE, .path = "/first"},
+                          {.op = ZKC_OP_CHECK, .path = "/first", .version = 7},
+                          {.op = ZKC_OP_CREATE, .path = "/last"}};
+  zkc_client_t *client = connect_to(server);
+  zkc_result_t *result = NULL;
+  CODE(ZKC_BAD_VERSION, zkc_multi(client, ops, 3, NULL, &result));
+  expect(zkc_last_error(), "index 1 of the multi failed: check /first: bad version");
+  expect(zkc_result_message(result), zkc_last_error());
+  CHECK(zkc_result_path(zkc_result_item(result, 1)) == NULL);
+  zkc_result_free(result);
+  OK(zkc_close(client));
+}
+
 /* reasons SERVER NOBODY SILENT FOREIGN */
 int main(int argc, char **argv) {
   CHECK(argc == 5);
@@ -103,6 +117,7 @@ int main(int argc, char **argv) {
   wrong_options(argv[1]);
   while_it_tries(argv[2]);
   connected(argv[1]);
+  failed_multi(argv[1]);
   puts("done");
   return 0;
 }
