@@ -21,6 +21,10 @@ pub mod local {
 /// The name of the limit in [`Error::Busy`] when a stream of events has overflowed.
 pub(crate) const UNREAD_EVENTS: &str = "unread_events";
 
+/// The cause and remedy when a server ends a session because the client has not authenticated.
+pub(crate) const LOGIN_REQUIRED: &str = "the server requires a login; connect with a SASL user and \
+    password, with Kerberos, or with another scheme in the server's enforce.auth.schemes";
+
 /// Why a call did not do what was asked.
 ///
 /// ```
@@ -40,7 +44,8 @@ pub enum Error {
     Server(Code),
     /// The session has expired: its ephemerals and watches are gone.
     SessionExpired,
-    /// The server refused an identity that was added; the session cannot be used any more.
+    /// The server refused an identity, or requires a login that the client did not provide. The
+    /// session cannot be used any more.
     AuthFailed,
     /// No session was established because TLS or SASL failed, or because no server was reached.
     NoSession {
@@ -175,13 +180,16 @@ impl std::fmt::Display for Error {
                     Code::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral cannot have children; ",
                     Code::BAD_VERSION => "the version differs; ",
                     Code::NO_AUTH => "not permitted by the ACL; ",
+                    Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
+                        return write!(f, "{LOGIN_REQUIRED}; the server answered {code}");
+                    }
                     _ => "",
                 };
                 write!(f, "{meaning}the server answered {code}")
             }
             Error::SessionExpired => write!(f, "the session has expired; open a new one"),
             Error::AuthFailed => {
-                write!(f, "the server refused an identity; check the credentials")
+                write!(f, "the server refused an identity or requires a login; check the settings")
             }
             Error::NoSession { why, .. } => write!(f, "no session: {why}"),
             Error::ConnectionLoss { maybe_executed } => {

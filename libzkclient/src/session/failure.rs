@@ -70,6 +70,8 @@ pub(super) struct ConnectFailures {
     pub(super) foreign: bool,
     /// Bytes of the largest unanswered request when the last established connection ended.
     lost_bytes: u32,
+    /// Whether the server ended the session because the client had not authenticated.
+    pub(super) lacks_login: bool,
 }
 
 impl ConnectFailures {
@@ -122,6 +124,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let known = self.failures.by_address.iter().find(|(other, _)| *other == address);
         let is_tried = self.address == Some(address) && !self.state.is_connected();
         known.map(|(_, failure)| *failure).or(is_tried.then(|| self.waits_for()))
+    }
+
+    /// Whether the session ended because a login was missing, rather than rejected.
+    pub(crate) fn lacks_login(&self) -> bool {
+        self.failures.lacks_login
     }
 
     /// The size of a request that was unanswered when the last connection ended, if it exceeds

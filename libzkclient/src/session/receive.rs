@@ -99,6 +99,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // not help. Apache's C client, which does not keep what is unsent, connects all the same.
         let is_required = header.code == Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
         if is_required && !self.config.fail_unsent && self.state.is_connected() {
+            self.failures.lacks_login = true;
             self.auth_failed();
             return Ok(());
         }

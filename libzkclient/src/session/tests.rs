@@ -541,6 +541,7 @@ fn a_refused_identity_ends_the_session() {
         sent(&mut session);
         session.on_bytes(2, &token(2, code, None));
         assert!(session.is_unproven());
+        assert!(!session.lacks_login());
         let failed = Outcome::Failed { done: 1, error: Error::AuthFailed };
         assert!(outcomes(&mut session).contains(&failed));
     }

@@ -64,4 +64,9 @@ fn a_session_ends_where_authentication_is_required() {
     let error = client.exists("/", false).unwrap_err();
     assert_eq!(error, Error::Server(Code::SESSION_CLOSED_REQUIRE_SASL_AUTH));
     assert_eq!(client.state(), State::AuthFailed);
+    let next_error = client.exists("/", false).unwrap_err();
+    assert_eq!(next_error, Error::AuthFailed);
+    for message in [error.to_string(), client.explain(&next_error)] {
+        assert!(message.starts_with("the server requires a login; connect with"), "{message}");
+    }
 }

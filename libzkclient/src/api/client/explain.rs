@@ -1,7 +1,7 @@
 //! Errors with the reasons that only the session knows.
 
 use super::{Client, Settings, WeakClient};
-use crate::error::{Error, Result};
+use crate::error::{Error, LOGIN_REQUIRED, Result};
 use crate::session::REQUEST_BYTES_DEFAULT;
 
 impl Settings {
@@ -50,6 +50,9 @@ impl Client {
     /// the connection on such a request, where zk-agent answers with an error that names the setting.
     pub fn explain(&self, error: &Error) -> String {
         let reason = match error {
+            Error::AuthFailed if self.shared.handle.with(|session| session.lacks_login()) => {
+                return LOGIN_REQUIRED.to_owned();
+            }
             Error::Timeout { .. } => self.why_not_connected(),
             Error::ConnectionLoss { maybe_executed: true } => {
                 self.shared.handle.with(|session| session.oversized_bytes()).map(|bytes| {
