@@ -57,15 +57,6 @@ impl ConnectString {
             Some(at) => (&text[..at], &text[at..]),
             None => (text, ""),
         };
-        // Apache's clients take all of that for one path, and their data may be there by now.
-        if let Some((first, rest)) = chroot.split_once(',')
-            && rest.split(',').all(|part| part.find('/').is_some_and(|at| part[at..] == *first))
-        {
-            let why = format!(
-                "{text:?} has the chroot after each host; write {first} once, after the last one"
-            );
-            return Err(bad(why));
-        }
         let chroot = if chroot == "/" { "" } else { chroot };
         if !chroot.is_empty() {
             zk_wire::path::check(chroot).map_err(|e| bad(format!("chroot {chroot:?}: {e}")))?;
@@ -80,6 +71,21 @@ impl ConnectString {
             _ => Ok(ConnectString { hosts, chroot: chroot.to_owned() }),
         }
     }
+}
+
+/// Returns a warning if `chroot` looks like the result of repeating a path after each server.
+///
+/// As in ZooKeeper's clients, `a/app,b/app` means the server `a` and the chroot `/app,b/app`. This
+/// is rarely intended, but it is not an error, because an application's data may already be there.
+pub fn repeated_chroot_warning(chroot: &str) -> Option<String> {
+    let (first, rest) = chroot.split_once(',')?;
+    let is_repeat = |part: &str| part.find('/').is_some_and(|at| part[at..] == *first);
+    rest.split(',').all(is_repeat).then(|| {
+        format!(
+            "everything from the first slash of the connection string is the chroot, {chroot}; \
+             unless your data is there, write {first} once, after the last server"
+        )
+    })
 }
 
 fn host_port(part: &str) -> std::result::Result<HostPort, String> {
@@ -299,8 +305,18 @@ mod tests {
         assert_eq!(ConnectString::parse("a:1/x/y").unwrap().chroot, "/x/y");
         assert_eq!(ConnectString::parse("a:1/").unwrap().chroot, "");
         assert_eq!(ConnectString::parse("a:1/x,y").unwrap().chroot, "/x,y");
-        let refusal = ConnectString::parse("a:1/x,b:1/x, c/x").unwrap_err().to_string();
-        assert!(refusal.contains("write /x once"), "{refusal}");
+    }
+
+    #[test]
+    fn a_chroot_after_each_server_is_one_path_with_a_warning() {
+        let text = "a:1/x,b:1/x, c/x";
+        assert_eq!(parsed(text), [("a".to_owned(), 1)]);
+        let chroot = ConnectString::parse(text).unwrap().chroot;
+        assert_eq!(chroot, "/x,b:1/x, c/x");
+        assert!(repeated_chroot_warning(&chroot).unwrap().contains("write /x once"));
+        for intended in ["", "/x", "/x,y", "/x,y/z"] {
+            assert_eq!(repeated_chroot_warning(intended), None);
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 
 use zk_wire::path::check;
@@ -13,7 +13,7 @@ use zk_wire::request::ReconfigRequest;
 use zk_wire::{Acl, Code, Stat};
 use zkclient::call::{Call, Encode};
 use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
-use zkclient::hosts::ConnectString;
+use zkclient::hosts::{ConnectString, repeated_chroot_warning};
 use zkclient::multi::{Outcome, Write};
 use zkclient::{Client, Error, Sasl, Settings, State, Tls, WatchEvent, Watcher};
 
@@ -164,6 +164,14 @@ pub fn addresses(servers: &str) -> Result<Vec<String>> {
     Ok(parsed.hosts.iter().map(ToString::to_string).collect())
 }
 
+/// Warns only once, because a command may open many sessions.
+fn warn_of_repeated_chroot(chroot: &str) {
+    static WARNED: Once = Once::new();
+    if let Some(warning) = repeated_chroot_warning(chroot) {
+        WARNED.call_once(|| crate::output::printer::remark(&warning));
+    }
+}
+
 fn checked(path: &str) -> Result<&str> {
     check(path).map_err(|error| Failure::path(path, error))?;
     Ok(path)
@@ -202,6 +210,7 @@ impl Conn {
             ..Settings::default()
         };
         let client = Client::open(settings).map_err(wrong)?;
+        warn_of_repeated_chroot(client.chroot());
         let limit = Duration::from_millis(target.call_timeout_ms);
         let mut connected = client.wait_connected(target.call_timeout_ms.min(QUICK_MS));
         // TLS that fails with the only server will fail again.

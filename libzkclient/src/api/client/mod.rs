@@ -26,7 +26,7 @@ use crate::runtime::resolver::Server;
 use crate::runtime::security::Security;
 use crate::runtime::sync::{Condvar, Mutex};
 use crate::runtime::worker::Lease;
-use crate::session::hosts::ConnectString;
+use crate::session::hosts::{ConnectString, repeated_chroot_warning};
 use crate::session::{Config, Counters, Extra, Identity, Ticket};
 use crate::state::State;
 pub use kind::{Answer, ClientKind, Done, Wait};
@@ -92,6 +92,9 @@ impl Client {
         lease: Option<Lease>,
     ) -> Result<Client> {
         let ConnectString { hosts, chroot } = ConnectString::parse(&settings.servers)?;
+        if let Some(warning) = repeated_chroot_warning(&chroot) {
+            log::warn!("servers: {warning}");
+        }
         if settings.session_timeout_ms < 1 {
             let why = format!("{} ms; give 1 or more", settings.session_timeout_ms);
             return Err(Error::argument("session_timeout_ms", why));

@@ -256,3 +256,14 @@ fn the_first_server_that_serves_is_taken_and_a_chroot_stands_before_every_path()
     assert!(bench.contains("\"errors\":{}"), "{bench}");
     assert_eq!(run(&["ls", "/"]), "a\n");
 }
+
+#[test]
+fn a_chroot_after_each_server_reaches_its_data_with_a_warning() {
+    let server = Server::start(Options::new(Kind::Ours));
+    let chroot = format!("/app,{}/app", server.address());
+    good(&server, &["create", "-p", &format!("{chroot}/color"), "blue"]);
+    let servers = format!("{}{chroot}", server.address());
+    let ran = super::finish(super::spawn(&servers, &["get", "/color"]));
+    assert_eq!((ran.exit, ran.out.trim()), (0, "blue"), "{ran:?}");
+    assert!(ran.error.contains("write /app once"), "{ran:?}");
+}
