@@ -78,10 +78,15 @@ fn with_a_realm() {
     assert_eq!(exchange(&cached, &server), done("alice@EXAMPLE.TEST"));
     // DNS maps this address back to `localhost`.
     let numeric = Acceptor::new(library, &keytab("numeric"), "zookeeper/127.0.0.1");
-    let to = |service| Initiator::new(library, service, Some(&keytab("alice")), None);
+    let to = |service: &str| Initiator::new(library, service, Some(&keytab("alice")), None);
     assert_eq!(exchange(&to("zookeeper/127.0.0.1"), &numeric), done("alice@EXAMPLE.TEST"));
     assert_eq!(exchange(&to("zookeeper/LocalHost."), &server), done("alice@EXAMPLE.TEST"));
-    let step = to("zookeeper/zk1.elsewhere.test").open().step(b"");
+    // The KDC knows this service only by its canonical host, which an exact principal never uses.
+    let canonical = Acceptor::new(library, &keytab("other"), "other/localhost");
+    assert!(matches!(to("other/127.0.0.1@EXAMPLE.TEST").open().step(b""), ClientStep::Refused(_)));
+    assert_eq!(exchange(&to("other/127.0.0.1"), &canonical), done("alice@EXAMPLE.TEST"));
+    // This label is too long for DNS, so the resolver sends no query for its canonical name.
+    let step = to(&format!("zookeeper/{}.elsewhere.test", "x".repeat(64))).open().step(b"");
     assert!(
         matches!(&step, ClientStep::Refused(why) if why.contains("ELSEWHERE.TEST")),
         "{step:?}"

@@ -188,8 +188,10 @@ pub struct Initiator {
 }
 
 impl Initiator {
-    /// `service` is `zookeeper/host`, whose host is taken in lower case and never looked up, and with
-    /// `@REALM` exactly this principal. With a keytab the library gets tickets when it needs them;
+    /// `service` is `zookeeper/host`. The host is first tried as written, in lowercase, and then in
+    /// the canonical form that `krb5.conf` specifies. With `@REALM`, only that principal is tried.
+    ///
+    /// With a keytab the library gets tickets when it needs them;
     /// without one they come from the user's ticket cache (`kinit`).
     /// Without `principal` the client is the first one of its keytab or cache.
     pub fn new(
@@ -228,16 +230,55 @@ impl Initiator {
         })
     }
 
+    /// Gets a ticket for the service, and returns the first token of the handshake.
+    fn start(&self) -> Result<(ClientState, ClientStep), String> {
+        let gss = self.library.gss;
+        let written = self.handshake(Context::new(gss), self.credential()?, self.target()?, &[]);
+        written.or_else(|reason| self.start_with_canonical_host().ok_or(reason))
+    }
+
+    /// Handles a host that is an alias. Errors are dropped, because the caller reports the error
+    /// for the name that the user wrote.
+    fn start_with_canonical_host(&self) -> Option<(ClientState, ClientStep)> {
+        let gss = self.library.gss;
+        let (service, host) = self.service_and_host()?;
+        let canonical = gss.host_based_service(service, host).ok()?;
+        self.handshake(Context::new(gss), self.credential().ok()?, canonical, &[]).ok()
+    }
+
+    fn handshake(
+        &self,
+        mut context: Context,
+        credential: Credential,
+        service: Name,
+        token: &[u8],
+    ) -> Result<(ClientState, ClientStep), String> {
+        let handshake = context
+            .initiate(&credential, &service, token)
+            .map_err(|text| format!("no handshake with {}: {text}", shown(&self.service)))?;
+        let state = if handshake.is_complete {
+            ClientState::Accepted(context)
+        } else {
+            ClientState::Greeted(context, credential, service)
+        };
+        Ok((state, ClientStep::Continue(handshake.token)))
+    }
+
+    /// Returns `None` if the service is an exact principal.
+    fn service_and_host(&self) -> Option<(&str, &str)> {
+        self.service.split_once('/').filter(|(_, host)| !host.contains('@'))
+    }
+
     fn target(&self) -> Result<Name, String> {
         let gss = self.library.gss;
-        let name = match self.service.split_once('/') {
-            Some((service, host)) if !host.contains('@') => {
+        let name = match self.service_and_host() {
+            Some((service, host)) => {
                 let host = host.trim_end_matches('.').to_ascii_lowercase();
                 // With an empty realm the library asks the KDC of the client's own.
                 gss.realm_of(&host)
                     .and_then(|realm| gss.principal(&format!("{service}/{host}@{realm}")))
             }
-            _ => gss.principal(&self.service),
+            None => gss.principal(&self.service),
         };
         name.map_err(|text| format!("service {}: {text}", shown(&self.service)))
     }
@@ -275,31 +316,19 @@ impl Client {
         state: ClientState,
         token: &[u8],
     ) -> Result<(ClientState, ClientStep), String> {
-        let (mut context, credential, service) = match state {
-            ClientState::Start => (
-                Context::new(self.initiator.library.gss),
-                self.initiator.credential()?,
-                self.initiator.target()?,
-            ),
-            ClientState::Greeted(context, credential, service) => (context, credential, service),
+        match state {
+            ClientState::Start => self.initiator.start(),
+            ClientState::Greeted(context, credential, service) => {
+                self.initiator.handshake(context, credential, service, token)
+            }
             ClientState::Accepted(context) => {
-                return Ok((ClientState::Chosen, ClientStep::Continue(choose(context, token)?)));
+                Ok((ClientState::Chosen, ClientStep::Continue(choose(context, token)?)))
             }
-            ClientState::Chosen if token.is_empty() => {
-                return Ok((ClientState::Over, ClientStep::Done));
-            }
+            ClientState::Chosen if token.is_empty() => Ok((ClientState::Over, ClientStep::Done)),
             ClientState::Chosen | ClientState::Over => {
-                return Err("the server sent more after the end of the exchange".to_string());
+                Err("the server sent more after the end of the exchange".to_string())
             }
-        };
-        let handshake = context.initiate(&credential, &service, token).map_err(|text| {
-            format!("no handshake with {}: {text}", shown(&self.initiator.service))
-        })?;
-        let state = match handshake.is_complete {
-            true => ClientState::Accepted(context),
-            false => ClientState::Greeted(context, credential, service),
-        };
-        Ok((state, ClientStep::Continue(handshake.token)))
+        }
     }
 }
 

@@ -18,6 +18,8 @@ const LIBRARY: &CStr = c"libgssapi_krb5.so.2";
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
 /// A name `service/host@REALM`: 1.2.840.113554.1.2.2.1.
 const PRINCIPAL: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
+/// A name `service@host`: 1.2.840.113554.1.2.1.4.
+const HOST_BASED: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04";
 
 const INITIATE: c_int = 1;
 const ACCEPT: c_int = 2;
@@ -164,17 +166,22 @@ impl Library {
 
     /// A name of the form `service/host@REALM`, or without a realm for the default one.
     pub fn principal(self, text: &str) -> Result<Name, String> {
+        self.import_name(text, PRINCIPAL)
+    }
+
+    /// The name of a service on a host. The library canonicalizes the host as `krb5.conf`
+    /// specifies, which may involve DNS lookups.
+    pub fn host_based_service(self, service: &str, host: &str) -> Result<Name, String> {
+        self.import_name(&format!("{service}@{host}"), HOST_BASED)
+    }
+
+    fn import_name(self, text: &str, kind: &[u8]) -> Result<Name, String> {
         let mut name = Name { library: self, raw: null_mut() };
         let mut minor = 0;
         // SAFETY: the text and the kind are only read during the call, and the name is ours to
         // release.
         let major = unsafe {
-            (self.functions.import)(
-                &mut minor,
-                &input(text.as_bytes()),
-                &oid(PRINCIPAL),
-                &mut name.raw,
-            )
+            (self.functions.import)(&mut minor, &input(text.as_bytes()), &oid(kind), &mut name.raw)
         };
         self.check(major, minor).map(|()| name)
     }
