@@ -1,16 +1,20 @@
 //! The settings of Java's client for TLS and SASL: `-client-configuration FILE`, and `-D` options.
 //!
-//! A key that would refuse a server, and that has no counterpart here, is refused and not passed over.
+//! Unusable TLS settings are an error, because ignoring them would drop a protection. An unusable
+//! JAAS login only causes a warning: `JVMFLAGS` often names the server's file, which other users
+//! cannot read, and a client gains no permissions by not logging in.
 
 use std::path::{Path, PathBuf};
 
 use zk_config::keys;
+use zk_secure::sasl::gssapi::{Initiator, Library};
 use zk_secure::sasl::jaas::{self, Mechanism};
 use zk_wire::properties::Document;
 use zkclient::{Sasl, Tls};
 
 use crate::base::failure::{Failure, Result};
 use crate::base::{host, zoo_cfg};
+use crate::output::printer::remark;
 use crate::session::secure::{password, system_cas};
 
 /// The variables that zkCli.sh passes to Java, in its order.
@@ -33,7 +37,12 @@ pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
         file.entries().for_each(|(key, value)| all.set(key, value));
     }
     let all = Properties(all);
-    Ok((all.tls()?, all.sasl()?))
+    let tls = all.tls()?;
+    let sasl = all.sasl().unwrap_or_else(|failure| {
+        remark(&format!("{}; continuing without the JAAS login", failure.what));
+        None
+    });
+    Ok((tls, sasl))
 }
 
 impl Properties {
@@ -111,13 +120,15 @@ impl Properties {
             }
             let service = self.get("server.principal").or_else(|| self.get("sasl.client.username"));
             let has_keytab = option("useKeyTab").is_some_and(|it| it.eq_ignore_ascii_case("true"));
-            return Ok(Some(Sasl::Kerberos {
-                service: service.unwrap_or_else(|| "zookeeper".to_owned()),
-                keytab: option("keyTab").filter(|_| has_keytab).map(PathBuf::from),
-                principal: option("principal"),
-            }));
+            let service = service.unwrap_or_else(|| "zookeeper".to_owned());
+            let keytab = if has_keytab { section.option("keyTab") } else { None };
+            let library = Library::load().map_err(wrong)?;
+            let initiator = Initiator::new(library, &service, keytab, section.option("principal"));
+            initiator.check().map_err(wrong)?;
+            let keytab = keytab.map(PathBuf::from);
+            return Ok(Some(Sasl::Kerberos { service, keytab, principal: option("principal") }));
         }
-        match option("username").zip(option("password")) {
+        match option("username").filter(|user| !user.is_empty()).zip(option("password")) {
             Some((user, password)) => Ok(Some(Sasl::Digest { user, password })),
             None => {
                 Err(wrong(format!("section {name} has no login; add username and password to it")))

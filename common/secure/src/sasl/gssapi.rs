@@ -208,6 +208,11 @@ impl Initiator {
         }
     }
 
+    /// Checks that the client has credentials, in its ticket cache or from its keytab.
+    pub fn check(&self) -> Result<(), String> {
+        self.credential().map(|_| ())
+    }
+
     /// The client's side of a new connection.
     pub fn open(&self) -> Client {
         Client { initiator: self.clone(), state: ClientState::Start }

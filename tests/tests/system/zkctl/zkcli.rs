@@ -202,3 +202,33 @@ fn its_name_alone_makes_it_a_zkcli() {
     let address = server.address();
     assert!(ran.out.starts_with(&format!("Connecting to {address}\n")), "{ran:?}");
 }
+
+/// Goal: a JAAS file in `JVMFLAGS` that provides no usable login does not stop the command.
+#[test]
+fn an_unusable_jaas_file_causes_only_a_warning() {
+    let server = server(Kind::Ours);
+    let home = zk_tests::scratch::Scratch::new("zkcli");
+    let link = home.path().join("zkCli.sh");
+    std::os::unix::fs::symlink(binary(), &link).unwrap();
+    let no_user = "Client { org.apache.zookeeper.server.auth.DigestLoginModule required; };";
+    let no_ticket = "Client { com.sun.security.auth.module.Krb5LoginModule required; };";
+    let jaas = home.path().join("server.jaas");
+    for (content, option) in [
+        (None, ""),
+        (Some("Client {"), ""),
+        (Some(no_user), ""),
+        (Some(no_user), "-Dzookeeper.sasl.clientconfig=Missing"),
+        (Some(no_ticket), ""),
+    ] {
+        if let Some(content) = content {
+            std::fs::write(&jaas, content).unwrap();
+        }
+        let flags = format!("-Djava.security.auth.login.config={} {option}", jaas.display());
+        let mut command = Command::new(&link);
+        super::isolate(&mut command).env("JVMFLAGS", flags).arg("-server");
+        command.env("KRB5_CONFIG", "/dev/null").env("KRB5CCNAME", home.path().join("tickets"));
+        let ran = run(command, &server, &["ls", "/"], "");
+        assert!(ran.exit == 0 && ran.out.ends_with("\n[zookeeper]\n"), "{content:?}: {ran:?}");
+        assert!(ran.error.contains("continuing without the JAAS login"), "{content:?}: {ran:?}");
+    }
+}
