@@ -102,6 +102,8 @@ pub struct ClientKind {
     pub(super) watcher: Option<Watcher>,
     /// Further watchers of the session's states. Unlike all others they also get `Closed`.
     pub(super) observers: Mutex<HashSet<Watcher>>,
+    /// The observers that are also notified when the client leaves its server for another one.
+    pub(super) move_observers: Mutex<HashSet<Watcher>>,
     /// Whether an expired session is replaced.
     pub(super) recreates: bool,
     /// Where callbacks run; without one they run in the thread that runs the reactor.
@@ -154,6 +156,16 @@ impl ClientKind {
         // An observer may remove itself, so the lock is not held while it runs.
         let observers: Vec<Watcher> = locked(&self.observers).iter().cloned().collect();
         observers.iter().for_each(|observer| (observer.0)(&WatchEvent::Session(state)));
+    }
+
+    /// Runs `callback` after the callbacks of this client that are already queued.
+    pub(crate) fn queue_callback(&self, callback: impl FnOnce() + Send + 'static) {
+        let Some(lane) = &self.lane else { return dispatch::inline(callback) };
+        let Some(handle) = self.handle.get().and_then(Weak::upgrade) else { return };
+        lane.push(Box::new(move || {
+            callback();
+            handle.flush();
+        }));
     }
 
     pub(super) fn give_back(&self) {
@@ -218,6 +230,16 @@ impl Kind for ClientKind {
             batch.into_iter().for_each(|outcome| handle.kind.run(&bytes, outcome));
             handle.flush();
         }));
+    }
+
+    fn on_hang_up(&self) {
+        // Unless this is a move, `deliver` has already announced a new state.
+        let is_move = locked(&self.state).is_connected();
+        let observers: Vec<Watcher> = locked(&self.move_observers).iter().cloned().collect();
+        if is_move && !observers.is_empty() {
+            let event = WatchEvent::Session(State::Connecting);
+            self.queue_callback(move || observers.iter().for_each(|observer| (observer.0)(&event)));
+        }
     }
 
     fn holds_back(&self) -> bool {

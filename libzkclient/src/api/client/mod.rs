@@ -119,6 +119,7 @@ impl Client {
             chroot,
             watcher: settings.watcher,
             observers: Mutex::default(),
+            move_observers: Mutex::default(),
             recreates: settings.recreate,
             lane,
             lease: Mutex::new(lease),
@@ -426,19 +427,17 @@ impl Client {
         locked(&self.shared.handle.kind.observers).insert(observer);
     }
 
-    /// Removes a watcher of `observe`.
-    pub(crate) fn unobserve(&self, observer: &Watcher) {
-        locked(&self.shared.handle.kind.observers).remove(observer);
+    /// As `observe`, but the watcher also gets `Connecting` when a changed server list makes the
+    /// client leave its server.
+    pub(crate) fn observe_with_moves(&self, observer: Watcher) {
+        locked(&self.shared.handle.kind.move_observers).insert(observer.clone());
+        self.observe(observer);
     }
 
-    /// Runs `callback` after the callbacks of this client that are already queued.
-    pub(crate) fn queue_callback(&self, callback: impl FnOnce() + Send + 'static) {
-        let Some(lane) = &self.shared.handle.kind.lane else { return dispatch::inline(callback) };
-        let handle = Arc::clone(&self.shared.handle);
-        lane.push(Box::new(move || {
-            callback();
-            handle.flush();
-        }));
+    /// Removes a watcher of `observe` or `observe_with_moves`.
+    pub(crate) fn unobserve(&self, observer: &Watcher) {
+        locked(&self.shared.handle.kind.observers).remove(observer);
+        locked(&self.shared.handle.kind.move_observers).remove(observer);
     }
 
     /// Whether an expired session is replaced by a new one.

@@ -89,11 +89,11 @@ impl HoldMonitor {
         }
         let monitor = Arc::clone(&self);
         let observer = Watcher::new(move |_| monitor.report());
-        self.client.observe(observer.clone());
+        self.client.observe_with_moves(observer.clone());
         self.replace(Some(HoldSubscription { listener, observer, reported: Holding::Held }));
         // The state may have changed before there was a listener.
         let monitor = Arc::clone(&self);
-        self.client.queue_callback(move || monitor.report());
+        self.client.handle().kind.queue_callback(move || monitor.report());
         Ok(())
     }
 

@@ -40,6 +40,10 @@ pub trait Kind: Send + Sync + Sized + 'static {
         log::warn!("session: {why}");
     }
 
+    /// Called after the session has closed a connection itself and its outcomes were delivered.
+    /// A move to another server produces no state outcome, so this is the only sign of it.
+    fn on_hang_up(&self) {}
+
     /// Whether this thread is running a callback of this handle. `Handle::flush` follows each batch
     /// of callbacks, so their requests are sent together.
     fn holds_back(&self) -> bool {
@@ -74,6 +78,8 @@ struct Inner<K: Kind> {
     failures: Vec<String>,
     /// Messages to log once the lock is released.
     to_log: Vec<String>,
+    /// Whether to call [`Kind::on_hang_up`] once the lock is released.
+    has_hung_up: bool,
     /// Whether it was logged that a server does not use SASL.
     logged_no_sasl: bool,
     /// Bytes of a frame that is not whole yet.
@@ -126,6 +132,7 @@ impl<K: Kind> Handle<K> {
             exchange: None,
             failures: Vec::new(),
             to_log: Vec::new(),
+            has_hung_up: false,
             logged_no_sasl: false,
             tail: Vec::new(),
             probe: None,
@@ -336,9 +343,10 @@ impl<K: Kind> Handle<K> {
             self.carry_out(turn, &mut inner);
             inner.write_out();
             let to_log = std::mem::take(&mut inner.to_log);
+            let has_hung_up = std::mem::take(&mut inner.has_hung_up);
             let mut outcomes = Vec::new();
             inner.session.take_outcomes(&mut outcomes);
-            if outcomes.is_empty() && to_log.is_empty() {
+            if outcomes.is_empty() && to_log.is_empty() && !has_hung_up {
                 let closed = inner.session.state() == State::Closed;
                 if closed {
                     inner.hang_up(turn);
@@ -351,6 +359,9 @@ impl<K: Kind> Handle<K> {
             drop(inner);
             to_log.iter().for_each(|why| self.kind.note(why));
             self.deliver(&[], &mut outcomes);
+            if has_hung_up {
+                self.kind.on_hang_up();
+            }
         }
     }
 
@@ -358,7 +369,10 @@ impl<K: Kind> Handle<K> {
     fn carry_out(&self, turn: &mut Turn<'_>, inner: &mut Inner<K>) {
         while let Some(ask) = inner.session.next_ask() {
             match ask {
-                Ask::HangUp => inner.hang_up(turn),
+                Ask::HangUp => {
+                    inner.hang_up(turn);
+                    inner.has_hung_up = true;
+                }
                 Ask::Dial(address) => {
                     inner.hang_up(turn);
                     inner.dial(turn, address);

@@ -176,6 +176,23 @@ fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
 }
 
 #[test]
+fn a_listener_is_warned_when_the_client_moves_to_an_unreachable_server() {
+    let server = fixture::server();
+    let client = connect(&server);
+    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let (listener, states) = state_recorder();
+    held.on_change(listener).unwrap();
+    // Callbacks run in order, so this completion follows the listener's initial check.
+    let (sender, synced) = channel();
+    client.start(zkclient::calls::sync("/"), move |result| sender.send(result).unwrap()).unwrap();
+    synced.recv_timeout(DEADLINE).unwrap().unwrap();
+    client.set_servers(&zk_tests::ports::free_address().to_string()).unwrap();
+    assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Suspect));
+    client.set_servers(&server.address().to_string()).unwrap();
+    assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Held));
+}
+
+#[test]
 fn a_listener_may_drop_its_own_lock() {
     let server = fixture::server();
     let client = connect(&server);
