@@ -98,7 +98,7 @@
 
 #define ZKC_VERSION_MAJOR 0
 #define ZKC_VERSION_MINOR 1
-#define ZKC_VERSION_PATCH 0
+#define ZKC_VERSION_PATCH 1
 
 // ==========================================================================================
 // 1. Result codes

@@ -82,7 +82,12 @@ fn make_header(root: &Path) -> Result<String, String> {
     let bindings = builder.generate().map_err(|error| format!("cbindgen: {error}"))?;
     let mut bytes = Vec::new();
     bindings.write(&mut bytes);
-    with_sections(&String::from_utf8(bytes).map_err(|error| format!("cbindgen: {error}"))?)
+    let header = String::from_utf8(bytes)
+        .map_err(|error| format!("cbindgen: {error}"))?
+        .replace("@MAJOR@", env!("CARGO_PKG_VERSION_MAJOR"))
+        .replace("@MINOR@", env!("CARGO_PKG_VERSION_MINOR"))
+        .replace("@PATCH@", env!("CARGO_PKG_VERSION_PATCH"));
+    with_sections(&header)
 }
 
 /// Puts a heading before the first item of each section, and their list in place of `@CONTENTS@`.
