@@ -8,9 +8,6 @@ use std::os::unix::fs::MetadataExt;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::identity::Identity;
 
-/// The start of the line that names the directory in the answer to `self`.
-pub const DIRECTORY_LABEL: &str = "Directory: ";
-
 /// The two halves of the random ID in a data directory's `identity` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryId {
@@ -28,8 +25,8 @@ impl DirectoryId {
         Some(DirectoryId { public: random as u64 ^ inode, backup_token: (random >> 64) as i64 })
     }
 
-    /// The line for the answer to `self`, including its line feed.
-    pub fn line(&self) -> String {
-        format!("{DIRECTORY_LABEL}{:016x}\n", self.public)
+    /// Returns the ID as it appears in the answer to `self`.
+    pub fn public_id(&self) -> String {
+        format!("{:016x}", self.public)
     }
 }

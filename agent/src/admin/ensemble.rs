@@ -11,8 +11,7 @@ use crate::net::Peers;
 use crate::net::resolver::HostPort;
 use crate::settings::PeerSettings;
 
-/// The answer to most four-letter words while the server does not serve.
-pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
+pub use zk_wire::status::NOT_SERVING;
 
 /// The line before the members in `conf`.
 const MEMBERSHIP: &str = "membership: \n";

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use zk_secure::tls::Client;
 use zk_wire::Zxid;
+use zk_wire::status::{MemberStatus, ServerStatus};
 
-use crate::admin::directory_id::{DIRECTORY_LABEL, DirectoryId};
+use crate::admin::directory_id::DirectoryId;
 use crate::disk::directory::extent::wait_until_logged;
 use crate::disk::directory::folders::{Folders, LOCK};
 use crate::settings::SecureSettings;
@@ -28,7 +29,7 @@ pub fn committed(settings: &Offline) -> Option<Zxid> {
     if !is_served_on_port(settings, &folders) {
         return None;
     }
-    let applied = zxid_of(&ask(settings, b"srvr")?)?;
+    let applied = ServerStatus::parse(&ask(settings, b"srvr")?).zxid?;
     wait_until_logged(&folders, applied);
     Some(applied)
 }
@@ -46,11 +47,12 @@ fn is_served_on_port(settings: &Offline, folders: &Folders) -> bool {
         return false;
     }
     let Some(answer) = ask(settings, b"self") else { return false };
-    if answer.contains(DIRECTORY_LABEL) {
-        return DirectoryId::read(folders).is_some_and(|own| answer.contains(&own.line()));
+    let Some(status) = MemberStatus::parse(&answer) else { return false };
+    match status.directory {
+        Some(served) => DirectoryId::read(folders).is_some_and(|own| own.public_id() == served),
+        // An older release, which keeps running during an upgrade, does not name its directory.
+        None => true,
     }
-    // An older release, which keeps running during an upgrade, does not name its directory.
-    answer.starts_with("Id: ")
 }
 
 fn ask(settings: &Offline, request: &[u8]) -> Option<String> {
@@ -86,21 +88,4 @@ fn ask_by_tls(secure: &SecureSettings, mut socket: TcpStream, request: &[u8]) ->
         }
     }
     String::from_utf8(answer).ok()
-}
-
-fn zxid_of(answer: &str) -> Option<Zxid> {
-    let digits = answer.lines().find_map(|line| line.strip_prefix("Zxid: 0x"))?;
-    i64::from_str_radix(digits.trim(), 16).ok().map(Zxid)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_answer_of_a_server_says_what_is_committed() {
-        let answer = "Zookeeper version: 3.9\nZxid: 0x700000003\nMode: follower\n";
-        assert_eq!(zxid_of(answer), Some(Zxid(0x7_0000_0003)));
-        assert_eq!(zxid_of("This ZooKeeper instance is not currently serving requests\n"), None);
-    }
 }

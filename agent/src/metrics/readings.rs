@@ -6,6 +6,7 @@ use std::sync::Arc;
 use zk_core::histogram::{Distribution, Histogram};
 use zk_core::replica::{LearnerStatus, Overview, ServerRole};
 use zk_wire::Zxid;
+use zk_wire::status::ServerMode;
 
 use super::table::Metric;
 
@@ -97,13 +98,18 @@ impl Metrics {
 
 /// The mode as `srvr` calls it.
 pub fn mode(role: &ServerRole) -> &'static str {
+    server_mode(role).name()
+}
+
+/// Returns the mode that a server in this role reports.
+pub fn server_mode(role: &ServerRole) -> ServerMode {
     match role {
-        ServerRole::Standalone => "standalone",
-        ServerRole::Looking => "looking",
-        ServerRole::ReadOnly => "read-only",
-        ServerRole::Leading(_) => "leader",
-        ServerRole::Following => "follower",
-        ServerRole::Observing => "observer",
+        ServerRole::Standalone => ServerMode::Standalone,
+        ServerRole::Looking => ServerMode::Looking,
+        ServerRole::ReadOnly => ServerMode::ReadOnly,
+        ServerRole::Leading(_) => ServerMode::Leader,
+        ServerRole::Following => ServerMode::Follower,
+        ServerRole::Observing => ServerMode::Observer,
     }
 }
 

@@ -91,8 +91,13 @@ pub(super) fn answer_word(
 ) -> String {
     let (disk, now, stepped_ms) = (view.disk, view.now, view.stepped_ms);
     let obstacles = disk.snapshots.kept().obstacles.as_deref();
-    let asked =
-        Asked { word, mask, whitelist, now, stepped_ms, sizes: &|| disk.sizes(), obstacles };
+    let failures = match &view.peers {
+        Some(peers) if word == Word::Itself => peers.reachability.failures(view.core),
+        _ => Vec::new(),
+    };
+    let unreachable = failures.into_iter().map(|(id, cause)| (id, cause.to_owned())).collect();
+    let sizes = &|| disk.sizes();
+    let asked = Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable };
     let mut text = admin::answer(asked, view.core, view.clients, view.info);
     if !whitelist.allows(word) {
         return text;
@@ -102,16 +107,9 @@ pub(super) fn answer_word(
         Word::Mntr if view.serves() => {
             complete_mntr(&mut text, &collect::of_view(view).since_reset())
         }
-        Word::Itself => {
-            for (id, cause) in view.peers.iter().flat_map(|it| it.reachability.failures(view.core))
-            {
-                text.push_str(&format!("Unreachable {id}: {cause}\n"));
-            }
-        }
         _ => {}
     }
     match (word, view.core.trouble()) {
-        (Word::Srvr, Some((_, why))) => text + &format!("Trouble: {why}\n"),
         (Word::Mntr, Some((_, why))) => text + &format!("zk_agent_trouble\t{why}\n"),
         _ => text,
     }

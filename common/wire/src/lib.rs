@@ -24,6 +24,7 @@ pub mod properties;
 pub mod ensemble;
 pub mod wording;
 pub mod duration;
+pub mod status;
 
 pub use acl::{Acl, Id, perms};
 pub use code::Code;

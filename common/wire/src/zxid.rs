@@ -15,6 +15,12 @@ impl Zxid {
         Zxid((i64::from(epoch) << 32) | i64::from(counter))
     }
 
+    /// Parses the form that `Display` writes, such as `0x700000003`.
+    pub fn from_hex(text: &str) -> Option<Zxid> {
+        let bits = u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()?;
+        Some(Zxid(bits as i64))
+    }
+
     /// The epoch, by arithmetic shift as Java does it: the epoch of -1 is -1.
     pub fn epoch(self) -> i64 {
         self.0 >> 32

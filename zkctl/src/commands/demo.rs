@@ -8,12 +8,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
+use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
 use crate::commands::tls::{self, quoted};
 use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask_plain, fields};
+use crate::session::four_letter::{Answer, ask_plain};
 
 /// Time limit for a clean shutdown.
 const END: Duration = Duration::from_secs(20);
@@ -158,9 +159,9 @@ impl Node {
         Process::parse(&text).filter(Process::runs)
     }
 
-    fn mode(&self) -> Option<String> {
+    fn mode(&self) -> Option<ServerMode> {
         match ask_plain(&self.address, "srvr", ANSWER) {
-            Answer::Text(text) => fields(&text).get("Mode").cloned(),
+            Answer::Text(text) => ServerStatus::parse(&text).mode,
             _ => None,
         }
     }
@@ -337,7 +338,7 @@ fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
     let nodes = args.dir.nodes()?;
     nodes.first().ok_or_else(none_yet)?;
     let is_meant = |node: &&Node| {
-        node.id.to_string() == args.server || node.mode().as_ref() == Some(&args.server)
+        node.id.to_string() == args.server || node.mode().is_some_and(|it| it.name() == args.server)
     };
     let process = nodes.iter().find(is_meant).and_then(Node::process).ok_or_else(|| {
         let what = format!("demo kill {}: no such server runs; give leader, follower or an id of zkctl demo status", args.server);
@@ -347,8 +348,8 @@ fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
     let left: Vec<&Node> = nodes.iter().filter(|node| node.process().is_some()).collect();
     let has_quorum = 2 * left.len() > nodes.len();
     wait_for(ctx.limit.unwrap_or(END), || {
-        let modes: Vec<String> = left.iter().filter_map(|node| node.mode()).collect();
-        let is_led = modes.len() == left.len() && modes.iter().any(|mode| mode == "leader");
+        let modes: Vec<ServerMode> = left.iter().filter_map(|node| node.mode()).collect();
+        let is_led = modes.len() == left.len() && modes.contains(&ServerMode::Leader);
         ctx.go_on().is_err() || if has_quorum { is_led } else { modes.is_empty() }
     });
     ctx.go_on()?;
@@ -358,7 +359,7 @@ fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
 fn show(ctx: &mut Context<'_>, nodes: &[Node]) -> Result<()> {
     let rows = nodes.iter().map(|node| {
         let state = match (node.process().is_some(), node.mode()) {
-            (_, Some(mode)) => mode,
+            (_, Some(mode)) => mode.to_string(),
             (true, None) => "does not serve".to_owned(),
             (false, None) => "down".to_owned(),
         };

@@ -26,10 +26,12 @@ pub fn members(ctx: &mut Context<'_>) -> Result<()> {
     };
     let rows = states(&survey, &list, report.as_ref()).into_iter().map(|seen| {
         let mode = match &seen.status {
-            Status::Serves { mode, .. } => mode,
-            Status::Not(why) => why.trim_start_matches("is "),
-            Status::Silent(_) if seen.address.is_none() => "unknown: no address for clients",
-            Status::Silent(_) => "not reached",
+            Status::Serves { mode, .. } => mode.to_string(),
+            Status::Not(fault) => fault.label(),
+            Status::Silent(_) if seen.address.is_none() => {
+                "unknown: no address for clients".to_owned()
+            }
+            Status::Silent(_) => "not reached".to_owned(),
         };
         let server = &list.servers[&seen.id];
         let quorum = server.addresses.iter();

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value, json};
+use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
+use zk_wire::status::ServerMode;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::admin::{Report, local_report};
@@ -16,15 +18,11 @@ use crate::ensemble::client_addresses::joined;
 use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{CONFIG, parse_config};
-use crate::ensemble::states::NOT_SYNCED;
-use crate::ensemble::survey::{Seen, Status, Survey, in_parallel};
+use crate::ensemble::survey::{Seen, ServerFault, Status, Survey, in_parallel};
 use crate::output::printer::Output;
 use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
-
-const STANDALONE: &str =
-    "standalone: nothing is lost but itself; its clients wait until it is back";
 
 /// Time for serving members to reach the newest zxid that was seen at the start.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -51,17 +49,66 @@ pub struct SafeToStop {
 pub struct Verdict {
     pub safe: bool,
     id: Option<i64>,
-    mode: Option<String>,
+    mode: Option<ServerMode>,
     /// The voters that keep serving without the server.
     staying: Vec<i64>,
     voters: usize,
-    pub reason: String,
+    basis: VerdictBasis,
+    /// The problems of individual members. Each starts with the member's ID.
+    member_faults: Vec<String>,
+}
+
+/// What a verdict is based on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum VerdictBasis {
+    Standalone,
+    StayingVoters { is_weighted: bool, is_quorum: bool },
+    Other(String),
+}
+
+/// Who reads a reason. The text for scripts, in JSON and plain output, must not change.
+#[derive(Clone, Copy)]
+enum ReasonAudience {
+    Scripts,
+    People,
 }
 
 impl Verdict {
-    fn alone(safe: bool, mode: Option<String>, reason: &str) -> Verdict {
-        let reason = reason.to_owned();
-        Verdict { safe, id: None, mode, staying: Vec::new(), voters: 0, reason }
+    fn alone(safe: bool, mode: Option<ServerMode>, basis: VerdictBasis) -> Verdict {
+        Verdict {
+            safe,
+            id: None,
+            mode,
+            staying: Vec::new(),
+            voters: 0,
+            basis,
+            member_faults: Vec::new(),
+        }
+    }
+
+    /// Explains why the server is or is not safe to stop.
+    pub fn reason(&self) -> String {
+        self.reason_for(ReasonAudience::Scripts)
+    }
+
+    fn reason_for(&self, audience: ReasonAudience) -> String {
+        let (standalone, stay, server) = match audience {
+            ReasonAudience::Scripts => ("standalone: nothing is lost but itself; its", "stay", ""),
+            ReasonAudience::People => ("single server:", "would be left", "server "),
+        };
+        let mut reason = match &self.basis {
+            VerdictBasis::Standalone => format!("{standalone} clients wait until it is back"),
+            VerdictBasis::StayingVoters { is_weighted, is_quorum } => {
+                let weights = if *is_weighted { ", by groups and weights" } else { "" };
+                let quorum = if *is_quorum { "" } else { ", which is no quorum" };
+                format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
+            }
+            VerdictBasis::Other(reason) => reason.clone(),
+        };
+        for fault in &self.member_faults {
+            reason.push_str(&format!("; {server}{fault}"));
+        }
+        reason
     }
 
     /// Names the staying voters that their peers cannot reach. They continue to follow the present
@@ -77,7 +124,7 @@ impl Verdict {
             if let Some(fault) = reachability.fault_after_stop(*id, &self.staying) {
                 reachable.remove(id);
                 self.safe &= !causes_election || is_quorum(list, &reachable);
-                self.reason.push_str(&format!("; {id} {fault}"));
+                self.member_faults.push(format!("{id} {fault}"));
             }
         }
         self
@@ -88,10 +135,10 @@ impl Verdict {
             ("server", json!(server)),
             ("safe", json!(self.safe)),
             ("id", json!(self.id)),
-            ("mode", json!(self.mode)),
+            ("mode", json!(self.mode.map(ServerMode::name))),
             ("voters", json!(self.voters)),
             ("staying", json!(self.staying)),
-            ("reason", json!(self.reason)),
+            ("reason", json!(self.reason())),
         ];
         fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
@@ -99,8 +146,8 @@ impl Verdict {
 
 /// Whether a server that reports `zxid` has reached `goal`. A follower that was synchronised in an
 /// epoch without txns still reports the last zxid of the epoch before.
-pub fn has(zxid: i64, goal: i64) -> bool {
-    zxid >= goal || goal & 0xffff_ffff == 0
+pub fn has(zxid: Zxid, goal: Zxid) -> bool {
+    zxid >= goal || goal.counter() == 0
 }
 
 /// Returns the members that serve and have the newest zxid of the first round, and a reason for
@@ -118,7 +165,7 @@ fn staying_of(
         Status::Serves { zxid, .. } => Some(zxid),
         _ => None,
     };
-    let goal = members.iter().filter_map(zxid).max().unwrap_or(0);
+    let goal = members.iter().filter_map(zxid).max().unwrap_or(Zxid::ZERO);
     let until = Instant::now() + CATCH_UP;
     while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < until {
         std::thread::sleep(PAUSE);
@@ -131,9 +178,9 @@ fn staying_of(
                 stay.insert(id);
             }
             Status::Serves { zxid, .. } => {
-                missing.push(format!("{id} lags: it has {zxid:#x} of {goal:#x}"));
+                missing.push(format!("{id} lags: it has {zxid} of {goal}"));
             }
-            Status::Not(why) | Status::Silent(why) => missing.push(format!("{id} {why}")),
+            other => missing.extend(other.fault().map(|why| format!("{id} {why}"))),
         }
     }
     (stay, missing)
@@ -141,12 +188,17 @@ fn staying_of(
 
 /// Decides for a member from the report of a server.
 pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
-    let mode = (report.serves && id == report.id).then(|| report.mode_of(id).to_owned());
-    let Some(list) = &report.list else { return Verdict::alone(true, mode, STANDALONE) };
+    let mode = (report.serves && id == report.id).then(|| report.mode_of(id));
+    let Some(list) = &report.list else {
+        return Verdict::alone(true, mode, VerdictBasis::Standalone);
+    };
     let verdict = of_member(list, id, mode, || match &report.synced {
         Some(synced) => {
             let missing = list.voters().filter(|voter| !synced.contains(voter));
-            (synced.clone(), missing.map(|voter| format!("{voter} {NOT_SYNCED}")).collect())
+            (
+                synced.clone(),
+                missing.map(|voter| format!("{voter} {}", ServerFault::NotSynced)).collect(),
+            )
         }
         None => staying(survey, list),
     });
@@ -155,26 +207,27 @@ pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
     let members = if causes_election { survey.members(list) } else { Vec::new() };
     let reachability = PeerReachability::of(&members, Some(report));
     let verdict = verdict.with_reachability(list, &reachability, causes_election);
-    match verdict.safe && report.is_changing && list.servers.contains_key(&id) {
-        true => Verdict { safe: false, reason: "the members are changing".to_owned(), ..verdict },
-        false => verdict,
+    if verdict.safe && report.is_changing && list.servers.contains_key(&id) {
+        let basis = VerdictBasis::Other("the members are changing".to_owned());
+        return Verdict { safe: false, basis, member_faults: Vec::new(), ..verdict };
     }
+    verdict
 }
 
 /// Decides for the first of `servers`, or for the member `id`, by the client ports.
 fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Result<Verdict> {
     let (survey, here) = (Survey::new(ctx)?.near(servers), &servers[0]);
     let reply = survey.ask(here);
-    let mode = reply.status.mode().map(str::to_owned);
+    let mode = reply.status.mode();
     let asked = match &reply.status {
-        Status::Serves { mode: said, .. } if said == "standalone" => {
-            return Ok(Verdict::alone(true, mode, STANDALONE));
+        Status::Serves { mode: ServerMode::Standalone, .. } => {
+            return Ok(Verdict::alone(true, mode, VerdictBasis::Standalone));
         }
         Status::Serves { .. } => &servers[..1],
         // This server is not part of a quorum; only the others can show whether they have one.
         _ if id.is_some() && servers.len() > 1 => &servers[1..],
         Status::Silent(why) => {
-            let what = format!("safe-to-stop {here}: {why}; has it stopped already?");
+            let what = format!("safe-to-stop {here}: not reached: {why}; has it stopped already?");
             return Err(Failure::new(exit::NOT_REACHED, what));
         }
         Status::Not(why) => {
@@ -182,7 +235,7 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
             return Ok(Verdict::alone(
                 false,
                 None,
-                &format!("it {why}: it has no quorum; {remedy}"),
+                VerdictBasis::Other(format!("it {why}: it has no quorum; {remedy}")),
             ));
         }
     };
@@ -190,7 +243,8 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
     let (data, _) = conn.get(CONFIG, false)?;
     conn.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
-        return Ok(Verdict::alone(true, mode, "it is no member of an ensemble"));
+        let basis = VerdictBasis::Other("it is no member of an ensemble".to_owned());
+        return Ok(Verdict::alone(true, mode, basis));
     };
     let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
         let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
@@ -201,7 +255,7 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
         members = survey.members(&ensemble);
         staying_of(&survey, &ensemble, members.clone())
     });
-    let leads = members.iter().any(|it| it.id == id && it.status.mode() == Some("leader"));
+    let leads = members.iter().any(|it| it.id == id && it.status.is_leader());
     Ok(verdict.with_reachability(&ensemble, &PeerReachability::of(&members, None), leads))
 }
 
@@ -241,63 +295,42 @@ fn names_lead_to(survey: &Survey, list: &Ensemble, ids: &[i64]) -> bool {
 pub fn of_member(
     ensemble: &Ensemble,
     id: i64,
-    mode: Option<String>,
+    mode: Option<ServerMode>,
     ask: impl FnOnce() -> (BTreeSet<i64>, Vec<String>),
 ) -> Verdict {
     let voters: Vec<i64> = ensemble.voters().collect();
-    let all = voters.len();
-    let verdict = |safe: bool, staying: Vec<i64>, reason: String| {
-        let mode = mode.clone();
-        Verdict { safe, id: Some(id), mode, staying, voters: all, reason }
+    let safe_because = |reason: &str| {
+        let basis = VerdictBasis::Other(reason.to_owned());
+        Verdict { id: Some(id), voters: voters.len(), ..Verdict::alone(true, mode, basis) }
     };
     if voters == [id] {
-        return verdict(true, Vec::new(), "the only voter: nobody else could stay".to_owned());
+        return safe_because("the only voter: nobody else could stay");
     }
     if !ensemble.servers.contains_key(&id) {
-        return verdict(true, Vec::new(), "it is not in the configuration".to_owned());
+        return safe_because("it is not in the configuration");
     }
     if !voters.contains(&id) {
-        return verdict(true, Vec::new(), "an observer has no vote".to_owned());
+        return safe_because("an observer has no vote");
     }
-    let (mut stay, missing) = ask();
+    let (mut stay, member_faults) = ask();
     stay.retain(|other| *other != id && voters.contains(other));
     let safe = is_quorum(ensemble, &stay);
-    let weighed = if ensemble.hierarchical { ", by groups and weights" } else { "" };
-    let mut reason = format!("{} of {all} voters stay{weighed}", stay.len());
-    if !safe {
-        reason.push_str(", which is no quorum");
-    }
-    for why in missing {
-        reason.push_str(&format!("; {why}"));
-    }
-    verdict(safe, stay.into_iter().collect(), reason)
+    let basis = VerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
+    let staying = stay.into_iter().collect();
+    Verdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
 }
 
 /// Whether a member may be stopped, with the reason. The member is the first of `servers`; if it
 /// does not serve, the others are asked.
 pub fn of_id(ctx: &Context<'_>, id: i64, servers: &[String]) -> Result<(bool, String)> {
     let verdict = by_client_ports(ctx, Some(id), servers)?;
-    Ok((verdict.safe, verdict.reason))
+    Ok((verdict.safe, verdict.reason()))
 }
 
 /// Whether one server may be stopped, and why or why not.
 pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
     let verdict = by_client_ports(ctx, None, &[address.to_owned()])?;
-    Ok((verdict.safe, verdict.reason))
-}
-
-/// The reason in plainer words than those that JSON and plain lines have to keep.
-fn for_people(verdict: &Verdict) -> String {
-    if verdict.reason == STANDALONE {
-        return "single server: clients wait until it is back".to_owned();
-    }
-    let mut parts = verdict.reason.split("; ");
-    let mut text = parts.next().unwrap_or_default().replace("voters stay", "voters would be left");
-    for part in parts {
-        let server = if part.starts_with(|c: char| c.is_ascii_digit()) { "server " } else { "" };
-        text += &format!("; {server}{part}");
-    }
-    text
+    Ok((verdict.safe, verdict.reason()))
 }
 
 pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
@@ -321,7 +354,8 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
         std::thread::sleep(PAUSE);
     };
     let (verdict, _) = found?;
-    let (mut fields, reason) = (verdict.fields(&servers[0]), for_people(&verdict));
+    let mut fields = verdict.fields(&servers[0]);
+    let reason = verdict.reason_for(ReasonAudience::People);
     if ctx.printer.output == Output::Table {
         fields["reason"] = json!(reason);
     }
@@ -358,14 +392,23 @@ mod tests {
         assert!(evaluated(1, &[2, 3], &[]).safe);
         let no = evaluated(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
         assert!(!no.safe);
-        assert_eq!(no.reason, "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
+        assert_eq!(no.reason(), "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
         assert!(evaluated(9, &[], &[]).safe, "an observer");
         assert!(evaluated(7, &[], &[]).safe, "no member");
     }
 
     #[test]
+    fn a_number_inside_a_fault_is_not_called_a_server() {
+        let verdict = evaluated(1, &[2, 3], &["9 is unhealthy: diverged; 4 znodes differ"]);
+        assert_eq!(
+            verdict.reason_for(ReasonAudience::People),
+            "2 of 3 voters would be left; server 9 is unhealthy: diverged; 4 znodes differ"
+        );
+    }
+
+    #[test]
     fn a_zxid_is_reached() {
-        assert!(has(0x2_0000_0007, 0x2_0000_0007) && !has(0x2_0000_0006, 0x2_0000_0007));
-        assert!(has(0x1_0000_0006, 0x2_0000_0000), "an epoch without txns");
+        assert!(has(Zxid::new(2, 7), Zxid::new(2, 7)) && !has(Zxid::new(2, 6), Zxid::new(2, 7)));
+        assert!(has(Zxid::new(1, 6), Zxid::new(2, 0)), "an epoch without txns");
     }
 }

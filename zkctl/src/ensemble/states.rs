@@ -1,6 +1,7 @@
 //! The state of each member, from its own answer and from the leader's report.
 
 use serde_json::{Value, json};
+use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, Server};
 use zk_wire::properties::Document;
 
@@ -8,12 +9,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::admin::{Client, Report};
 use crate::ensemble::client_addresses::{joined, plain};
 use crate::ensemble::stores;
-use crate::ensemble::survey::{Seen, Status, Survey, UNHEALTHY};
+use crate::ensemble::survey::{Seen, ServerFault, Status, Survey};
 use crate::session::conn::SERVERS;
 use crate::session::context::Context;
-
-/// The state of a member that the leader does not report as up to date.
-pub const NOT_SYNCED: &str = "is not in sync with the leader";
 
 /// The servers of `-s`. Without that option the socket may have answered, whatever the client port is.
 pub fn named<'a>(ctx: &'a Context<'_>) -> &'a str {
@@ -36,14 +34,14 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
         let is_own = *id == report.id;
         let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
         *status = match (&*status, is_synced.or(is_own.then_some(report.serves)), &report.trouble) {
-            (.., Some(trouble)) if is_own => Status::Not(format!("{UNHEALTHY}{trouble}")),
+            (.., Some(trouble)) if is_own => Status::Not(ServerFault::Unhealthy(trouble.clone())),
             (Status::Silent(_), Some(true), _) => {
                 *address = plain(&list.servers[id]);
-                let mode = report.mode_of(*id).to_owned();
-                Status::Serves { mode, zxid: report.zxid, said: Default::default() }
+                let mode = report.mode_of(*id);
+                Status::Serves { mode, zxid: Zxid(report.zxid), reported: None }
             }
-            (Status::Silent(_), ..) if is_own => Status::Not("does not serve".to_owned()),
-            (Status::Serves { .. }, Some(false), _) => Status::Not(NOT_SYNCED.to_owned()),
+            (Status::Silent(_), ..) if is_own => Status::Not(ServerFault::NotServing),
+            (Status::Serves { .. }, Some(false), _) => Status::Not(ServerFault::NotSynced),
             _ => continue,
         };
     }

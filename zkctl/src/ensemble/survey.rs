@@ -5,9 +5,12 @@
 //! whose id begins with the last byte of the server's. Neither needs a login or a whitelist.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
+use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::status::{MemberStatus, ServerMode, ServerStatus};
 use zkclient::Tls;
 use zkclient::security::Security;
 
@@ -16,7 +19,7 @@ use crate::ensemble::client_addresses::ClientAddresses;
 use crate::output::printer::printable;
 use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask_by, fields, hex, zxid};
+use crate::session::four_letter::{Answer, NoAnswer, ask_by};
 use crate::session::secure;
 
 /// Time limit for one answer: a slower server does not count.
@@ -25,110 +28,92 @@ const ANSWER_MS_MAX: u64 = 3000;
 /// The session that identifies a server cannot be closed without a login, so it is short.
 const SESSION_MS: i32 = 6000;
 
-/// The words before the reason why a server's data cannot be trusted.
-pub const UNHEALTHY: &str = "is unhealthy: ";
-
 /// A server's state, from `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It serves; `zxid` is its newest, and `said` has all fields.
-    Serves { mode: String, zxid: i64, said: BTreeMap<String, String> },
-    /// It has answered, and does not count; with the reason.
-    Not(String),
-    /// It has not answered; with the reason.
-    Silent(String),
+    /// The server is serving. `reported` is `None` if only the leader has confirmed this.
+    Serves { mode: ServerMode, zxid: Zxid, reported: Option<Box<ServerStatus>> },
+    /// The server has answered, but does not count toward a quorum.
+    Not(ServerFault),
+    /// The server has not answered.
+    Silent(NoAnswer),
 }
 
 impl Status {
     /// Reads an answer to `srvr`.
     pub fn of(answer: &Answer) -> Status {
-        let said = match answer {
-            Answer::Text(text) => fields(text),
-            Answer::NotServing => return Status::Not("does not serve".to_owned()),
-            Answer::Forbidden => return Status::Not("forbids srvr".to_owned()),
-            Answer::Unreached(why) => return Status::Silent(format!("not reached: {why}")),
+        let reported = match answer {
+            Answer::Text(text) => ServerStatus::parse(text),
+            Answer::NotServing => return Status::Not(ServerFault::NotServing),
+            Answer::Forbidden => return Status::Not(ServerFault::SrvrForbidden),
+            Answer::Unreached(why) => return Status::Silent(why.clone()),
         };
-        if let Some(trouble) = said.get("Trouble") {
-            return Status::Not(format!("{UNHEALTHY}{}", printable(trouble)));
+        if let Some(trouble) = &reported.trouble {
+            return Status::Not(ServerFault::Unhealthy(printable(trouble)));
         }
-        match (said.get("Mode").cloned(), zxid(&said)) {
-            (Some(mode), Some(zxid)) if mode != "read-only" => Status::Serves { mode, zxid, said },
-            (Some(mode), _) => Status::Not(format!("is {mode}")),
-            (None, _) => Status::Not("does not say its mode".to_owned()),
+        match (reported.mode, reported.zxid) {
+            (Some(mode), Some(zxid)) if mode != ServerMode::ReadOnly => {
+                Status::Serves { mode, zxid, reported: Some(Box::new(reported)) }
+            }
+            (Some(mode), _) => Status::Not(ServerFault::InMode(mode)),
+            (None, _) => Status::Not(ServerFault::NoMode),
         }
     }
 
     /// The mode of a server that serves.
-    pub fn mode(&self) -> Option<&str> {
-        if let Status::Serves { mode, .. } = self { Some(mode) } else { None }
+    pub fn mode(&self) -> Option<ServerMode> {
+        if let Status::Serves { mode, .. } = self { Some(*mode) } else { None }
     }
 
-    /// Why it does not count.
-    pub fn fault(&self) -> Option<&str> {
-        if let Status::Not(why) | Status::Silent(why) = self { Some(why) } else { None }
+    pub fn is_leader(&self) -> bool {
+        self.mode() == Some(ServerMode::Leader)
+    }
+
+    /// Explains why the server does not count toward a quorum.
+    pub fn fault(&self) -> Option<String> {
+        match self {
+            Status::Serves { .. } => None,
+            Status::Not(fault) => Some(fault.to_string()),
+            Status::Silent(why) => Some(format!("not reached: {why}")),
+        }
     }
 }
 
-/// What zk-agent returns for `self`, also without a quorum.
+/// Why a running server does not count toward a quorum. It is displayed after the server's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Info {
-    pub id: i64,
-    pub is_standalone: bool,
-    pub zxid: i64,
-    /// Below `zxid` if nothing was written since the last election.
-    pub last_txn: i64,
-    /// The accepted epoch.
-    pub epoch: i64,
-    /// Without the server's own.
-    pub znodes: i64,
-    /// Of the list in force and of the server's file.
-    pub id_max: i64,
-    /// [`zk_wire::ensemble::hosts_checksum`] of its list.
-    pub hosts: Option<i64>,
-    /// The id of its ensemble, once all voters have it.
-    pub ensemble: Option<String>,
-    /// Whether it connects to the other members by TLS.
-    pub quorum_tls: bool,
-    /// Whether the other members must log in.
-    pub quorum_sasl: bool,
-    /// Whether it listens for clients without TLS.
-    pub has_plain_port: bool,
-    /// Whether that port is only on loopback.
-    pub is_plain_local: bool,
-    /// Whether clients must log in.
-    pub requires_login: bool,
-    /// The voters that it cannot connect to, with the cause.
-    pub unreachable: BTreeMap<i64, String>,
+pub enum ServerFault {
+    NotServing,
+    SrvrForbidden,
+    NoMode,
+    /// The server is read-only, or has reported this mode without a zxid.
+    InMode(ServerMode),
+    /// The server's data cannot be trusted, for this reason.
+    Unhealthy(String),
+    /// The leader does not report the server as up to date.
+    NotSynced,
 }
 
-impl Info {
-    /// Reads an answer to `self`.
-    pub fn of(answer: Answer) -> Option<Info> {
-        let Answer::Text(text) = answer else { return None };
-        let said = fields(&text);
-        let number = |label: &str| said.get(label)?.parse().ok();
-        let is_on = |label: &str| said.get(label).is_some_and(|it| it == "true");
-        let plain = said.get("Plain port").map(String::as_str);
-        let unreachable = said.iter().filter_map(|(label, cause)| {
-            Some((label.strip_prefix("Unreachable ")?.parse().ok()?, printable(cause)))
-        });
-        Some(Info {
-            id: number("Id")?,
-            is_standalone: said.get("Mode")? == "standalone",
-            zxid: zxid(&said)?,
-            last_txn: hex(said.get("Last txn").or(said.get("Zxid"))?)?,
-            epoch: number("Epoch")?,
-            znodes: number("Znodes")?,
-            id_max: number("Highest id")?,
-            hosts: number("Hosts"),
-            ensemble: said.get("Ensemble").cloned(),
-            quorum_tls: is_on("Quorum TLS"),
-            quorum_sasl: is_on("Quorum SASL"),
-            has_plain_port: plain != Some("none"),
-            is_plain_local: plain == Some("loopback"),
-            requires_login: is_on("Login"),
-            unreachable: unreachable.collect(),
-        })
+impl ServerFault {
+    /// Returns the short form for a table cell.
+    pub fn label(&self) -> String {
+        match self {
+            ServerFault::NotServing => "does not serve".to_owned(),
+            ServerFault::SrvrForbidden => "forbids srvr".to_owned(),
+            ServerFault::NoMode => "does not say its mode".to_owned(),
+            ServerFault::InMode(mode) => mode.to_string(),
+            ServerFault::Unhealthy(trouble) => format!("unhealthy: {trouble}"),
+            ServerFault::NotSynced => "not in sync with the leader".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for ServerFault {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self {
+            ServerFault::NotServing | ServerFault::SrvrForbidden | ServerFault::NoMode => "",
+            ServerFault::InMode(_) | ServerFault::Unhealthy(_) | ServerFault::NotSynced => "is ",
+        };
+        write!(out, "{verb}{}", self.label())
     }
 }
 
@@ -139,13 +124,13 @@ pub struct Seen {
     /// Its client address; `None` if every known one leads to another server.
     pub address: Option<String>,
     pub status: Status,
-    pub info: Option<Info>,
+    pub info: Option<MemberStatus>,
 }
 
 /// What the server at an address has answered.
 pub struct Reply {
     pub status: Status,
-    pub info: Option<Info>,
+    pub info: Option<MemberStatus>,
     /// The id of a session that it has opened.
     session: Option<i64>,
 }
@@ -154,7 +139,7 @@ impl Reply {
     /// Whether it can be from this member. A session fits all ids with the same last byte.
     fn fits(&self, id: i64) -> bool {
         match &self.info {
-            Some(info) => !info.is_standalone && info.id == id,
+            Some(info) => !info.is_standalone() && info.id == id,
             None => self.session.is_some_and(|session| (session >> 56) & 0xff == id & 0xff),
         }
     }
@@ -204,12 +189,18 @@ impl Survey {
     /// Asks one address.
     pub fn ask(&self, address: &str) -> Reply {
         let ask = |word| ask_by(self.security.clone(), address, word, self.limit());
-        let answer = ask("srvr");
-        let status = Status::of(&answer);
-        let may_be_ours = matches!(status, Status::Not(_))
-            || matches!(&answer, Answer::Text(text) if text.contains("zk-agent"));
-        let info = may_be_ours.then(|| Info::of(ask("self"))).flatten();
-        let is_unknown = info.is_none() && status.mode().is_some_and(|mode| mode != "standalone");
+        let status = Status::of(&ask("srvr"));
+        let may_be_ours = match &status {
+            Status::Serves { reported, .. } => reported.as_ref().is_some_and(|it| it.is_zk_agent()),
+            Status::Not(_) => true,
+            Status::Silent(_) => false,
+        };
+        let info = match may_be_ours.then(|| ask("self")) {
+            Some(Answer::Text(text)) => MemberStatus::parse(&text),
+            _ => None,
+        };
+        let is_unknown =
+            info.is_none() && status.mode().is_some_and(|mode| mode != ServerMode::Standalone);
         Reply { status, info, session: is_unknown.then(|| self.session(address)).flatten() }
     }
 
@@ -270,12 +261,12 @@ fn attributed(
         };
     }
     let why = match (there.status.mode(), there.member(ensemble)) {
-        (Some("standalone"), _) => "is a standalone server".to_owned(),
+        (Some(ServerMode::Standalone), _) => "is a standalone server".to_owned(),
         (_, Some(other)) => format!("is server {other}; name each member's client port in -s"),
         _ if is_anonymous => "opens no session, so its id is unknown".to_owned(),
         _ => "is another server".to_owned(),
     };
-    let status = Status::Silent(format!("not reached: {address} {why}"));
+    let status = Status::Silent(NoAnswer::Other(format!("{address} {why}")));
     Seen { id, address: None, status, info: None }
 }
 
@@ -326,8 +317,11 @@ mod tests {
 
     #[test]
     fn a_server_that_only_reads_or_is_in_trouble_does_not_serve() {
-        assert_eq!(status("Zxid: 0x2\nMode: leader\n").mode(), Some("leader"));
-        assert_eq!(status("Zxid: 0x2\nMode: read-only\n").fault(), Some("is read-only"));
-        assert_eq!(status("Zxid: 0x2\nMode: leader\nTrouble: x").fault(), Some("is unhealthy: x"));
+        assert_eq!(status("Zxid: 0x2\nMode: leader\n").mode(), Some(ServerMode::Leader));
+        assert_eq!(status("Zxid: 0x2\nMode: read-only\n").fault().unwrap(), "is read-only");
+        assert_eq!(
+            status("Zxid: 0x2\nMode: leader\nTrouble: x").fault().unwrap(),
+            "is unhealthy: x"
+        );
     }
 }

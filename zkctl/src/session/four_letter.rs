@@ -5,10 +5,12 @@
 //! answer, not a failure. The admin server is not needed.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
+use std::fmt;
+use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use zk_wire::status::{NOT_WHITELISTED, ServerStatus, is_not_serving};
 use zk_wire::wording::without_errno;
 use zkclient::security::Security;
 use zkclient::transport::Stream;
@@ -33,34 +35,68 @@ pub enum Answer {
     /// The server runs and does not serve: it has no quorum.
     NotServing,
     /// No connection or no answer, with the reason.
-    Unreached(String),
+    Unreached(NoAnswer),
 }
+
+/// Why a server has not answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoAnswer {
+    /// This host name does not resolve.
+    UnknownHost(String),
+    /// The server accepted the connection and then reset it. Contains the error message.
+    Reset(String),
+    Other(String),
+}
+
+impl NoAnswer {
+    fn of(error: &std::io::Error, limit: Duration) -> NoAnswer {
+        if let Some(cause) = error.get_ref().and_then(|inner| inner.downcast_ref::<NoAnswer>()) {
+            return cause.clone();
+        }
+        let message = without_errno(&error.to_string()).into_owned();
+        match error.kind() {
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => {
+                NoAnswer::Other(format!("no answer within {} ms", limit.as_millis()))
+            }
+            ErrorKind::ConnectionReset => NoAnswer::Reset(message),
+            _ => NoAnswer::Other(message),
+        }
+    }
+}
+
+impl fmt::Display for NoAnswer {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NoAnswer::UnknownHost(host) => write!(out, "unknown host {host}"),
+            NoAnswer::Reset(message) | NoAnswer::Other(message) => out.write_str(message),
+        }
+    }
+}
+
+impl std::error::Error for NoAnswer {}
 
 /// The message for a forbidden word, with the remedy.
 pub fn remedy(word: &str) -> String {
     format!("{word} is forbidden there; add it to 4lw.commands.whitelist of the server")
 }
 
-/// The words before a name that has no address.
-pub const UNKNOWN_HOST: &str = "unknown host ";
-
 /// Connects to a server, by the first of its addresses that answers.
 pub fn connect(server: &str, limit: Duration) -> std::io::Result<TcpStream> {
     let mut last = std::io::Error::other("the name has no address");
     let unknown = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::InvalidInput => error,
-        _ => std::io::Error::other(format!("{UNKNOWN_HOST}{}", host(server))),
+        ErrorKind::InvalidInput => error,
+        _ => std::io::Error::other(NoAnswer::UnknownHost(host(server).to_owned())),
     };
     for address in server.to_socket_addrs().map_err(unknown)? {
         match TcpStream::connect_timeout(&address, limit) {
             // There is no listener: the kernel chose just this port for the client, and TCP
             // connected it to itself.
             Ok(stream) if stream.local_addr().is_ok_and(|own| own == address) => {
-                last = std::io::ErrorKind::ConnectionRefused.into();
+                last = ErrorKind::ConnectionRefused.into();
             }
             Ok(stream) => return Ok(stream),
             // A refusal says more than the error of a further address, such as IPv6 where it is off.
-            Err(_) if last.kind() == std::io::ErrorKind::ConnectionRefused => {}
+            Err(_) if last.kind() == ErrorKind::ConnectionRefused => {}
             Err(error) => last = error,
         }
     }
@@ -103,7 +139,7 @@ pub fn ask(address: &str, word: &str, limit: Duration) -> Answer {
 pub fn ask_by(security: Security, address: &str, word: &str, limit: Duration) -> Answer {
     let (address, word) = (address.to_owned(), word.to_owned());
     crate::base::interrupt::aside(move || ask_with(&security, &address, &word, limit))
-        .unwrap_or_else(|failure| Answer::Unreached(failure.what))
+        .unwrap_or_else(|failure| Answer::Unreached(NoAnswer::Other(failure.what)))
 }
 
 /// Like [`ask`], but never with TLS: for ports that are known to be plain.
@@ -114,21 +150,16 @@ pub fn ask_plain(address: &str, word: &str, limit: Duration) -> Answer {
 fn ask_with(security: &Security, address: &str, word: &str, limit: Duration) -> Answer {
     let limit = limit.max(Duration::from_millis(1));
     match exchange(address, word, security, limit) {
-        Ok(text) if text.contains("is not executed because it is not in the whitelist") => {
-            Answer::Forbidden
+        Ok(text) if text.contains(NOT_WHITELISTED) => Answer::Forbidden,
+        Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).trouble.is_none() => {
+            Answer::NotServing
         }
-        Ok(text) if text.contains("\nTrouble: ") => Answer::Text(text),
-        Ok(text) if text.contains("is not currently serving requests") => Answer::NotServing,
         Ok(text) if text.is_empty() => {
-            Answer::Unreached("it closed without an answer; a port for TLS needs --ca".to_owned())
+            let why = "it closed without an answer; a port for TLS needs --ca";
+            Answer::Unreached(NoAnswer::Other(why.to_owned()))
         }
         Ok(text) => Answer::Text(text),
-        Err(error) => Answer::Unreached(match error.kind() {
-            std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut => {
-                format!("no answer within {} ms", limit.as_millis())
-            }
-            _ => without_errno(&error.to_string()).into_owned(),
-        }),
+        Err(error) => Answer::Unreached(NoAnswer::of(&error, limit)),
     }
 }
 
@@ -142,11 +173,6 @@ pub fn fields(text: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The newest zxid in the fields of `srvr`.
-pub fn zxid(fields: &BTreeMap<String, String>) -> Option<i64> {
-    hex(fields.get("Zxid")?)
-}
-
 /// Parses a number such as `0x1f`.
 pub fn hex(text: &str) -> Option<i64> {
     let digits = text.strip_prefix("0x")?;
@@ -155,11 +181,6 @@ pub fn hex(text: &str) -> Option<i64> {
 
 /// The message for a full disk.
 pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
-
-/// Whether the fields of `srvr` report a full disk. Apache's server never reports it.
-pub fn disk_is_full(fields: &BTreeMap<String, String>) -> bool {
-    fields.get("Disk").is_some_and(|state| state == "full")
-}
 
 /// A connection in the output of `cons`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -207,6 +228,17 @@ pub fn ephemerals(text: &str) -> BTreeMap<String, u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn errors_are_classified_by_type_and_not_by_text() {
+        let classify = |error: std::io::Error| NoAnswer::of(&error, Duration::ZERO);
+        let unknown = NoAnswer::UnknownHost("zk9".to_owned());
+        assert_eq!(classify(std::io::Error::other(unknown.clone())), unknown);
+        assert!(matches!(classify(ErrorKind::ConnectionReset.into()), NoAnswer::Reset(_)));
+        for text in ["unknown host zk9", "reset by peer"] {
+            assert_eq!(classify(std::io::Error::other(text)), NoAnswer::Other(text.to_owned()));
+        }
+    }
 
     #[test]
     fn labels_of_three_words() {

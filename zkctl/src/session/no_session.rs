@@ -3,8 +3,10 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use zk_wire::status::{ServerMode, ServerStatus};
+
 use crate::base::reasons::{AT_LIMIT, of_connect};
-use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, connect, disk_is_full, fields};
+use crate::session::four_letter::{Answer, DISK_IS_FULL, NoAnswer, ask, connect};
 
 /// Time limit for one answer.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -28,7 +30,7 @@ fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
     std::thread::scope(|scope| {
         let asking: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
-        let fallen = |_| Answer::Unreached("it could not be asked".to_owned());
+        let fallen = |_| Answer::Unreached(NoAnswer::Other("it could not be asked".to_owned()));
         asking.into_iter().map(|thread| thread.join().unwrap_or_else(fallen)).collect()
     })
 }
@@ -36,7 +38,7 @@ fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
 fn has_no_quorum(answer: &Answer) -> bool {
     match answer {
         Answer::NotServing => true,
-        Answer::Text(text) => fields(text).get("Mode").is_some_and(|mode| mode == "read-only"),
+        Answer::Text(text) => ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly),
         Answer::Forbidden | Answer::Unreached(_) => false,
     }
 }
@@ -63,8 +65,10 @@ fn is_lost_now(servers: &[String], limit: Duration) -> bool {
 fn reason(answer: &Answer) -> String {
     match answer {
         answer if has_no_quorum(answer) => "runs but has no quorum".to_owned(),
-        Answer::Text(text) if disk_is_full(&fields(text)) => format!("runs, but {DISK_IS_FULL}"),
-        Answer::Unreached(why) if why.contains("reset by peer") => AT_LIMIT.to_owned(),
+        Answer::Text(text) if ServerStatus::parse(text).is_disk_full => {
+            format!("runs, but {DISK_IS_FULL}")
+        }
+        Answer::Unreached(NoAnswer::Reset(_)) => AT_LIMIT.to_owned(),
         Answer::Unreached(why) => format!("was not reached ({why})"),
         _ => "runs but opens no session; its log has the reason, such as a full disk".to_owned(),
     }
@@ -90,7 +94,7 @@ mod tests {
             (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
             (text("Mode: standalone\n"), "its log has the reason"),
             (Answer::Forbidden, "its log has the reason"),
-            (Answer::Unreached("refused".to_owned()), "was not reached (refused)"),
+            (Answer::Unreached(NoAnswer::Other("refused".to_owned())), "was not reached (refused)"),
         ] {
             assert!(reason(&answer).contains(words), "{answer:?}: {}", reason(&answer));
         }

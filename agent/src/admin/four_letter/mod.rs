@@ -12,6 +12,7 @@ use zk_core::start::clients_znodes;
 use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
+use zk_wire::status::{MemberStatus, NOT_WHITELISTED, PlainPort, RequestLatency, ServerStatus};
 
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
@@ -52,6 +53,8 @@ pub struct Asked<'a> {
     pub sizes: &'a dyn Fn() -> (u64, u64),
     /// What takes up scarce disk space, if only the operator may remove it.
     pub obstacles: Option<&'a str>,
+    /// The voters that this server cannot connect to, with the cause. Only `self` reports them.
+    pub unreachable: BTreeMap<i64, String>,
 }
 
 /// The answer to a word.
@@ -61,15 +64,16 @@ pub fn answer(
     clients: &mut Clients,
     info: &mut Info,
 ) -> String {
-    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles } = asked;
+    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable } = asked;
     if !whitelist.allows(word) {
-        return format!("{word} is not executed because it is not in the whitelist.\n");
+        return format!("{word} {NOT_WHITELISTED}.\n");
     }
     let role = core.role();
     if role == ServerRole::Looking && !WITHOUT_QUORUM.contains(&word) {
         return match word {
             Word::Isro => "null".to_owned(),
             Word::Hash => NOT_SERVING.trim_end().to_owned(),
+            Word::Srvr => srvr(core, ServerStatus { is_not_serving: true, ..Default::default() }),
             _ => NOT_SERVING.to_owned(),
         };
     }
@@ -109,18 +113,18 @@ pub fn answer(
             clients.reset_counters();
             "Server stats reset.\n".to_owned()
         }
-        Word::Srvr => heading(role) + &srvr(core, clients, info, obstacles, now),
+        Word::Srvr => srvr(core, server_status(core, clients, info, obstacles, now)),
         Word::Stat => {
-            let mut out = heading(role) + "Clients:\n";
-            connections(&mut out, core, clients, false);
-            out + &srvr(core, clients, info, obstacles, now)
+            let mut list = String::new();
+            connections(&mut list, core, clients, false);
+            server_status(core, clients, info, obstacles, now).to_stat(&list)
         }
         Word::Wchs => watch_counts(core, clients),
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            itself(core, info)
+            member_status(core, info, unreachable).to_string()
         }
         Word::Telnet => String::new(),
     }
@@ -146,14 +150,12 @@ fn watch_counts(core: &Replica, clients: &Clients) -> String {
 
 /// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
 /// the settings of a new one.
-fn itself(core: &Replica, info: &Info) -> String {
-    let Info { quorum_tls, quorum_sasl, address, .. } = info;
-    let plain = match info.plain_port() {
-        -1 => "none",
-        _ if address.ip().is_loopback() => "loopback",
-        _ => "open",
+fn member_status(core: &Replica, info: &Info, unreachable: BTreeMap<i64, String>) -> MemberStatus {
+    let plain_port = match info.plain_port() {
+        -1 => PlainPort::Closed,
+        _ if info.address.ip().is_loopback() => PlainPort::Loopback,
+        _ => PlainPort::Open,
     };
-    let login = !core.config().enforced_schemes.is_empty();
     let (overview, zxid) = (core.overview(), core.status().logged);
     let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
     let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
@@ -163,25 +165,24 @@ fn itself(core: &Replica, info: &Info) -> String {
     let lists = of_file.chain(overview.iter().map(|it| &it.members));
     let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
     let id_max = lists.flat_map(|list| list.servers.keys()).chain(learners).max().unwrap_or(&0);
-    let (mode, znodes) = (readings::mode(&core.role()), clients_znodes(core.tree()));
     let agreed = overview.as_ref().map(|it| it.id).filter(|it| it.agreed);
-    let ensemble = agreed.map_or(String::new(), |it| format!("Ensemble: {:032x}\n", it.id));
-    let directory = info.directory.map(|it| it.line()).unwrap_or_default();
-    format!(
-        "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
-         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n\
-         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\nPlain port: {plain}\n\
-         Login: {login}\n{ensemble}{directory}"
-    )
-}
-
-/// The first lines of `srvr` and `stat`.
-fn heading(role: ServerRole) -> String {
-    let mut out = format!("Zookeeper version: {}\n", version());
-    if role == ServerRole::ReadOnly {
-        out.push_str("READ-ONLY mode; serving only read-only clients\n");
+    MemberStatus {
+        id,
+        mode: readings::server_mode(&core.role()),
+        zxid,
+        epoch,
+        znodes: clients_znodes(core.tree()) as i64,
+        id_max: *id_max,
+        last_txn,
+        hosts: Some(hosts),
+        quorum_tls: info.quorum_tls,
+        quorum_sasl: info.quorum_sasl,
+        plain_port,
+        requires_login: !core.config().enforced_schemes.is_empty(),
+        ensemble: agreed.map(|it| format!("{:032x}", it.id)),
+        directory: info.directory.map(|it| it.public_id()),
+        unreachable,
     }
-    out
 }
 
 fn conf(
@@ -217,41 +218,49 @@ fn conf(
     out
 }
 
-fn srvr(
+/// Unlike `stat`, `srvr` also reports why the server's data cannot be trusted.
+fn srvr(core: &Replica, status: ServerStatus) -> String {
+    ServerStatus { trouble: core.trouble().map(|(_, why)| why), ..status }.to_string()
+}
+
+fn server_status(
     core: &Replica,
     clients: &Clients,
     info: &Info,
     obstacles: Option<&str>,
     now: Now,
-) -> String {
-    let (status, role) = (core.status(), core.role());
+) -> ServerStatus {
+    let status = core.status();
     let stats = &status.stats;
-    let (min, max) = (minimum(stats.min_latency_ms, stats.count), stats.max_latency_ms);
-    let average = average(stats.total_latency_ms, stats.count);
-    let mut out = format!("Latency min/avg/max: {min}/{average}/{max}\n");
-    let _ = writeln!(out, "Received: {}", clients.counters.packets_received);
-    let _ = writeln!(out, "Sent: {}", stats.sent + clients.counters.words_answered);
-    let _ = writeln!(out, "Connections: {}", clients.count());
-    let _ = writeln!(out, "Outstanding: {}", status.outstanding);
-    let _ = writeln!(out, "Zxid: 0x{:x}", status.zxid.0);
-    let _ = writeln!(out, "Mode: {}", readings::mode(&role));
-    let _ = writeln!(out, "Node count: {}", status.znodes);
-    if let (ServerRole::Leading(_), Some(info)) = (role, &info.ensemble) {
-        let Sizes { last, min, max } = info.proposals;
-        let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
+    let proposal_bytes = match (core.role(), &info.ensemble) {
+        (ServerRole::Leading(_), Some(ensemble)) => {
+            let Sizes { last, min, max } = ensemble.proposals;
+            Some([last, min, max])
+        }
+        _ => None,
+    };
+    ServerStatus {
+        is_not_serving: false,
+        version: Some(version()),
+        latency: Some(RequestLatency {
+            min_ms: minimum(stats.min_latency_ms, stats.count),
+            average_text: average(stats.total_latency_ms, stats.count),
+            max_ms: stats.max_latency_ms,
+        }),
+        packets_received: Some(clients.counters.packets_received as i64),
+        packets_sent: Some((stats.sent + clients.counters.words_answered) as i64),
+        connections: Some(clients.count() as i64),
+        outstanding_requests: Some(status.outstanding as i64),
+        zxid: Some(status.zxid),
+        mode: Some(readings::server_mode(&core.role())),
+        znodes: Some(status.znodes as u64),
+        proposal_bytes,
+        memory_warning: crate::service::memory::tree_warning(core),
+        is_disk_full: !status.disk_has_room,
+        space_warning: obstacles.map(str::to_owned),
+        certificate_days: info.secured.certificate_days(now),
+        trouble: None,
     }
-    // Apache's server has no such lines. They appear only when they apply; `zkctl health` reads them.
-    if let Some(warning) = crate::service::memory::tree_warning(core) {
-        let _ = writeln!(out, "Memory: {warning}");
-    }
-    if !status.disk_has_room {
-        out.push_str("Disk: full\n");
-    }
-    if let Some(obstacles) = obstacles {
-        let _ = writeln!(out, "Space: {obstacles}");
-    }
-    out.push_str(&info.secured.line(now));
-    out
 }
 
 fn paths_by_session(core: &Replica) -> BTreeMap<i64, Vec<String>> {
@@ -386,6 +395,7 @@ mod tests {
             stepped_ms: 0,
             sizes,
             obstacles: None,
+            unreachable: BTreeMap::new(),
         };
         let mut core = sample(&settings.core, now);
         let mut text = answer(asked, &mut core, &mut clients, &mut info);

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use zk_core::replica::{Overview, ServerRole};
 use zk_wire::Zxid;
+use zk_wire::status::{ServerMode, ServerStatus};
 
 use super::ensemble::place;
 use super::shared::{Outcome, Shared};
@@ -245,13 +246,13 @@ fn probe((host, port): &HostPort) -> Option<Seen> {
             _ => break,
         }
     }
-    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
-    if text.contains("not currently serving") || field("Mode: ") == Some("read-only") {
+    let status = ServerStatus::parse(&text);
+    if status.is_not_serving {
         return Some(Seen::because(NO_QUORUM));
     }
-    let state = ["leader", "follower", "observer"]
-        .into_iter()
-        .find(|mode| field("Mode: ") == Some(mode))?;
-    let zxid = field("Zxid: 0x").and_then(|digits| i64::from_str_radix(digits, 16).ok()).map(Zxid);
-    Some(Seen { state, zxid, ..Seen::default() })
+    match status.mode? {
+        ServerMode::Standalone => None,
+        ServerMode::ReadOnly | ServerMode::Looking => Some(Seen::because(NO_QUORUM)),
+        mode => Some(Seen { state: mode.name(), zxid: status.zxid, ..Seen::default() }),
+    }
 }

@@ -94,16 +94,12 @@ impl Secured {
         out
     }
 
-    /// The line of `srvr`, or nothing.
-    pub fn line(&self, now: Now) -> String {
-        let all: Vec<String> = self
-            .certificates()
-            .map(|(whom, expires_s)| format!("{whom} {}", days_left(expires_s, now.wall_ms / 1000)))
-            .collect();
-        match all.is_empty() {
-            true => String::new(),
-            false => format!("Certificate days left: {}\n", all.join(", ")),
-        }
+    /// Returns the purpose of each certificate, and the days until it expires.
+    pub fn certificate_days(&self, now: Now) -> Vec<(String, i64)> {
+        let now_s = now.wall_ms / 1000;
+        self.certificates()
+            .map(|(purpose, expires_s)| (purpose.to_owned(), days_left(expires_s, now_s)))
+            .collect()
     }
 
     /// A warning for the status line: the first certificate to expire, if soon or already, or else
@@ -155,13 +151,15 @@ mod tests {
         assert_eq!(secured.warning(at_day(90)).as_deref(), Some(soon), "it is its last moment");
         let over = "CERTIFICATE for servers expired on 1970-04-01";
         assert_eq!(secured.warning(at_day(91)).as_deref(), Some(over));
-        assert_eq!(secured.line(at_day(91)), "Certificate days left: clients 9, servers -1\n");
+        let days = [("clients".to_owned(), 9), ("servers".to_owned(), -1)];
+        assert_eq!(secured.certificate_days(at_day(91)), days);
     }
 
     #[test]
     fn without_tls_nothing_is_told() {
         let secured = Secured::default();
-        assert!(secured.metrics(0, at_day(0)).is_empty() && secured.line(at_day(0)).is_empty());
+        assert!(secured.metrics(0, at_day(0)).is_empty());
+        assert!(secured.certificate_days(at_day(0)).is_empty());
         let secured = Secured { clients: end(DAY_S), ..Secured::default() };
         let metrics = secured.metrics(3, at_day(0));
         assert_eq!(metrics[0], ("tls_certificate_days", 1));

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
+use zk_wire::status::is_not_serving;
 
 use super::backup::checked::Checked;
 use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
@@ -96,7 +97,7 @@ fn from_any(
 /// A server without a quorum answers with status 200 and an error, as Apache's does.
 fn no_backup(client: &Client, answer: &[u8], fault: &str) -> Failure {
     let server = &client.address;
-    if String::from_utf8_lossy(answer).contains("is not currently serving requests") {
+    if is_not_serving(&String::from_utf8_lossy(answer)) {
         let what = format!("backup: {server} has no quorum; run `zk-agent backup` on its host");
         return Failure::new(exit::NO_QUORUM, what);
     }

@@ -4,11 +4,12 @@ use std::io::{Read, Write};
 use std::time::Duration;
 
 use zk_wire::Code;
+use zk_wire::status::MemberStatus;
 
 use super::local::Local;
 use super::others::{Other, is_just_recovered};
 use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::survey::{Info, Seen};
+use crate::ensemble::survey::Seen;
 use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
@@ -44,7 +45,7 @@ pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool)
 }
 
 /// Whether a member needs TLS, and a login, of the others.
-fn needs(info: &Info) -> (bool, bool) {
+fn needs(info: &MemberStatus) -> (bool, bool) {
     (info.quorum_tls, info.quorum_sasl)
 }
 

@@ -47,7 +47,7 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     let may_vote = own_mode.is_some() || local.running().is_some_and(|it| it.serves);
     seen.retain(|seen| seen.id != id);
     // This host's list may be old. A leader that serves without this server has a quorum.
-    let has_leader = seen.iter().any(|seen| seen.status.mode() == Some("leader"));
+    let has_leader = seen.iter().any(|seen| seen.status.is_leader());
     if !is_quorum(&list, &serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
         let faults =
             seen.iter().filter_map(|it| Some(format!("; {} {}", it.id, it.status.fault()?)));

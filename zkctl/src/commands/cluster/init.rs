@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use zk_wire::ensemble::{Ensemble, hosts_checksum};
+use zk_wire::status::MemberStatus;
 
 use super::alike::check_against;
 use super::args::Init;
@@ -14,7 +15,6 @@ use super::others::{self, EPOCH_LEAP, Other, is_just_recovered};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::commands::safe_to_stop;
-use crate::ensemble::survey::Info;
 use crate::output::printer::date;
 use crate::session::context::Context;
 
@@ -37,7 +37,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         None => Data::Keep,
     };
     // Data of epoch 0 has never been in an ensemble, whatever the settings are.
-    let is_own = local.list.is_none() || (stored.zxid >> 32 == 0 && !local.serves_as_member());
+    let is_own = local.list.is_none() || (stored.zxid.epoch() == 0 && !local.serves_as_member());
     let data = match data {
         Data::Keep if is_own => of_standalone(args, id, &stored, &others)?,
         data => data,
@@ -96,10 +96,10 @@ fn compare_lists(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> Result
     }
     let own = hosts_checksum(list.servers.iter().map(|(id, it)| (*id, &*it.addresses[0].host)));
     let differs =
-        |it: &&Info| !it.is_standalone && it.hosts.is_some_and(|sum| sum != i64::from(own));
+        |it: &&MemberStatus| !it.is_standalone() && it.hosts.is_some_and(|sum| sum != own);
     let newest = others.iter().filter_map(Other::found).map(|info| info.last_txn).max();
     for other @ Other { host, serves, .. } in others {
-        let Some(&Info { last_txn, .. }) = other.found().filter(differs) else { continue };
+        let Some(&MemberStatus { last_txn, .. }) = other.found().filter(differs) else { continue };
         if is_just_recovered(last_txn) && !serves && Some(last_txn) == newest {
             return refuse(format!(
                 "{host} was recovered with other hosts; name the same ones here, or repeat zkctl \
@@ -122,7 +122,7 @@ fn check_restart(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Resul
     match verdict.safe || report.list.is_some_and(|list| list.voters().count() < 3) {
         true => Ok(()),
         false => {
-            Err(Failure::new(exit::NO, format!("it is not safe to restart: {}", verdict.reason)))
+            Err(Failure::new(exit::NO, format!("it is not safe to restart: {}", verdict.reason())))
         }
     }
 }
@@ -135,14 +135,14 @@ fn of_standalone(args: &Init, id: i64, stored: &Stored, others: &[Other]) -> Res
     let rival = |other: &Other| match &other.info {
         Some(info) if info.znodes > 0 => Some(format!("has {} too", info.znodes)),
         _ if other.serves => Some("serves in an ensemble already".to_owned()),
-        Some(info) if info.zxid >> 32 > 0 => Some("has the data of an ensemble".to_owned()),
+        Some(info) if info.zxid.epoch() > 0 => Some("has the data of an ensemble".to_owned()),
         None if id != 1 => Some("runs and does not report whether it has some".to_owned()),
         _ => None,
     };
     let found = others.iter().find_map(|other| Some((other, rival(other)?)));
     let Some((other, why)) = found.filter(|_| stored.znodes > 0) else { return Ok(Data::Keep) };
     // Nobody is advised to empty a member of an ensemble, or a recovered server.
-    let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid >> 32 == 0);
+    let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
     let what = format!(
         "this host has {} znodes, and {} {why}; only one host can bring data. Save these with \
          zkctl export and add --set-aside{}",
@@ -162,7 +162,7 @@ fn of_member(
     others: &[Other],
 ) -> Result<Data> {
     let info = others.iter().filter_map(|other| other.info.as_ref());
-    let lead = info.map(|info| (info.zxid >> 32) - (stored.zxid >> 32)).max().unwrap_or(0);
+    let lead = info.map(|info| info.zxid.epoch() - stored.zxid.epoch()).max().unwrap_or(0);
     // This host may have seen some elections that the recovered one has not.
     let is_recovered = lead > EPOCH_LEAP / 2;
     let serves = local.serves_as_member();
@@ -170,8 +170,8 @@ fn of_member(
     let fits = old.same_members(new)
         || (!is_dynamic && old.servers.iter().all(|(id, it)| new.servers.get(id) == Some(it)));
     // Settings that were copied from a member come without data and `myid`.
-    let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid >> 32 == 0 && !serves;
-    let has_own_znodes = stored.zxid >> 32 == 0 && stored.znodes > 0;
+    let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid.epoch() == 0 && !serves;
+    let has_own_znodes = stored.zxid.epoch() == 0 && stored.znodes > 0;
     let is_refused = || {
         !holds_recovery(stored, others) && local.running().is_some_and(|it| it.trouble.is_some())
     };
@@ -225,8 +225,9 @@ fn of_member(
 /// Whether this host was just recovered while old members still run. Its server then reports that they
 /// refuse it, but its data is the one to keep.
 fn holds_recovery(stored: &Stored, others: &[Other]) -> bool {
-    let epochs = others.iter().filter_map(|other| other.info.as_ref()).map(|info| info.zxid >> 32);
-    let is_older = |epoch: i64| epoch > 0 && epoch < (stored.zxid >> 32) - EPOCH_LEAP / 2;
+    let epochs =
+        others.iter().filter_map(|other| other.info.as_ref()).map(|info| info.zxid.epoch());
+    let is_older = |epoch: i64| epoch > 0 && epoch < stored.zxid.epoch() - EPOCH_LEAP / 2;
     is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
 }
 

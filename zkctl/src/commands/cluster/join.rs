@@ -9,6 +9,7 @@ use std::net::UdpSocket;
 
 use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::status::PlainPort;
 
 use super::alike::{check_protection, check_quorum_settings};
 use super::args::Join;
@@ -138,7 +139,7 @@ fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
     let serving = Vec::from_iter(seen.iter().filter(|it| it.status.mode().is_some()));
     let asked = if serving.is_empty() { seen.iter().collect() } else { serving };
     asked.iter().any(|it| match &it.info {
-        Some(info) if !info.is_plain_local => info.has_plain_port,
+        Some(info) if info.plain_port != PlainPort::Loopback => info.plain_port == PlainPort::Open,
         _ => list.servers[&it.id].client.is_some(),
     })
 }
@@ -263,7 +264,7 @@ fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()
 fn data(args: &Join, local: &Local<'_>, list: &Ensemble, id: i64) -> Result<Data> {
     let stored = local.own_data(args.set_aside)?;
     let is_related = local.list.as_ref().is_some_and(|own| overlap(own, local.id, list));
-    let (is_same, was_member) = (is_related && local.id == Some(id), stored.zxid >> 32 > 0);
+    let (is_same, was_member) = (is_related && local.id == Some(id), stored.zxid.epoch() > 0);
     let (serves, is_standalone) =
         local.running().map_or((false, false), |it| (it.is_member && it.serves, !it.is_member));
     let what = match args.set_aside {
@@ -358,8 +359,10 @@ fn enter_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, place: &Place) -> R
 
 #[cfg(test)]
 mod tests {
+    use zk_wire::status::MemberStatus;
+
     use super::*;
-    use crate::ensemble::survey::{Info, Status};
+    use crate::ensemble::survey::Status;
     use crate::session::four_letter::Answer;
 
     #[test]
@@ -373,9 +376,9 @@ mod tests {
             let list =
                 zoo_cfg::parse_members(&format!("server.1=h:1:2{listed}\n")).unwrap().unwrap();
             let said = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
-            let answer = Answer::Text(format!("{said}Plain port: {port}\n"));
-            let status = Status::of(&answer);
-            let seen = [Seen { id: 1, address: None, status, info: Info::of(answer) }];
+            let answer = format!("{said}Plain port: {port}\n");
+            let status = Status::of(&Answer::Text(answer.clone()));
+            let seen = [Seen { id: 1, address: None, status, info: MemberStatus::parse(&answer) }];
             assert_eq!(has_plain_port(&list, &seen), is_plain, "{listed} {port}");
         }
     }

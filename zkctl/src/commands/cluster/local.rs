@@ -6,8 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
+use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, HostPort};
 use zk_wire::properties::Document;
+use zk_wire::status::ServerMode;
 
 use super::args::LocalServer;
 use crate::base::failure::{Failure, Result, exit};
@@ -16,9 +18,9 @@ use crate::ensemble::admin::{Client, Report};
 use crate::ensemble::client_addresses::joined;
 use crate::ensemble::servers::limit;
 use crate::ensemble::stores;
-use crate::ensemble::survey::{Status, Survey, UNHEALTHY};
+use crate::ensemble::survey::{ServerFault, Status, Survey};
 use crate::session::context::Context;
-use crate::session::four_letter::{ask_plain, hex};
+use crate::session::four_letter::ask_plain;
 
 /// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(3);
@@ -47,7 +49,7 @@ pub struct Running {
 /// What a data directory or a backup holds.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {
-    pub zxid: i64,
+    pub zxid: Zxid,
     /// The time of the newest txn.
     pub time_ms: i64,
     /// Those of clients, counted as the server does to decide whether it joins as an empty one.
@@ -69,7 +71,7 @@ impl Stored {
     fn of(said: &Value) -> Option<Stored> {
         let members = said["members"].as_str().map(zoo_cfg::parse_members);
         Some(Stored {
-            zxid: hex(said["zxid"].as_str()?)?,
+            zxid: Zxid::from_hex(said["zxid"].as_str()?)?,
             time_ms: said["time_ms"].as_i64()?,
             znodes: said["found_znodes"].as_i64()?,
             kept_znodes: said["znodes"].as_i64()?,
@@ -197,12 +199,13 @@ impl<'a> Local<'a> {
         let host = if is_wildcard(&host) { "localhost" } else { &host };
         match Status::of(&ask_plain(&joined(host, &port.to_string()), "srvr", ANSWER)) {
             Status::Serves { mode, .. } => {
-                Some(Running { is_member: mode != "standalone", serves: true, trouble: None })
+                let is_member = mode != ServerMode::Standalone;
+                Some(Running { is_member, serves: true, trouble: None })
             }
-            Status::Not(why) => {
-                let trouble = why.strip_prefix(UNHEALTHY).map(str::to_owned);
-                Some(Running { is_member: true, serves: false, trouble })
+            Status::Not(ServerFault::Unhealthy(trouble)) => {
+                Some(Running { is_member: true, serves: false, trouble: Some(trouble) })
             }
+            Status::Not(_) => Some(Running { is_member: true, serves: false, trouble: None }),
             Status::Silent(_) => None,
         }
     }
@@ -221,7 +224,7 @@ impl<'a> Local<'a> {
         });
         match last.and_then(|it| it.trouble) {
             Some(trouble) => {
-                Err(Failure::new(exit::NO, format!("the server {UNHEALTHY}{trouble}")))
+                Err(Failure::new(exit::NO, format!("the server is unhealthy: {trouble}")))
             }
             None => Ok(has_ended),
         }

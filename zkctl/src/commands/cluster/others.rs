@@ -1,14 +1,16 @@
 //! The servers on the other hosts of a list, which may have another list, or no quorum.
 
+use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::status::MemberStatus;
 
 use super::change::tell;
 use super::local::Local;
 use crate::base::failure::Result;
 use crate::ensemble::client_addresses::joined;
-use crate::ensemble::survey::{Info, Status, in_parallel};
+use crate::ensemble::survey::{Status, in_parallel};
 use crate::session::context::Context;
-use crate::session::four_letter::{UNKNOWN_HOST, connect};
+use crate::session::four_letter::{NoAnswer, connect};
 
 /// How far `cluster recover` raises the epoch.
 pub const EPOCH_LEAP: i64 = 1000;
@@ -22,26 +24,26 @@ pub struct Other {
     /// Whether nothing answers at the client port that it is expected to have.
     pub is_silent: bool,
     /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
-    pub info: Option<Info>,
+    pub info: Option<MemberStatus>,
     /// What the server at its address reports, if that one is standalone or has another id.
-    pub foreign: Option<Info>,
+    pub foreign: Option<MemberStatus>,
 }
 
 impl Other {
     /// What the server at its address reports, whatever its id is.
-    pub fn found(&self) -> Option<&Info> {
+    pub fn found(&self) -> Option<&MemberStatus> {
         self.info.as_ref().or(self.foreign.as_ref())
     }
 
     /// Whether it serves the data of an ensemble or of a recovery as a standalone server.
     pub fn serves_alone(&self) -> bool {
-        self.found().is_some_and(|info| info.is_standalone && info.zxid >> 32 > 0)
+        self.found().is_some_and(|info| info.is_standalone() && info.zxid.epoch() > 0)
     }
 }
 
 /// Whether a history that ends with this txn was recovered, and not written to since.
-pub fn is_just_recovered(last_txn: i64) -> bool {
-    last_txn >> 32 >= EPOCH_LEAP && last_txn as u32 == 0
+pub fn is_just_recovered(last_txn: Zxid) -> bool {
+    last_txn.epoch() >= EPOCH_LEAP && last_txn.counter() == 0
 }
 
 /// Those of a list that run, without the server `me`. `is_typed` if the list is from the command line.
@@ -55,8 +57,8 @@ pub fn running(
     let survey = local.survey(ctx, list)?;
     let mut seen = survey.members(list);
     seen.retain(|seen| Some(seen.id) != me);
-    let faults = seen.iter().filter_map(|seen| seen.status.fault()?.split_once(UNKNOWN_HOST));
-    for (_, host) in faults {
+    for member in &seen {
+        let Status::Silent(NoAnswer::UnknownHost(host)) = &member.status else { continue };
         let hint = if is_typed {
             "; if that is a typing error, repeat the command"
         } else {

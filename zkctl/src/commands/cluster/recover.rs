@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use tempfile::NamedTempFile;
+use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 
 use super::args::Recover;
@@ -49,7 +50,7 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     stored.warning.iter().for_each(|cause| remark(&format!("warning: {}", printable(cause))));
     let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
     remark(&format!(
-        "going on with {znodes} znodes of clients as of zxid {zxid:#x}, {}: later writes are lost, and so are \
+        "going on with {znodes} znodes of clients as of zxid {zxid}, {}: later writes are lost, and so are \
          all sessions",
         date(time_ms)
     ));
@@ -128,15 +129,14 @@ fn check(
                     ));
                 }
                 None => return refuse(format!("{host} runs and does not report its zxid; {stop}")),
-                Some(info) if is_backup && info.zxid > 0 => {
+                Some(info) if is_backup && info.zxid > Zxid::ZERO => {
                     return refuse(format!(
                         "{host} runs; if the backup was restored there, run zkctl cluster init here. \
                          Otherwise {stop}"
                     ));
                 }
                 Some(info) if info.last_txn > stored.zxid => {
-                    let zxids =
-                        format!("zxid {:#x}, and this host {:#x}", info.last_txn, stored.zxid);
+                    let zxids = format!("zxid {}, and this host {}", info.last_txn, stored.zxid);
                     return refuse(format!(
                         "{host} has newer data: {zxids}; run this command there"
                     ));
@@ -145,7 +145,7 @@ fn check(
             }
         }
     }
-    match is_backup || stored.zxid > 0 {
+    match is_backup || stored.zxid > Zxid::ZERO {
         true => Ok(epoch),
         false => refuse("this host has no data; run this on a survivor, or give --from".into()),
     }

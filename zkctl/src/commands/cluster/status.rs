@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use zk_wire::ensemble::Ensemble;
+use zk_wire::status::ServerMode;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
@@ -133,7 +134,7 @@ fn row(
     let mut others = serving(all);
     others.remove(&member.id);
     if let Some(list) = list
-        && member.status.mode() == Some("leader")
+        && member.status.is_leader()
     {
         let staying = Vec::from_iter(list.voters().filter(|id| others.contains(id)));
         others.retain(|id| reachability.fault_after_stop(*id, &staying).is_none());
@@ -144,13 +145,15 @@ fn row(
     };
     let (zxid, remark) = match &member.status {
         // A member that only the leader has reported has no zxid of its own.
-        Status::Serves { zxid, said, .. } => {
-            let remark = reachability.fault(member.id).or_else(|| certificate_remark(said));
-            (json!((!said.is_empty()).then(|| hex(*zxid))), json!(remark))
+        Status::Serves { zxid, reported, .. } => {
+            let certificate = reported.as_deref().and_then(certificate_remark);
+            let remark = reachability.fault(member.id).or(certificate);
+            (json!(reported.is_some().then(|| hex(zxid.0))), json!(remark))
         }
         other => (Value::Null, json!(other.fault())),
     };
-    vec![id, role, json!(member.address), json!(member.status.mode()), zxid, json!(spared), remark]
+    let mode = member.status.mode().map(ServerMode::name);
+    vec![id, role, json!(member.address), json!(mode), zxid, json!(spared), remark]
 }
 
 #[cfg(test)]

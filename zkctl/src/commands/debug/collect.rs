@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::{Document, is_secret};
+use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
@@ -19,7 +20,7 @@ use crate::ensemble::survey::in_parallel;
 use crate::output::printer::printable;
 use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, fields, remedy};
+use crate::session::four_letter::{Answer, ask, remedy};
 
 /// Most members that are asked beside the servers of `-s`. The index names the number of the others.
 const MEMBERS_MAX: usize = 64;
@@ -146,9 +147,8 @@ fn of_client_port(server: &str, limit: Duration) -> Source {
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
         match ask(server, word, limit) {
             Answer::Text(text) if word == "srvr" => {
-                let said = fields(&text);
-                let field = |name: &str| said.get(name).map(String::as_str);
-                source.describe(field("Zookeeper version"), field("Mode"));
+                let status = ServerStatus::parse(&text);
+                source.describe(status.version.as_deref(), status.mode.map(ServerMode::name));
                 source.add(name, &text);
             }
             Answer::Text(text) => source.add(name, &without_secrets(&text)),

@@ -2,10 +2,12 @@
 
 pub mod checks;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use zk_wire::Zxid;
+use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::reachability::PeerReachability;
@@ -14,13 +16,13 @@ use crate::ensemble::survey::Seen;
 use crate::output::printer::Output;
 use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
-use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, disk_is_full, fields, remedy, zxid};
+use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, remedy};
 
 /// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A server with more outstanding requests is unhealthy.
-const OUTSTANDING_MAX: u64 = 1000;
+const OUTSTANDING_MAX: i64 = 1000;
 
 /// A certificate that expires within this many days gets a remark.
 const CERTIFICATE_DAYS: i64 = 30;
@@ -71,15 +73,14 @@ impl State {
 struct Finding {
     server: String,
     state: State,
-    mode: Option<String>,
-    said: BTreeMap<String, String>,
+    status: ServerStatus,
     remark: String,
 }
 
 impl Finding {
     fn away(server: &str, remark: &str) -> Finding {
         let (server, remark) = (server.to_owned(), remark.to_owned());
-        Finding { server, state: State::Away, mode: None, said: BTreeMap::new(), remark }
+        Finding { server, state: State::Away, status: ServerStatus::default(), remark }
     }
 }
 
@@ -106,7 +107,7 @@ fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
 fn look(ctx: &Context<'_>, server: &str) -> Finding {
     let mut finding = Finding::away(server, "");
     match ask(server, "srvr", limit(ctx)) {
-        Answer::Text(text) => finding.said = fields(&text),
+        Answer::Text(text) => finding.status = ServerStatus::parse(&text),
         Answer::NotServing => {
             finding.state = State::Apart;
             finding.remark = "it runs and does not serve: it has no quorum".to_owned();
@@ -131,66 +132,45 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
             return finding;
         }
     }
-    finding.mode = finding.said.get("Mode").cloned();
-    let waiting = finding.said.get("Outstanding").and_then(|text| text.parse().ok()).unwrap_or(0);
-    finding.state = State::Healthy;
-    match finding.mode.as_deref() {
-        _ if finding.said.contains_key("Trouble") => {
-            finding.state = State::Unhealthy;
-            finding.remark = crate::output::printer::printable(&finding.said["Trouble"]);
-        }
-        None => {
-            finding.state = State::Unhealthy;
-            finding.remark = "it does not say its mode".to_owned();
-        }
-        Some("read-only") => {
-            finding.state = State::Apart;
-            finding.remark = "read-only: it has no quorum".to_owned();
-        }
-        Some(_) if disk_is_full(&finding.said) => {
-            finding.state = State::Unhealthy;
-            finding.remark = DISK_IS_FULL.to_owned();
-            finding.remark.extend(finding.said.get("Space").map(|cause| format!("; {cause}")));
-        }
-        Some(_) if waiting > OUTSTANDING_MAX => {
-            finding.state = State::Unhealthy;
-            finding.remark = format!("{waiting} requests wait");
-        }
-        // Still healthy: clients must reach it to delete znodes.
-        Some(_) if finding.said.contains_key("Memory") => {
-            finding.remark = finding.said["Memory"].clone();
-        }
-        Some(_) if finding.said.contains_key("Space") => {
-            finding.remark = finding.said["Space"].clone();
-        }
-        Some(_) => finding.remark = remark_on(&certificates(&finding.said)),
-    }
+    (finding.state, finding.remark) = assess(&finding.status);
     finding
 }
 
-/// The purpose and the remaining days of each certificate; empty without TLS.
-fn certificates(said: &BTreeMap<String, String>) -> Vec<(&str, i64)> {
-    let text = said.get("Certificate days left").map_or("", String::as_str);
-    let parts = text.split(", ").filter_map(|part| part.split_once(' '));
-    parts.filter_map(|(whom, days)| Some((whom, days.parse().ok()?))).collect()
-}
-
-/// A remark on certificates that expire soon, from the fields of `srvr`.
-pub fn certificate_remark(said: &BTreeMap<String, String>) -> Option<String> {
-    Some(remark_on(&certificates(said))).filter(|remark| !remark.is_empty())
-}
-
-/// The remark for the certificate that expires first; empty unless that is soon.
-fn remark_on(certificates: &[(&str, i64)]) -> String {
-    match certificates.iter().min_by_key(|(_, days)| *days) {
-        Some((whom, ..0)) => {
-            format!("its certificate for {whom} has expired: put a new one in its place")
-        }
-        Some((whom, days @ 0..=CERTIFICATE_DAYS)) => {
-            format!("its certificate for {whom} expires in {days} days: put a new one in its place")
-        }
-        _ => String::new(),
+/// Returns the health of a server that has answered `srvr`, and a remark that may be empty.
+fn assess(status: &ServerStatus) -> (State, String) {
+    if let Some(trouble) = &status.trouble {
+        return (State::Unhealthy, crate::output::printer::printable(trouble));
     }
+    let waiting = status.outstanding_requests.unwrap_or(0);
+    match status.mode {
+        None => (State::Unhealthy, "it does not say its mode".to_owned()),
+        Some(ServerMode::ReadOnly) => (State::Apart, "read-only: it has no quorum".to_owned()),
+        Some(_) if status.is_disk_full => {
+            let mut remark = DISK_IS_FULL.to_owned();
+            remark.extend(status.space_warning.as_ref().map(|cause| format!("; {cause}")));
+            (State::Unhealthy, remark)
+        }
+        Some(_) if waiting > OUTSTANDING_MAX => {
+            (State::Unhealthy, format!("{waiting} requests wait"))
+        }
+        // A server that is low on memory is still healthy: clients must reach it to delete znodes.
+        Some(_) => {
+            let warning = status.memory_warning.as_ref().or(status.space_warning.as_ref());
+            let remark = warning.cloned().or_else(|| certificate_remark(status));
+            (State::Healthy, remark.unwrap_or_default())
+        }
+    }
+}
+
+/// Returns a remark on the certificate that expires first, if it expires soon.
+pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
+    let (purpose, days) = status.certificate_days.iter().min_by_key(|(_, days)| *days)?;
+    let expiry = match *days {
+        ..0 => "has expired".to_owned(),
+        0..=CERTIFICATE_DAYS => format!("expires in {days} days"),
+        _ => return None,
+    };
+    Some(format!("its certificate for {purpose} {expiry}: put a new one in its place"))
 }
 
 /// Adds the members whose address leads to another server, and marks those that a peer cannot reach.
@@ -198,8 +178,8 @@ fn add_member_faults(findings: &mut Vec<Finding>, members: &[Seen]) {
     let reachability = PeerReachability::of(members, None);
     for Seen { id, address, status, .. } in members {
         let Some(address) = address else {
-            findings
-                .push(Finding::away(&format!("server.{id}"), status.fault().unwrap_or_default()));
+            let fault = status.fault().unwrap_or_default();
+            findings.push(Finding::away(&format!("server.{id}"), &fault));
             continue;
         };
         let healthy =
@@ -217,16 +197,16 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
     ctx.go_on()?;
-    let leaders = findings.iter().filter(|f| f.mode.as_deref() == Some("leader")).count();
-    let followers = findings.iter().filter(|f| f.mode.as_deref() == Some("follower")).count();
+    let leaders = findings.iter().filter(|f| f.status.mode == Some(ServerMode::Leader)).count();
+    let followers = findings.iter().filter(|f| f.status.mode == Some(ServerMode::Follower)).count();
     if args.all && leaders == 0 && followers > 0 {
         let well = findings.iter_mut().filter(|finding| finding.state == State::Healthy);
         well.for_each(|finding| finding.state = State::Unhealthy);
     }
-    let is_leader = |finding: &&mut Finding| finding.mode.as_deref() == Some("leader");
-    let epochs = findings.iter_mut().filter(is_leader).filter_map(|it| zxid(&it.said));
+    let is_leader = |finding: &&mut Finding| finding.status.mode == Some(ServerMode::Leader);
+    let epochs = findings.iter_mut().filter(is_leader).filter_map(|it| it.status.zxid);
     // One leader may have been named twice.
-    if BTreeSet::from_iter(epochs.map(|zxid| zxid >> 32)).len() > 1 {
+    if BTreeSet::from_iter(epochs.map(Zxid::epoch)).len() > 1 {
         for finding in findings.iter_mut().filter(is_leader) {
             finding.state = if args.all { State::Unhealthy } else { finding.state };
             finding.remark = "another one leads too, in another epoch; if these servers are one \
@@ -237,34 +217,29 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     let well = |state: State| state == State::Healthy || args.alive && state != State::Away;
     let sick: Vec<&Finding> = findings.iter().filter(|f| !well(f.state)).collect();
     let verdict = verdict(&sick);
-    let number = |finding: &Finding, label: &str| match finding.said.get(label) {
-        Some(text) => text.parse::<u64>().map_or_else(|_| json!(text), |number| json!(number)),
-        None => Value::Null,
-    };
     let is_table = ctx.printer.output == Output::Table;
     let rows = findings.iter().map(|finding| {
-        let latency =
-            finding.said.get("Latency min/avg/max").and_then(|text| text.split('/').nth(1));
-        let version = finding.said.get("Zookeeper version").and_then(|text| text.split(',').next());
+        let status = &finding.status;
+        let version = status.version.as_deref().and_then(|text| text.split(',').next());
         vec![
             json!(finding.server),
             json!(if well(finding.state) { "well" } else { "sick" }),
-            json!(finding.mode),
+            json!(status.mode.map(ServerMode::name)),
             json!(version.map(|text| if is_table { short_version(text) } else { text })),
-            number(finding, "Zxid"),
-            number(finding, "Connections"),
-            number(finding, "Outstanding"),
-            json!(latency.and_then(|text| text.parse::<f64>().ok()).map(|ms| if is_table {
+            json!(status.zxid.map(|zxid| zxid.to_string())),
+            json!(status.connections),
+            json!(status.outstanding_requests),
+            json!(status.average_latency_ms().map(|ms| if is_table {
                 (ms * 10.0).round() / 10.0
             } else {
                 ms
             })),
-            number(finding, "Node count"),
+            json!(status.znodes),
             match finding.remark.is_empty() {
                 true => Value::Null,
                 false => json!(finding.remark),
             },
-            json!(certificates(&finding.said).iter().map(|(_, days)| days).min()),
+            json!(status.certificate_days.iter().map(|(_, days)| days).min()),
         ]
     });
     print(ctx, rows.collect())?;
@@ -355,7 +330,8 @@ mod tests {
 
     #[test]
     fn a_certificate_that_ends_soon_is_remarked() {
-        let remark = |line: &str| remark_on(&certificates(&fields(line)));
+        let remark =
+            |line: &str| certificate_remark(&ServerStatus::parse(line)).unwrap_or_default();
         for quiet in ["Mode: leader", "Certificate days left: clients 31, servers 400"] {
             assert_eq!(remark(quiet), "", "{quiet}");
         }

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
+use zk_wire::status::ServerMode;
 
 use super::admission::{Admission, Wanted, line};
 use super::found::{Found, apache_passes_over};
@@ -155,7 +156,7 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
     admission.wanted = Some(wanted).filter(|_| is_known && old.unknown.is_none());
     if !args.force {
         let told: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
-        let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode.clone())).collect();
+        let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode)).collect();
         check_ensemble(&addresses, &modes, args.leader_last)?;
         let members: Vec<_> = addresses.iter().zip(told.into_iter().flatten()).collect();
         if target == Program::ZkAgent {
@@ -244,12 +245,16 @@ fn start_options(start: &str) -> Result<Vec<String>> {
 }
 
 /// Refuses unless all members serve, exactly one leads, and the first one may be stopped.
-fn check_ensemble(addresses: &[String], modes: &[Option<String>], leader_last: bool) -> Result<()> {
+fn check_ensemble(
+    addresses: &[String],
+    modes: &[Option<ServerMode>],
+    leader_last: bool,
+) -> Result<()> {
     if let Some(at) = modes.iter().position(Option::is_none) {
         let address = &addresses[at];
         return Err(failed(format!("{address} doesn't serve; all members must be up")));
     }
-    let leads = |mode: &Option<String>| mode.as_deref() == Some("leader");
+    let leads = |mode: &Option<ServerMode>| *mode == Some(ServerMode::Leader);
     let leaders = modes.iter().filter(|mode| leads(mode)).count();
     if leaders != 1 {
         return Err(failed(format!("the members have {leaders} leaders, and need exactly one")));
@@ -277,7 +282,7 @@ fn check_ids(
             ..ctx.target.clone()
         }) {
             // With leaderServes=no it takes no session; only one address has said that it leads.
-            Err(_) if told.mode == "leader" => continue,
+            Err(_) if told.mode == ServerMode::Leader => continue,
             other => other?,
         };
         let id = (conn.id() >> 56) & 0xff;
@@ -292,7 +297,7 @@ fn check_ids(
             )));
         }
     }
-    match members.iter().filter(|(_, told)| told.mode != "observer").count() {
+    match members.iter().filter(|(_, told)| told.mode != ServerMode::Observer).count() {
         named if named < voters => {
             Err(failed(format!("--members has {named} of {voters} voters; name all members")))
         }
@@ -324,12 +329,12 @@ fn start(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
     member.admission.check(member.target)?;
     // It has caught up once it has all txns that any member had when it began to serve.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
-    let newest = zxids.max().unwrap_or(0);
+    let newest = zxids.max().unwrap_or_default();
     let mut mode = String::new();
     wait(args, here, "did not catch up", || {
         srvr(here).is_some_and(|state| {
-            mode = state.mode;
-            safe_to_stop::has(state.zxid.unwrap_or(0), newest)
+            mode = state.mode.to_string();
+            safe_to_stop::has(state.zxid.unwrap_or_default(), newest)
         })
     })?;
     say(ctx, &format!("{here} serves ({mode})"));
@@ -386,7 +391,7 @@ mod tests {
     #[test]
     fn only_a_complete_ensemble_with_one_leader_passes() {
         let refusal = |modes: [&str; 3], leader_last: bool| {
-            let modes = modes.map(|mode| (!mode.is_empty()).then(|| mode.to_owned()));
+            let modes = modes.map(ServerMode::from_name);
             let addresses = ["a:1", "b:1", "c:1"].map(str::to_owned);
             check_ensemble(&addresses, &modes, leader_last).err().map(|failure| failure.what)
         };

@@ -5,7 +5,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use zk_config::keys::OPTION_VARIABLES;
+use zk_wire::Zxid;
 use zk_wire::properties::Document;
+use zk_wire::status::{ServerMode, ServerStatus};
 
 use super::admission::{Admission, Anonymous};
 use super::files;
@@ -21,7 +23,7 @@ use crate::base::zoo_cfg::{self, DYNAMIC};
 use crate::commands::tls;
 use crate::session::conn::Target;
 use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, ask_plain, connect, fields, zxid};
+use crate::session::four_letter::{Answer, ask, ask_plain, connect};
 
 /// What Debian's init script reads besides the folder of settings.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
@@ -124,9 +126,9 @@ pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
 /// The fields of `srvr` that a migration uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Srvr {
-    pub mode: String,
+    pub mode: ServerMode,
     pub znodes: Option<u64>,
-    pub zxid: Option<i64>,
+    pub zxid: Option<Zxid>,
     pub program: Program,
     /// Such as `3.8.0`.
     pub release: String,
@@ -136,15 +138,14 @@ impl Srvr {
     /// Parses the answer to `srvr`; `None` if the server does not serve.
     pub fn parse(answer: Answer) -> Option<Srvr> {
         let Answer::Text(text) = answer else { return None };
-        let fields = fields(&text);
-        let znodes = fields.get("Node count").and_then(|count| count.parse().ok());
-        let version = fields.get("Zookeeper version").map_or("", String::as_str);
-        let program = if version.contains("zk-agent") { Program::ZkAgent } else { Program::Apache };
+        let status = ServerStatus::parse(&text);
+        let version = status.version.as_deref().unwrap_or_default();
+        let program = if status.is_zk_agent() { Program::ZkAgent } else { Program::Apache };
         let release = version.chars().take_while(|it| it.is_ascii_digit() || *it == '.').collect();
         Some(Srvr {
-            mode: fields.get("Mode")?.clone(),
-            znodes,
-            zxid: zxid(&fields),
+            mode: status.mode?,
+            znodes: status.znodes,
+            zxid: status.zxid,
             program,
             release,
         })
@@ -154,7 +155,9 @@ impl Srvr {
     pub fn check_release(&self, address: &str) -> Result<()> {
         let numbers: Vec<u32> = self.release.split('.').map_while(|it| it.parse().ok()).collect();
         let why = match numbers[..] {
-            _ if self.program == Program::ZkAgent || self.mode == "standalone" => return Ok(()),
+            _ if self.program == Program::ZkAgent || self.mode == ServerMode::Standalone => {
+                return Ok(());
+            }
             [3, 9, 3, ..] => "can lose txns when it catches up (ZOOKEEPER-4925)",
             [3, ..5, ..] | [3, 5, ..5, ..] => "cannot be in one ensemble with zk-agent",
             _ => return Ok(()),
@@ -189,12 +192,10 @@ impl Source {
         let log = found.directory("dataLogDir").unwrap_or_else(|| data.clone());
         if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
         {
+            let key = if *dir == data { "dataDir" } else { "dataLogDir" };
             let what =
-                format!("dataDir {} is not a directory here; write the whole path", dir.display());
-            return Err(Failure::new(
-                exit::NO,
-                if *dir == data { what } else { what.replacen("Dir", "LogDir", 1) },
-            ));
+                format!("{key} {} is not a directory here; write the whole path", dir.display());
+            return Err(Failure::new(exit::NO, what));
         }
         // In Debian's package myid is a link into /etc, and contains instructions instead of a
         // number.

@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use zk_wire::Zxid;
+use zk_wire::status::ServerMode;
+
 use super::admission::{Admission, decides};
 use super::args::{Back, Common, From};
 use super::copy_check::{compare_digests, skipped_files};
@@ -132,15 +135,15 @@ fn wait_serving(source: &Source) -> Result<Srvr> {
 
 /// A standalone server must have all txns that its predecessor had. Counts of znodes would not do, because
 /// clients write until the stop and from the start on. A member gets what it lacks from the others.
-fn compare(before: Option<&Srvr>, copied: Option<i64>, after: &Srvr) -> Result<()> {
+fn compare(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<()> {
     let served = before.filter(|told| told.program != after.program).and_then(|told| told.zxid);
     match (served.max(copied), after.zxid) {
-        (Some(had), Some(has)) if has < had && after.mode == "standalone" => {
+        (Some(had), Some(has)) if has < had && after.mode == ServerMode::Standalone => {
             let (new, old) = (after.program.name(), after.program.other().name());
             Err(Failure::new(
                 exit::FAILED,
                 format!(
-                    "migrate: {new} serves txns up to {has:#x}, but {old} had {had:#x} and has the \
+                    "migrate: {new} serves txns up to {has}, but {old} had {had} and has the \
                      newest data; stop {new} now, and check which dataDir it was started with"
                 ),
             ))
@@ -150,8 +153,8 @@ fn compare(before: Option<&Srvr>, copied: Option<i64>, after: &Srvr) -> Result<(
 }
 
 /// The zxid that follows a label in the output of zk-agent.
-fn zxid_after(label: &str, text: &str) -> Option<i64> {
-    i64::from_str_radix(text.rsplit_once(label)?.1.split_whitespace().next()?, 16).ok()
+fn zxid_after(label: &str, text: &str) -> Option<Zxid> {
+    i64::from_str_radix(text.rsplit_once(label)?.1.split_whitespace().next()?, 16).ok().map(Zxid)
 }
 
 /// The files of both programs. Those of zk-agent may have been moved since the migration.
@@ -187,7 +190,7 @@ pub fn check_program(target: Program, address: &str, told: Srvr) -> Result<Srvr>
 pub struct Handed {
     target: Program,
     /// The newest zxid in that data.
-    zxid: Option<i64>,
+    zxid: Option<Zxid>,
     undo: Undo,
 }
 
@@ -282,7 +285,7 @@ fn prepare(
     ours: &Common,
     conf: &Path,
     undo: &mut Undo,
-) -> Result<Option<i64>> {
+) -> Result<Option<Zxid>> {
     let (stamp, data, to) = (stamp(), &ours.data_dir, &ours.to);
     if let Some(folder) = to.parent() {
         host::folder(folder)?;
@@ -326,7 +329,7 @@ fn take_data(
     data: &Path,
     stamp: &str,
     undo: &mut Undo,
-) -> Result<Option<i64>> {
+) -> Result<Option<Zxid>> {
     let copied = data.join("version-2");
     let aside = with_suffix(&copied, &format!(".{stamp}.failed"));
     let mut folders = vec![&source.data];
@@ -396,7 +399,7 @@ fn give_back(
     source: &Source,
     args: &Back,
     undo: &mut Undo,
-) -> Result<Option<i64>> {
+) -> Result<Option<Zxid>> {
     let ours = &args.ours;
     say(ctx, &format!("stopping zk-agent at {}", source.address));
     if ours.stop.is_none() {
@@ -425,7 +428,7 @@ pub fn install_export(
     data: &Path,
     log: &Path,
     undo: &mut Undo,
-) -> Result<Option<i64>> {
+) -> Result<Option<Zxid>> {
     let stamp = stamp();
     // Removed at the end, with the myid of a member's export: Apache's server has its own.
     let work = tempfile::Builder::new()
@@ -505,10 +508,17 @@ mod tests {
 
     #[test]
     fn only_missing_txns_fail_a_migration() {
-        let (mode, release) = ("standalone".to_owned(), String::new());
-        let after = Srvr { mode, znodes: None, zxid: Some(7), program: Program::ZkAgent, release };
-        assert!([None, Some(6), Some(7)].iter().all(|had| compare(None, *had, &after).is_ok()));
-        let failure = compare(None, Some(8), &after).unwrap_err();
+        let after = Srvr {
+            mode: ServerMode::Standalone,
+            znodes: None,
+            zxid: Some(Zxid(7)),
+            program: Program::ZkAgent,
+            release: String::new(),
+        };
+        assert!(
+            [None, Some(6), Some(7)].iter().all(|had| compare(None, had.map(Zxid), &after).is_ok())
+        );
+        let failure = compare(None, Some(Zxid(8)), &after).unwrap_err();
         assert!(failure.what.contains("Apache's server had 0x8"), "{failure}");
     }
 }

@@ -72,7 +72,7 @@ impl Enabling<'_, '_> {
     fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         for (at, member) in self.members.iter().enumerate() {
-            let leads = self.survey.ask(&member.address).status.mode() == Some("leader");
+            let leads = self.survey.ask(&member.address).status.is_leader();
             order.push((!State::of(&member.conf.text).marked, leads, at));
         }
         order.sort_unstable();
@@ -96,7 +96,7 @@ impl Enabling<'_, '_> {
         }
         let line = match step {
             Some(step) if self.ctx.printer.output == Output::Table => {
-                format!("step {} of 3, {name}: {}", step - 1, event.replace(BACK, "back in sync"))
+                format!("step {} of 3, {name}: {event}", step - 1)
             }
             Some(step) => format!("row {step} of 4, server {id} ({name}): {event}"),
             None => format!("{name}: {event}"),
@@ -156,7 +156,8 @@ impl Enabling<'_, '_> {
         let text = in_force(&conf.text);
         conf.write(&text)?;
         self.members[at].conf = conf;
-        self.tell(at, step, BACK)
+        let is_table_step = step.is_some() && self.ctx.printer.output == Output::Table;
+        self.tell(at, step, if is_table_step { "back in sync" } else { BACK })
     }
 
     /// Copies certificate and CA beside the settings, if these name none yet.

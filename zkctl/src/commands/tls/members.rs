@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use zk_wire::ensemble::Ensemble;
+use zk_wire::status::ServerStatus;
 
 use super::args::Enable;
 use super::authority::{self, now_s};
@@ -16,7 +17,7 @@ use crate::ensemble::servers::{CONFIG, limit, parse_config};
 use crate::ensemble::survey::{Seen, Survey};
 use crate::session::conn::addresses;
 use crate::session::context::Context;
-use crate::session::four_letter::{Answer, ask, fields, host, remedy};
+use crate::session::four_letter::{Answer, ask, host, remedy};
 
 /// A server.
 #[derive(Clone, Debug)]
@@ -81,8 +82,8 @@ fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
 /// Refuses an Apache server: it has other files and another unit.
 fn check_kind(ctx: &Context<'_>, address: &str) -> Result<()> {
     let what = match ask(address, "srvr", limit(ctx)) {
-        Answer::Text(text) => match fields(&text).get("Zookeeper version") {
-            Some(version) if !version.contains("zk-agent") => {
+        Answer::Text(text) => match ServerStatus::parse(&text) {
+            status if status.version.is_some() && !status.is_zk_agent() => {
                 "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, Between servers"
                     .to_owned()
             }

@@ -4,10 +4,10 @@
 
 pub mod views;
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Result, exit};
 use crate::commands::top::views::View;
@@ -72,7 +72,7 @@ pub struct Top {
 /// One server's statistics at one time.
 pub struct Sample {
     at: Instant,
-    said: BTreeMap<String, String>,
+    pub status: ServerStatus,
     watches: Option<u64>,
     remark: Option<&'static str>,
     /// Why the server was not reached.
@@ -82,14 +82,20 @@ pub struct Sample {
 impl Sample {
     fn take(server: &str, limit: Duration) -> Sample {
         let answer = ask(server, "srvr", limit);
-        let (at, said) = (Instant::now(), BTreeMap::new());
-        let mut sample = Sample { at, said, watches: None, remark: None, unreached: None };
+        let mut sample = Sample {
+            at: Instant::now(),
+            status: ServerStatus::default(),
+            watches: None,
+            remark: None,
+            unreached: None,
+        };
         match answer {
-            Answer::Text(text) => sample.said = fields(&text),
+            Answer::Text(text) => sample.status = ServerStatus::parse(&text),
             Answer::Forbidden => sample.remark = Some("srvr is forbidden"),
             Answer::NotServing => sample.remark = Some("does not serve"),
             Answer::Unreached(why) => {
-                (sample.remark, sample.unreached) = (Some("not reached"), Some(why));
+                sample.remark = Some("not reached");
+                sample.unreached = Some(why.to_string());
             }
         }
         // Only mntr reports watches, and it is often forbidden.
@@ -101,45 +107,30 @@ impl Sample {
         sample
     }
 
-    /// A field of `srvr`.
-    pub fn field(&self, label: &str) -> Option<&str> {
-        self.said.get(label).map(String::as_str)
-    }
-
-    fn number(&self, label: &str) -> Option<i64> {
-        let text = self.said.get(label)?;
-        match text.strip_prefix("0x") {
-            Some(hex) => i64::from_str_radix(hex, 16).ok(),
-            None => text.parse().ok(),
-        }
-    }
-
     fn row(&self, server: &str, before: Option<&Sample>) -> Vec<Value> {
-        let rate = |label: &str| {
+        let status = &self.status;
+        let rate = |counter: fn(&ServerStatus) -> Option<i64>| {
             let before = before?;
             let seconds = self.at.duration_since(before.at).as_secs_f64();
-            let count = self.number(label)?.checked_sub(before.number(label)?)?;
+            let count = counter(status)?.checked_sub(counter(&before.status)?)?;
             // A restart resets the counters, and a new epoch makes the zxid jump.
             match (count, seconds > 0.0) {
                 (0..=0xffff_ffff, true) => Some((count as f64 / seconds).round() as u64),
                 _ => None,
             }
         };
-        let latency = self.said.get("Latency min/avg/max");
-        let part =
-            |at: usize| latency.and_then(|text| text.split('/').nth(at)?.parse::<f64>().ok());
-        let mode = self.said.get("Mode").map(String::as_str).or(self.remark);
+        let mode = status.mode.map(ServerMode::name).or(self.remark);
         vec![
             json!(server),
             json!(mode),
-            json!(rate("Received")),
-            json!(rate("Sent")),
-            json!(rate("Zxid")),
-            json!(self.number("Outstanding")),
-            json!(self.number("Connections")),
-            json!(part(1)),
-            json!(part(2)),
-            json!(self.number("Node count")),
+            json!(rate(|status| status.packets_received)),
+            json!(rate(|status| status.packets_sent)),
+            json!(rate(|status| status.zxid.map(|zxid| zxid.0))),
+            json!(status.outstanding_requests),
+            json!(status.connections),
+            json!(status.average_latency_ms()),
+            json!(status.latency.as_ref().map(|latency| latency.max_ms as f64)),
+            json!(status.znodes),
             json!(self.watches),
         ]
     }
@@ -317,10 +308,9 @@ mod tests {
     #[test]
     fn rates_are_of_the_time_between() {
         let at = Instant::now();
-        let said = |text: &str| fields(text);
         let look = |seconds, text| Sample {
             at: at + Duration::from_secs(seconds),
-            said: said(text),
+            status: ServerStatus::parse(text),
             watches: Some(3),
             remark: None,
             unreached: None,

@@ -63,9 +63,9 @@ pub fn ensemble(members: &[Member], limit: Duration) -> Result<Board> {
     for member in members {
         let (id, voter) = member.id_and_voter.unzip();
         let more = move |sample: Option<&Sample>| {
-            let field = |label| sample.and_then(|sample| sample.field(label));
-            let version = field("Zookeeper version").map(short_version);
-            vec![json!(id), json!(voter), json!(field("Zxid")), json!(version)]
+            let zxid = sample.and_then(|it| it.status.zxid).map(|zxid| zxid.to_string());
+            let version = sample.and_then(|it| it.status.version.as_deref()).map(short_version);
+            vec![json!(id), json!(voter), json!(zxid), json!(version)]
         };
         top::follow(&mut board, &member.address, limit, more)?;
     }

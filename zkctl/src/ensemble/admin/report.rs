@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
+use zk_wire::status::ServerMode;
 
 use super::address::{Address, SERVICE_SOCKET};
 use super::client::Client;
@@ -82,12 +83,14 @@ impl Report {
     }
 
     /// The mode that a server has if it serves.
-    pub fn mode_of(&self, id: i64) -> &'static str {
+    pub fn mode_of(&self, id: i64) -> ServerMode {
         match &self.list {
-            None => "standalone",
-            Some(_) if self.leader == Some(id) => "leader",
-            Some(list) if list.servers.get(&id).is_some_and(|it| it.observer) => "observer",
-            Some(_) => "follower",
+            None => ServerMode::Standalone,
+            Some(_) if self.leader == Some(id) => ServerMode::Leader,
+            Some(list) if list.servers.get(&id).is_some_and(|it| it.observer) => {
+                ServerMode::Observer
+            }
+            Some(_) => ServerMode::Follower,
         }
     }
 }

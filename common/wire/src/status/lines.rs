@@ -1,0 +1,38 @@
+//! Reads and writes `Label: value` lines.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::zxid::Zxid;
+
+/// The text of a record.
+pub struct LabeledLines<'a>(pub &'a str);
+
+impl<'a> LabeledLines<'a> {
+    pub fn entries(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let entries = self.0.lines().filter_map(|line| line.split_once(':'));
+        entries.map(|(label, value)| (label.trim(), value.trim()))
+    }
+
+    pub fn text(&self, label: &str) -> Option<&'a str> {
+        self.entries().find(|(found, _)| *found == label).map(|(_, value)| value)
+    }
+
+    /// Returns `None` if the line is missing or malformed.
+    pub fn value<T: FromStr>(&self, label: &str) -> Option<T> {
+        self.text(label)?.parse().ok()
+    }
+
+    pub fn zxid(&self, label: &str) -> Option<Zxid> {
+        Zxid::from_hex(self.text(label)?)
+    }
+}
+
+/// Writes a line if there is a value.
+pub fn write_optional(
+    out: &mut impl fmt::Write,
+    label: &str,
+    value: Option<impl fmt::Display>,
+) -> fmt::Result {
+    value.map_or(Ok(()), |value| writeln!(out, "{label}: {value}"))
+}

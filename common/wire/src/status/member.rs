@@ -1,0 +1,145 @@
+//! The answer to `self`, a word that only zk-agent knows and that it also answers without a quorum.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::lines::{LabeledLines, write_optional};
+use super::mode::ServerMode;
+use crate::wording::printable;
+use crate::zxid::Zxid;
+
+/// A server's identity, the state of its data, and the settings that a new member must match.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberStatus {
+    pub id: i64,
+    pub mode: ServerMode,
+    /// The end of the server's log.
+    pub zxid: Zxid,
+    /// The accepted epoch.
+    pub epoch: i64,
+    /// The number of znodes that clients have created.
+    pub znodes: i64,
+    /// The highest ID in the active membership, in the configuration file and among the learners.
+    pub id_max: i64,
+    /// Lower than `zxid` if nothing was written since the last election.
+    pub last_txn: Zxid,
+    /// The [`crate::ensemble::hosts_checksum`] of the membership.
+    pub hosts: Option<u32>,
+    /// Whether the server connects to the other members with TLS.
+    pub quorum_tls: bool,
+    /// Whether the other members must log in.
+    pub quorum_sasl: bool,
+    pub plain_port: PlainPort,
+    /// Whether clients must log in.
+    pub requires_login: bool,
+    /// The ensemble's ID in hexadecimal, once all voters have it.
+    pub ensemble: Option<String>,
+    /// The public ID of the data directory in hexadecimal.
+    pub directory: Option<String>,
+    /// The voters that the server cannot connect to, with the cause.
+    pub unreachable: BTreeMap<i64, String>,
+}
+
+/// Where a server accepts clients without TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlainPort {
+    Closed,
+    Loopback,
+    Open,
+}
+
+impl MemberStatus {
+    /// Parses an answer of any release. Returns `None` if the text is not an answer to `self`.
+    pub fn parse(answer: &str) -> Option<MemberStatus> {
+        let lines = LabeledLines(answer);
+        let unreachable = lines.entries().filter_map(|(label, cause)| {
+            let id: i64 = label.strip_prefix("Unreachable ")?.parse().ok()?;
+            Some((id, printable(cause)))
+        });
+        Some(MemberStatus {
+            id: lines.value("Id")?,
+            mode: ServerMode::from_name(lines.text("Mode")?)?,
+            zxid: lines.zxid("Zxid")?,
+            epoch: lines.value("Epoch")?,
+            znodes: lines.value("Znodes")?,
+            id_max: lines.value("Highest id")?,
+            last_txn: Zxid::from_hex(lines.text("Last txn").or(lines.text("Zxid"))?)?,
+            hosts: lines.value("Hosts"),
+            quorum_tls: lines.value("Quorum TLS").unwrap_or(false),
+            quorum_sasl: lines.value("Quorum SASL").unwrap_or(false),
+            plain_port: match lines.text("Plain port") {
+                Some("none") => PlainPort::Closed,
+                Some("loopback") => PlainPort::Loopback,
+                _ => PlainPort::Open,
+            },
+            requires_login: lines.value("Login").unwrap_or(false),
+            ensemble: lines.value("Ensemble"),
+            directory: lines.value("Directory"),
+            unreachable: unreachable.collect(),
+        })
+    }
+
+    /// Returns whether the server runs without an ensemble.
+    pub fn is_standalone(&self) -> bool {
+        self.mode == ServerMode::Standalone
+    }
+}
+
+impl fmt::Display for MemberStatus {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plain_port = match self.plain_port {
+            PlainPort::Closed => "none",
+            PlainPort::Loopback => "loopback",
+            PlainPort::Open => "open",
+        };
+        writeln!(out, "Id: {}", self.id)?;
+        writeln!(out, "Mode: {}", self.mode)?;
+        writeln!(out, "Zxid: {}", self.zxid)?;
+        writeln!(out, "Epoch: {}", self.epoch)?;
+        writeln!(out, "Znodes: {}", self.znodes)?;
+        writeln!(out, "Highest id: {}", self.id_max)?;
+        writeln!(out, "Last txn: {}", self.last_txn)?;
+        write_optional(out, "Hosts", self.hosts)?;
+        writeln!(out, "Quorum TLS: {}", self.quorum_tls)?;
+        writeln!(out, "Quorum SASL: {}", self.quorum_sasl)?;
+        writeln!(out, "Plain port: {plain_port}")?;
+        writeln!(out, "Login: {}", self.requires_login)?;
+        write_optional(out, "Ensemble", self.ensemble.as_ref())?;
+        write_optional(out, "Directory", self.directory.as_ref())?;
+        for (id, cause) in &self.unreachable {
+            writeln!(out, "Unreachable {id}: {cause}")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REQUIRED: &str =
+        "Id: 2\nMode: looking\nZxid: 0x300000000\nEpoch: 4\nZnodes: 7\nHighest id: 5\n";
+
+    #[test]
+    fn every_line_keeps_its_released_bytes() {
+        let answer = format!(
+            "{REQUIRED}Last txn: 0x200000009\nHosts: 4000000000\nQuorum TLS: true\n\
+             Quorum SASL: false\nPlain port: loopback\nLogin: true\n\
+             Ensemble: 000000000000000000000000000000ab\nDirectory: 00000000000000cd\n\
+             Unreachable 3: quorum port: refused\nUnreachable 10: election port: timeout\n"
+        );
+        let status = MemberStatus::parse(&answer).unwrap();
+        assert_eq!(status.to_string(), answer);
+        assert_eq!(status.last_txn, Zxid::new(2, 9));
+        assert_eq!(status.unreachable[&3], "quorum port: refused");
+    }
+
+    #[test]
+    fn other_releases_may_omit_or_add_lines() {
+        let status = MemberStatus::parse(&format!("{REQUIRED}New: 1\n")).unwrap();
+        assert_eq!(status.last_txn, status.zxid);
+        assert_eq!(status.plain_port, PlainPort::Open);
+        assert_eq!(status.directory, None);
+        assert_eq!(MemberStatus::parse("Zxid: 0x1\nMode: leader\n"), None);
+    }
+}
