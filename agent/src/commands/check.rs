@@ -7,6 +7,8 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 
+use zk_wire::tool_output::CONFIG_WARNING;
+
 use crate::settings::ensemble::UNKNOWN_ID;
 use crate::settings::values::Scope;
 use crate::settings::{self, PortKind, Settings, Source, own_id};
@@ -33,7 +35,7 @@ pub fn run(source: &Source, scope: Option<Scope>) -> Result<String, String> {
         check_directory("dataDir", &settings.data_dir, &settings)?;
         check_directory("dataLogDir", &settings.log_dir, &settings)?;
     }
-    let warnings = settings.warnings.iter().map(|warning| format!("# warning: {warning}\n"));
+    let warnings = settings.warnings.iter().map(|warning| format!("{CONFIG_WARNING}{warning}\n"));
     Ok(format!("{settings}{}", warnings.collect::<String>()))
 }
 

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use zk_wire::tool_output::ASIDE_DIRECTORY;
+
 use super::tools::run::Failure;
 use super::{backup, recover};
 use crate::disk::directory::aside::set_aside;
@@ -34,7 +36,7 @@ pub fn run(job: &Job, settings: &Offline, say: &mut dyn FnMut(&str)) -> Result<S
         Job::Backup(to, keep, before) => backup::run(settings, to, *keep, *before, say)?,
         Job::Recover(options) => recover::run(&folders, core, options, say)?,
         Job::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
-            Some(aside) => format!("aside={}\n", aside.display()),
+            Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
             None => format!("{data} holds no data\n"),
         },
         Job::Move(from, from_log) => {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use zk_core::start::clients_znodes;
 use zk_core::txn::TxnHeader;
 use zk_core::{Cluster, Config, Epochs, Recovered};
+use zk_wire::tool_output::ASIDE_DIRECTORY;
 use zk_wire::{Reader, Zxid};
 
 use super::tools::describe::utc;
@@ -122,7 +123,7 @@ pub fn run(
          later writes, all sessions and their ephemerals are not in the new history\n{}",
         if options.dry_run { "would recover" } else { "recovered" },
         utc(time_ms),
-        aside.map_or(String::new(), |aside| format!("aside={aside}\n"))
+        aside.map_or(String::new(), |aside| format!("{ASIDE_DIRECTORY}{aside}\n"))
     ))
 }
 

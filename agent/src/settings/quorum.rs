@@ -7,6 +7,7 @@
 use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{hosts_named, printable};
 use zk_secure::tls::{Client, ClientCertificates, Server, trial};
+use zk_wire::tool_output::CERTIFICATE_REFUSED;
 
 use crate::settings::stores::{Fault, Opened, Stores, is_off, serve_admin};
 use crate::settings::values::{Refusal, Scope, Values};
@@ -194,7 +195,7 @@ fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &En
     if !hosts.iter().any(|host| names.iter().any(|name| is_named(host, name))) {
         let names = if names.is_empty() { "no host" } else { &listed };
         let text = format!(
-            "other servers refuse this certificate: it names {names}, and the server list has {}; \
+            "{CERTIFICATE_REFUSED}: it names {names}, and the server list has {}; \
              issue one with that name, or set ssl.quorum.members=warn on all servers",
             hosts.join(", ")
         );

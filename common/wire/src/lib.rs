@@ -25,6 +25,7 @@ pub mod ensemble;
 pub mod wording;
 pub mod duration;
 pub mod status;
+pub mod tool_output;
 
 pub use acl::{Acl, Id, perms};
 pub use code::Code;

@@ -19,6 +19,7 @@ use zk_tests::raw::{Raw, framed, new_session, request};
 use zk_tests::scratch::Scratch;
 use zk_tests::wait::DEADLINE;
 use zk_tests::{four_letter, record, wait};
+use zk_wire::tool_output::{WarningKind, config_warnings};
 use zk_wire::{Code, Op};
 
 /// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
@@ -246,6 +247,24 @@ fn check_config_prints_settings_and_warnings() {
     assert!(text.contains("tickTime=3000\n"), "{text}");
     assert!(text.contains("# warning: "), "{text}");
     assert!(text.contains("serverCnxnFactory: has no effect: specific to"), "{text}");
+}
+
+/// Goal: rewording a warning cannot change what `zkctl migrate` does with its key.
+/// Method: classify the real output of `check-config` as zkctl does.
+#[test]
+fn warnings_of_check_config_keep_their_kind() {
+    let scratch = Scratch::new("warning-kinds");
+    for (key, value, expected) in [
+        ("serverCnxnFactory", "x", WarningKind::Unused),
+        ("somethingElseEntirely", "1", WarningKind::NotImplemented),
+        ("4lw.commands.whitelist", "srvr,abcd", WarningKind::Advice),
+    ] {
+        let config = write_config(&scratch, &format!("{key}={value}"));
+        let output = command().arg("check-config").arg(&config).stdout(Stdio::piped()).output();
+        let text = String::from_utf8(output.unwrap().stdout).unwrap();
+        let warning = config_warnings(&text).into_iter().find(|(warned, _)| warned == key);
+        assert_eq!(warning.map(|(_, why)| WarningKind::of(&why)), Some(expected), "{key}: {text}");
+    }
 }
 
 /// Goal: an unread log neither blocks nor kills the server.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use zk_core::Config;
 use zk_wire::Zxid;
+use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
 
 use super::cut::cut;
 use super::describe::Data;
@@ -235,7 +236,7 @@ fn run_export(
         say(&uncommitted(member, zxid));
     }
     let target = target.display();
-    put(out, &format!("exported zxid={zxid} znodes={znodes} sessions={sessions} to {target}\n"))
+    put(out, &format!("{EXPORTED_ZXID}{zxid} znodes={znodes} sessions={sessions} to {target}\n"))
 }
 
 /// Only the leader knows which txns are committed; no disk records it.
@@ -252,18 +253,16 @@ fn is_file(path: &Path) -> bool {
 }
 
 /// A finding of `verify`. Scripts know the words that a pipe gets.
-fn line_of(verdict: Verdict, text: &str) -> String {
+fn line_of(verdict: Verdict, text: &str, summary: Option<&str>) -> String {
     let (for_scripts, for_people) = match verdict {
-        Verdict::Good => ("good", "ok"),
+        Verdict::Good => (VERIFIED_GOOD, "ok"),
         Verdict::PassedOver => ("skip", "skipped"),
         Verdict::Bad => ("BAD", "failed"),
     };
-    match std::io::IsTerminal::is_terminal(&std::io::stdout()) && !cfg!(test) {
-        true => format!(
-            "{for_people:7} {}\n",
-            text.replace(": good, ", ": ").trim_end_matches(": good")
-        ),
-        false => format!("{for_scripts:4} {text}\n"),
+    if std::io::IsTerminal::is_terminal(&std::io::stdout()) && !cfg!(test) {
+        format!("{for_people:7} {}\n", summary.unwrap_or(text))
+    } else {
+        format!("{for_scripts:4} {text}\n")
     }
 }
 
@@ -271,10 +270,13 @@ fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), 
     match stored::of_file(path, config) {
         Ok(state) => {
             let (path, znodes, zxid) = (path.display(), state.tree.len(), state.tree.last_zxid());
-            put(out, &line_of(Verdict::Good, &format!("{path}: {znodes} znodes up to {zxid}")))
+            put(
+                out,
+                &line_of(Verdict::Good, &format!("{path}: {znodes} znodes up to {zxid}"), None),
+            )
         }
         Err(error @ DiskError::Replay { .. }) => {
-            put(out, &line_of(Verdict::Bad, &error.to_string())).and(Err(Failure::Found))
+            put(out, &line_of(Verdict::Bad, &error.to_string(), None)).and(Err(Failure::Found))
         }
         Err(error) => Err(error.into()),
     }
@@ -290,7 +292,7 @@ fn run_verify(
     let mut has_damage = false;
     let mut tell = |finding: super::verify::Finding| {
         has_damage |= finding.verdict == Verdict::PassedOver;
-        lines.push(line_of(finding.verdict, &finding.line));
+        lines.push(line_of(finding.verdict, &finding.line, finding.summary.as_deref()));
     };
     let good = verify(dir, given.log_dir.as_deref(), &mut tell, &mut progress(say))?;
     if lines.is_empty() {

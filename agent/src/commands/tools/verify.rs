@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
+use zk_wire::tool_output::HISTORY_END;
 
 use super::dump::Progress;
 use crate::disk::apache::import;
@@ -46,6 +47,8 @@ pub struct Finding {
     pub verdict: Verdict,
     /// One line about it, with the file.
     pub line: String,
+    /// A shorter form for a terminal, if `line` repeats the verdict.
+    pub summary: Option<String>,
 }
 
 /// Checks everything in a data directory, ours and Apache's; true when nothing is bad.
@@ -83,7 +86,17 @@ impl Check<'_> {
     fn say(&mut self, good: bool, line: String) {
         self.good &= good;
         let verdict = if good { Verdict::Good } else { Verdict::Bad };
-        (self.tell)(Finding { verdict, line });
+        (self.tell)(Finding { verdict, line, summary: None });
+    }
+
+    /// Reports an intact file, and optionally what it contains.
+    fn say_intact(&mut self, path: &Path, contents: Option<&str>) {
+        let path = path.display();
+        let (line, summary) = match contents {
+            Some(contents) => (format!("{path}: good, {contents}"), format!("{path}: {contents}")),
+            None => (format!("{path}: good"), path.to_string()),
+        };
+        (self.tell)(Finding { verdict: Verdict::Good, line, summary: Some(summary) });
     }
 
     /// Reports damaged files, once it is known whether the history needs them.
@@ -93,7 +106,7 @@ impl Check<'_> {
                 self.say(false, line);
             } else {
                 let line = format!("{line}; not needed, a start skips it");
-                (self.tell)(Finding { verdict: Verdict::PassedOver, line });
+                (self.tell)(Finding { verdict: Verdict::PassedOver, line, summary: None });
             }
         }
     }
@@ -165,7 +178,7 @@ impl Check<'_> {
             (&epochs, load_epochs(&epochs).map(|found| found.is_some())),
         ] {
             match exists {
-                Ok(true) => self.say(true, format!("{}: good", path.display())),
+                Ok(true) => self.say_intact(path, None),
                 Ok(false) => self.say(true, format!("{}: absent", path.display())),
                 Err(error) => self.say(false, error.to_string()),
             }
@@ -185,7 +198,7 @@ impl Check<'_> {
             match self.count_pieces(path, *zxid, cluster) {
                 Ok(pieces) => {
                     newest = Some(*zxid);
-                    self.say(true, format!("{}: good, {pieces} pieces", path.display()));
+                    self.say_intact(path, Some(&format!("{pieces} pieces")));
                 }
                 Err(_) if is_purged(path) => {}
                 Err(error) => damaged.push(format!("{}: {error}", path.display())),
@@ -226,7 +239,7 @@ impl Check<'_> {
                 (Ok(_), None) => {
                     let first = segment.first.map(|first| format!("txns from {} on", first.zxid));
                     let holds = first.as_deref().unwrap_or("no txns");
-                    self.say(true, format!("{}: good, {holds}", segment.path.display()));
+                    self.say_intact(&segment.path, Some(holds));
                 }
             }
             self.file_done(&segment.path);
@@ -245,7 +258,7 @@ impl Check<'_> {
         for (_, path, packing) in &files.snapshots {
             match read_snapshot(path, *packing, &mut Discard) {
                 Ok(summary) => {
-                    self.say(true, format!("{}: good, {} znodes", path.display(), summary.znodes));
+                    self.say_intact(path, Some(&format!("{} znodes", summary.znodes)));
                 }
                 Err(detail) => damaged.push(format!("{}: {detail}", path.display())),
             }
@@ -253,11 +266,10 @@ impl Check<'_> {
         }
         for (_, path) in &files.logs {
             let (good, line) = self.apache_log(path)?;
-            let line = format!("{}: {line}", path.display());
             if good {
-                self.say(true, line)
+                self.say_intact(path, Some(&line));
             } else {
-                damaged.push(line)
+                damaged.push(format!("{}: {line}", path.display()));
             }
             self.file_done(path);
         }
@@ -266,7 +278,7 @@ impl Check<'_> {
                 self.say_damaged(false, damaged);
                 let Some(imported) = imported else { return Ok(()) };
                 imported.notes.into_iter().for_each(|note| self.say(true, note));
-                self.say(true, format!("version-2 makes one history up to {}", imported.last));
+                self.say(true, format!("version-2 makes {HISTORY_END}{}", imported.last));
             }
             Err(error @ DiskError::Io { .. }) => return Err(error),
             Err(error) => {
@@ -289,7 +301,7 @@ impl Check<'_> {
             (self.progress)(self.done + at, self.total);
             match reader.next_record().context("read", path)? {
                 Next::Record(_) => txns += 1,
-                Next::End => return Ok((true, format!("good, {txns} txns"))),
+                Next::End => return Ok((true, format!("{txns} txns"))),
                 Next::Bad(detail) => return Ok((false, format!("offset {at}: {detail}"))),
             }
         }

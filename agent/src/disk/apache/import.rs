@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use zk_core::Epochs;
 use zk_wire::Zxid;
+use zk_wire::tool_output::SNAPSHOT_SKIPPED;
 
 use super::super::directory::identity::check_epoch;
 use super::super::error::{Context, DiskError, Result};
@@ -179,7 +180,7 @@ fn load_snapshot(
         match loaded {
             Ok(()) => return Ok(Some(*zxid)),
             Err(detail) => {
-                notes.push(format!("snapshot {} is skipped: {detail}", path.display()));
+                notes.push(format!("snapshot {}{SNAPSHOT_SKIPPED}: {detail}", path.display()));
                 replay.reset();
             }
         }

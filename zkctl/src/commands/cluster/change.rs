@@ -11,6 +11,7 @@ use std::process::Command;
 use zk_config::keys::is_server_list_key;
 use zk_wire::ensemble::{Ensemble, HostPort, Server};
 use zk_wire::properties::Document;
+use zk_wire::tool_output::{aside_directory, certificate_refusal};
 
 use super::args::{START, STOP};
 use super::local::{Local, is_loopback, is_wildcard};
@@ -184,10 +185,9 @@ impl Change {
         let is_warned = |it: &str| it.eq_ignore_ascii_case("warn");
         let is_checked = self.settings.is_on("sslQuorum")
             && !self.settings.value("ssl.quorum.members").is_some_and(is_warned);
-        let refused = |line: &str| Some(line[line.find("other servers refuse this")?..].to_owned());
-        match report.lines().find_map(refused).filter(|_| is_checked) {
-            Some(what) => Err(Failure::new(exit::NO, what)),
-            None => Ok(()),
+        match certificate_refusal(report) {
+            Some(what) if is_checked => Err(Failure::new(exit::NO, what)),
+            _ => Ok(()),
         }
     }
 
@@ -245,8 +245,7 @@ impl Change {
         };
         stop_command(local).map_or(Ok(()), shell)?;
         let out = local.tool(tool, options).map_err(|it| it.within("after the stop"))?;
-        if let Some((_, folder)) = out.split_once("aside=") {
-            let folder = folder.lines().next().unwrap_or_default();
+        if let Some(folder) = aside_directory(&out) {
             tell(ctx, &format!("{kept} in {folder}"));
         }
         Ok(())

@@ -11,12 +11,6 @@ use crate::base::host::{self, agent, of_file};
 /// The settings that decide how a tree is loaded.
 const LOADING_KEYS: [&str; 2] = ["digest.enabled", "emulate353TTLNodes"];
 
-/// Returns the lines in the output of `zk-agent verify` about files that the server will skip.
-pub fn skipped_files(verified: &str) -> Vec<String> {
-    let is_problem = |line: &&str| !line.starts_with("good") || line.contains(" is skipped");
-    verified.lines().filter(is_problem).map(str::to_owned).collect()
-}
-
 /// Rebuilds the tree in `data`, and compares it with the digests in the log. Returns the problem, if any.
 pub fn compare_digests(data: &Path, settings: &Document) -> Result<Option<String>> {
     let scratch = tempfile::tempdir_in(data).map_err(|error| of_file(data, &error))?;
@@ -33,17 +27,4 @@ pub fn compare_digests(data: &Path, settings: &Document) -> Result<Option<String
     dry_run.args(["recover", "--dry-run", "--config"]).arg(config).arg("--from").arg(data);
     let output = host::run(&mut dry_run)?;
     Ok((output.code != 0).then(|| format!("the digest check failed: {}", output.error)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn skipped_snapshots_are_reported() {
-        let problems =
-            ["skip snapshot.9: bad checksum", "good snapshot snapshot.7 is skipped: no root"];
-        let verified = format!("good snapshot.5: good, 4 znodes\n{}\n", problems.join("\n"));
-        assert_eq!(skipped_files(&verified), problems);
-    }
 }

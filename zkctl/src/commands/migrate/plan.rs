@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zk_secure::store::UNMARKED;
 use zk_wire::properties::{Document, is_secret};
+use zk_wire::tool_output::{WarningKind, config_refusal, config_warnings};
 
 use super::admission::{Wanted, decides};
 use super::changes;
@@ -15,13 +16,6 @@ use super::found::{Found, apache_passes_over, key_of_option};
 use super::newest::Program;
 use crate::base::failure::Result;
 use crate::base::zoo_cfg::DYNAMIC;
-
-/// Fragments of the warnings for features that zk-agent lacks. A key that is merely unused
-/// protected nothing.
-const LACKS: &[&str] = &["no effect yet", "later", "not known", "no such key", "unknown"];
-
-/// In the warning of `check-config` for what stops a start on this host.
-const STOPS_HERE: &str = "; on the host itself: ";
 
 /// Prefixes of the properties by which Java itself refuses clients, and for which there is no key.
 const JAVA_REFUSES: &[&str] = &[
@@ -264,16 +258,15 @@ impl Plan {
     }
 
     fn add_warning(&mut self, key: &str, text: &str) {
-        let no_effect = ["no effect", "later", "is none of", "not known", "unknown"];
-        let has = |words: &[&str]| words.iter().any(|words| text.contains(words));
+        let kind = WarningKind::of(text);
         if text.ends_with(UNMARKED) {
             // The warnings of both stores come under the key of the first.
             self.mark(&key.replace("keyStore", "trustStore"), Disposition::Unsupported, text);
-        } else if text.contains(STOPS_HERE) {
-            self.mark(key, Disposition::Unsupported, &text.replace(STOPS_HERE, "; "));
-        } else if has(&no_effect) && has(LACKS) && decides(key) {
+        } else if let WarningKind::FailsOnHost(message) = &kind {
+            self.mark(key, Disposition::Unsupported, message);
+        } else if kind == WarningKind::NotImplemented && decides(key) {
             self.mark(key, Disposition::Unsupported, text);
-        } else if has(&no_effect) {
+        } else if kind != WarningKind::Advice {
             self.mark(key, Disposition::Ignored, text);
             // The keys of Java are carried over in any case: what they name decides on identities.
             self.idle.extend((!key.starts_with("java.security.")).then(|| key.to_owned()));
@@ -310,29 +303,13 @@ pub fn plan(found: &Found, places: Option<&Destination>, check: &mut Checker<'_>
     Ok(plan)
 }
 
-/// Parses the output of `zk-agent check-config FILE`: a refusal is `FILE:LINE: key..` on standard
-/// error, a warning is `# warning: FILE:LINE: key: text` on standard output.
+/// Interprets the exit code and the output of `zk-agent check-config FILE`.
 pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Verdict {
-    let place = format!("{}:", file.display());
     if code != 0 {
-        let said = error.lines().last().unwrap_or("").to_owned();
-        let rest = said.split_once(&place).map(|(_, rest)| rest.to_owned());
-        let number = rest.as_deref().and_then(|rest| rest.split(':').next()?.trim().parse().ok());
-        let words = match (number, rest) {
-            (Some(_), Some(rest)) => {
-                rest.split_once(": ").map_or(rest.clone(), |(_, w)| w.to_owned())
-            }
-            _ => said.replace(&place, "zoo.cfg:"),
-        };
-        return Verdict::Refused(number.unwrap_or(0), words);
+        let (line, message) = config_refusal(file, error);
+        return Verdict::Refused(line, message);
     }
-    let warnings = out.lines().filter_map(|line| {
-        let line = line.strip_prefix("# warning: ")?;
-        let (_, rest) = line.split_once(": ")?;
-        let (key, text) = rest.split_once(": ")?;
-        Some((key.to_owned(), text.to_owned()))
-    });
-    Verdict::Taken(warnings.collect())
+    Verdict::Taken(config_warnings(out))
 }
 
 #[cfg(test)]

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 use zk_wire::status::ServerMode;
+use zk_wire::tool_output::{VerifyReport, exported_zxid};
 
 use super::admission::{Admission, decides};
 use super::args::{Back, Common, From};
-use super::copy_check::{compare_digests, skipped_files};
+use super::copy_check::compare_digests;
 use super::files;
 use super::found::{Found, key_of_option};
 use super::newest::{Both, Program};
@@ -152,9 +153,13 @@ fn compare(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<
     }
 }
 
-/// The zxid that follows a label in the output of zk-agent.
-fn zxid_after(label: &str, text: &str) -> Option<Zxid> {
-    i64::from_str_radix(text.rsplit_once(label)?.1.split_whitespace().next()?, 16).ok().map(Zxid)
+/// Without the zxid that a command of zk-agent reports, [`compare`] could miss lost transactions.
+fn missing_zxid(command: &str) -> Failure {
+    let what = format!(
+        "zk-agent {command} did not report the newest zxid; install the same version of zk-agent \
+         and zkctl"
+    );
+    Failure::new(exit::FAILED, what)
 }
 
 /// The files of both programs. Those of zk-agent may have been moved since the migration.
@@ -349,8 +354,12 @@ fn take_data(
         // The copy gets the owner of the data directory.
         hand_over(&copied, data)?;
         let found = must(Command::new(agent()?).arg("verify").arg(data))?;
+        let VerifyReport { history_end, mut problems } = VerifyReport::parse(&found);
+        let logs = log_files(&copied).map_err(|error| of_file(&copied, &error))?;
+        if history_end.is_none() && !logs.is_empty() {
+            return Err(missing_zxid("verify"));
+        }
         // Files that a start would skip are reported, but do not stop the migration.
-        let mut problems = skipped_files(&found);
         problems.extend(compare_digests(data, &plan.file)?);
         if !problems.is_empty() {
             say(ctx, "the copy is a complete history, but these files have problems:");
@@ -364,7 +373,7 @@ fn take_data(
         } else {
             say(ctx, "all files of the copy are good: checksums and txns");
         }
-        return Ok(zxid_after("one history up to 0x", &found));
+        return Ok(history_end);
     }
     Ok(None)
 }
@@ -409,7 +418,8 @@ fn give_back(
     undo.stays_stopped = ours.stop.is_some();
     wait_closed(&source.address, LIMIT)?;
     let export = export_command(&agent()?, &ours.to, args.extended_types);
-    install_export(ctx, export, &source.data, &source.log, undo)
+    let zxid = install_export(ctx, export, &source.data, &source.log, undo)?;
+    zxid.map(Some).ok_or_else(|| missing_zxid("export"))
 }
 
 /// `zk-agent export`, still without its target directory.
@@ -463,7 +473,7 @@ pub fn install_export(
     }
     let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
     say(ctx, &format!("giving the data to user {}", owner.uid()));
-    hand_over(&fresh, data).map(|()| zxid_after("exported zxid=0x", &exported.out))
+    hand_over(&fresh, data).map(|()| exported_zxid(&exported.out))
 }
 
 /// The txn logs in a `version-2` directory.

@@ -1,0 +1,181 @@
+//! The parts of zk-agent's output that zkctl reads.
+//!
+//! Either program may be from an earlier release, so the markers here are a format and must never
+//! be reworded. Only this module searches for them. The text around them is free to change.
+
+use std::path::Path;
+
+use crate::zxid::Zxid;
+
+/// Starts the line for a passed check in the piped output of `verify`.
+pub const VERIFIED_GOOD: &str = "good";
+/// Precedes the newest zxid of ZooKeeper's files in the output of `verify`.
+pub const HISTORY_END: &str = "one history up to ";
+/// Follows the path of a snapshot that cannot be loaded.
+pub const SNAPSHOT_SKIPPED: &str = " is skipped";
+/// The first release's form of [`SNAPSHOT_SKIPPED`].
+const SNAPSHOT_PASSED_OVER: &str = " is passed over";
+/// Precedes the newest zxid in the output of `export`.
+pub const EXPORTED_ZXID: &str = "exported zxid=";
+/// Precedes the directory in which `set-aside` and `recover` keep the old data.
+pub const ASIDE_DIRECTORY: &str = "aside=";
+/// Starts a warning in the output of `check-config`.
+pub const CONFIG_WARNING: &str = "# warning: ";
+/// Starts the warning that the other members would reject this server's certificate.
+pub const CERTIFICATE_REFUSED: &str = "other servers refuse this certificate";
+/// Separates cause and remedy in a warning that is an error on the server's own host.
+pub const FAILS_ON_HOST: &str = "; on the host itself: ";
+/// Starts the admin port's error for an unknown session. An unknown route has the same status.
+pub const NO_SESSION: &str = "there is no session";
+
+/// Markers of a warning about a setting that is not applied.
+const NOT_APPLIED: [&str; 5] = ["no effect", "later", "is none of", "not known", "unknown"];
+/// Markers that give a missing feature as the reason why a setting is not applied.
+const NOT_IMPLEMENTED: [&str; 5] =
+    ["no effect yet", "later", "not known", "no such key", "unknown"];
+
+/// What `verify` has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifyReport {
+    /// The newest zxid in ZooKeeper's files, if they form a complete history.
+    pub history_end: Option<Zxid>,
+    /// The lines about damaged or skipped files.
+    pub problems: Vec<String>,
+}
+
+impl VerifyReport {
+    /// Parses piped output. A line of an unknown kind counts as a problem.
+    pub fn parse(output: &str) -> VerifyReport {
+        let problems = output.lines().filter(|line| {
+            !line.starts_with(VERIFIED_GOOD)
+                || line.contains(SNAPSHOT_SKIPPED)
+                || line.contains(SNAPSHOT_PASSED_OVER)
+        });
+        VerifyReport {
+            history_end: output.rsplit_once(HISTORY_END).and_then(|(_, rest)| leading_zxid(rest)),
+            problems: problems.map(str::to_owned).collect(),
+        }
+    }
+}
+
+/// What a warning of `check-config` means for its setting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WarningKind {
+    /// Startup would fail on the server's host, with this message.
+    FailsOnHost(String),
+    /// The setting is unknown, or needs a feature that zk-agent lacks.
+    NotImplemented,
+    /// The setting is known, but has no effect in this configuration.
+    Unused,
+    /// The setting is applied.
+    Advice,
+}
+
+impl WarningKind {
+    /// Classifies a warning from [`config_warnings`].
+    pub fn of(text: &str) -> WarningKind {
+        let has_any = |markers: &[&str]| markers.iter().any(|marker| text.contains(*marker));
+        if let Some((cause, remedy)) = text.split_once(FAILS_ON_HOST) {
+            WarningKind::FailsOnHost(format!("{cause}; {remedy}"))
+        } else if !has_any(&NOT_APPLIED) {
+            WarningKind::Advice
+        } else if has_any(&NOT_IMPLEMENTED) {
+            WarningKind::NotImplemented
+        } else {
+            WarningKind::Unused
+        }
+    }
+}
+
+/// Returns key and text of each `# warning: FILE:LINE: key: text` in the output of `check-config`.
+pub fn config_warnings(output: &str) -> Vec<(String, String)> {
+    let warnings = output.lines().filter_map(|line| {
+        let (_, rest) = line.strip_prefix(CONFIG_WARNING)?.split_once(": ")?;
+        let (key, text) = rest.split_once(": ")?;
+        Some((key.to_owned(), text.to_owned()))
+    });
+    warnings.collect()
+}
+
+/// Returns line number and message from the error `FILE:LINE: message` of `check-config`.
+///
+/// The number is 0 if the error concerns the whole file, which the message then calls `zoo.cfg`.
+pub fn config_refusal(file: &Path, error: &str) -> (usize, String) {
+    let place = format!("{}:", file.display());
+    let last_line = error.lines().last().unwrap_or_default();
+    let located = last_line.split_once(&place).and_then(|(_, rest)| {
+        let number: usize = rest.split(':').next()?.trim().parse().ok()?;
+        let message = rest.split_once(": ").map_or(rest, |(_, message)| message);
+        Some((number, message.to_owned()))
+    });
+    located.unwrap_or_else(|| (0, last_line.replace(&place, "zoo.cfg:")))
+}
+
+/// Returns the [`CERTIFICATE_REFUSED`] warning in the output of `check-config`, if there is one.
+pub fn certificate_refusal(output: &str) -> Option<&str> {
+    output[output.find(CERTIFICATE_REFUSED)?..].lines().next()
+}
+
+/// Returns the zxid in the output of `export`.
+pub fn exported_zxid(output: &str) -> Option<Zxid> {
+    leading_zxid(output.split_once(EXPORTED_ZXID)?.1)
+}
+
+/// Returns where `set-aside` or `recover` has kept the old data, if there was any.
+pub fn aside_directory(output: &str) -> Option<&str> {
+    output.split_once(ASIDE_DIRECTORY)?.1.lines().next()
+}
+
+/// Returns whether an error of the admin port is [`NO_SESSION`].
+pub fn is_no_session(error: &str) -> bool {
+    error.starts_with(NO_SESSION)
+}
+
+fn leading_zxid(text: &str) -> Option<Zxid> {
+    Zxid::from_hex(text.split_whitespace().next()?)
+}
+
+/// These tests spell out the released text, so that they fail if a marker is reworded.
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn verify_is_understood_in_every_released_form() {
+        let problems = [
+            "skip snapshot.9: bad checksum",
+            "good snapshot snapshot.8 is passed over: no root",
+            "good snapshot snapshot.7 is skipped: no root",
+        ];
+        let report = VerifyReport::parse(&format!(
+            "good snapshot.5: good, 4 znodes\n{}\ngood version-2 makes one history up to 0x1f\n",
+            problems.join("\n")
+        ));
+        assert_eq!(report.problems, problems);
+        assert_eq!(report.history_end, Some(Zxid(0x1f)));
+    }
+
+    #[test]
+    fn released_markers_are_found() {
+        assert_eq!(exported_zxid("exported zxid=0xa znodes=5 sessions=0 to /x\n"), Some(Zxid(10)));
+        assert_eq!(exported_zxid("done\n"), None);
+        assert_eq!(aside_directory("recovered\naside=/a b\n"), Some("/a b"));
+        assert!(is_no_session("there is no session 0x1; it may have ended"));
+        let refusal = "other servers refuse this certificate: it names a";
+        let output = format!("tickTime=2000\n# warning: zoo.cfg:3: key: {refusal}\n");
+        assert_eq!(certificate_refusal(&output), Some(refusal));
+        assert_eq!(config_warnings(&output), [("key".to_owned(), refusal.to_owned())]);
+    }
+
+    #[test]
+    fn released_warnings_are_classified() {
+        for (text, kind) in [
+            ("gone; on the host itself: add it", WarningKind::FailsOnHost("gone; add it".into())),
+            ("has no effect: unknown key", WarningKind::NotImplemented),
+            ("has no effect without localSessionsEnabled", WarningKind::Unused),
+            ("no such words: abcd", WarningKind::Advice),
+        ] {
+            assert_eq!(WarningKind::of(text), kind, "{text}");
+        }
+    }
+}
