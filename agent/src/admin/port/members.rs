@@ -16,6 +16,7 @@ use super::shared::{Outcome, Shared};
 use crate::admin::queries::lock;
 use crate::json::{Json, object};
 use crate::metrics::readings::{lag_ms, lag_txns, mode};
+use crate::net::peers::DialFailure;
 use crate::net::resolver::HostPort;
 use crate::settings::hosts;
 
@@ -105,13 +106,13 @@ pub fn members(shared: &Shared) -> Outcome<Json> {
     Ok(answer)
 }
 
-fn cause_of_dial(why: &str) -> Cause {
-    match why {
-        "refused" => REFUSED,
-        "no such host" => NO_NAME,
-        "timeout" => SILENT,
-        "unreachable" => NO_ROUTE,
-        _ => NOT_CONNECTED,
+fn cause_of_dial(failure: &DialFailure) -> Cause {
+    match failure {
+        DialFailure::Refused => REFUSED,
+        DialFailure::UnknownHost => NO_NAME,
+        DialFailure::Timeout => SILENT,
+        DialFailure::NoRoute => NO_ROUTE,
+        DialFailure::Handshake(_) => NOT_CONNECTED,
     }
 }
 

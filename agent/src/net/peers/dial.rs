@@ -13,7 +13,7 @@ use mio::net::TcpStream;
 use zk_core::{PeerId, Port};
 
 use super::link::{Dialing, Link, Phase};
-use super::unreachable::REFUSED;
+use super::unreachable::DialFailure;
 use super::{Lookup, Peers, token_of};
 use crate::net::stream::Stream;
 use crate::net::{resolver, socket_activation};
@@ -76,12 +76,12 @@ impl Peers {
     }
 
     /// Why the last dial of this address failed, if it did.
-    pub fn why_unreachable(&self, place: &(String, u16)) -> Option<&str> {
+    pub fn why_unreachable(&self, place: &(String, u16)) -> Option<&DialFailure> {
         self.unreachable.why(place)
     }
 
     /// Records and logs a failed dial.
-    pub(super) fn note_unreachable(&mut self, peer: PeerId, why: &str) {
+    pub(super) fn note_unreachable(&mut self, peer: PeerId, why: &DialFailure) {
         let Some(link) = self.links.get(&peer) else { return };
         let now_ms = clock::now().mono_ms;
         for place in &link.dialing.names {
@@ -173,12 +173,12 @@ impl Peers {
         }
         if dialing.tries.is_empty() && dialing.lookups.is_empty() {
             let why = match dialing.failed {
-                None => "no such host",
-                Some(ErrorKind::ConnectionRefused) => REFUSED,
-                Some(ErrorKind::TimedOut) => "timeout",
-                Some(_) => "unreachable",
+                None => DialFailure::UnknownHost,
+                Some(ErrorKind::ConnectionRefused) => DialFailure::Refused,
+                Some(ErrorKind::TimedOut) => DialFailure::Timeout,
+                Some(_) => DialFailure::NoRoute,
             };
-            self.note_unreachable(peer, why);
+            self.note_unreachable(peer, &why);
             self.drop_link(peer);
         }
     }

@@ -40,6 +40,7 @@ use link::{Link, Phase};
 use moved::Moves;
 use reachability::ReachabilityChecks;
 use secure::Secure;
+pub use unreachable::DialFailure;
 use unreachable::Unreachable;
 
 /// The first of the peers' tokens; clients have the ones below.

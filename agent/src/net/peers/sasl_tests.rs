@@ -72,7 +72,7 @@ fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
             dial(&mut here, &there, port);
             until(&mut here, &mut there, |here, _| here.saw(&Seen::Closed(DIALED)));
             let place = there.port(port);
-            let why = here.peers.why_unreachable(&place).expect("it is remembered");
+            let why = here.peers.why_unreachable(&place).expect("it is remembered").to_string();
             assert!(why.contains("it refuses the password") && !why.contains("wrong"), "{why}");
             assert_eq!(there.seen, [], "insists={insists} port={port:?}");
         }

@@ -13,6 +13,7 @@ use zk_secure::certificate;
 
 use super::exchange;
 use super::link::{Link, PeerCertificate, Phase};
+use super::unreachable::DialFailure;
 use super::{PeerEvent, Peers, token_of};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::socket_activation;
@@ -217,7 +218,7 @@ impl Peers {
     pub(super) fn give_up(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
-            self.note_unreachable(peer, why);
+            self.note_unreachable(peer, &DialFailure::Handshake(why.to_owned()));
             return self.drop_link(peer);
         }
         let is_known = link.is_known;
@@ -234,7 +235,10 @@ impl Peers {
         match link.phase {
             // A host that connects and sends nothing is not worth a line in the log.
             Phase::Undecided => self.forget(peer),
-            Phase::Dialing => self.give_up(peer, "timeout"),
+            Phase::Dialing => {
+                self.note_unreachable(peer, &DialFailure::Timeout);
+                self.drop_link(peer);
+            }
             Phase::Authenticating => self.on_silence(peer),
             _ => self.give_up(peer, "the TLS handshake took too long"),
         }
@@ -258,7 +262,7 @@ impl Peers {
         }
         match link.tls_fault() {
             Some(fault) if link.dialing.names.is_empty() => self.note_refused(peer, &fault),
-            Some(fault) => self.note_unreachable(peer, &fault),
+            Some(fault) => self.note_unreachable(peer, &DialFailure::Handshake(fault)),
             None => self.unreachable.forget(&link.dialing.names),
         }
     }

@@ -2,6 +2,7 @@
 //! intervals, because a server that is down is dialed several times a second.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use crate::net::resolver::HostPort;
 
@@ -15,8 +16,30 @@ const PAUSE_MS_MAX: i64 = 600_000;
 
 /// A server that is needed is dialed more often than this, in ms.
 const DIALS_GAP_MS: i64 = 5_000;
-/// The reason for a host that answers, and has no server.
-pub const REFUSED: &str = "refused";
+
+/// Why a connection to another server could not be established.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DialFailure {
+    UnknownHost,
+    /// The host answers, but nothing listens on the port.
+    Refused,
+    Timeout,
+    NoRoute,
+    /// TLS or SASL has failed, with this message.
+    Handshake(String),
+}
+
+impl fmt::Display for DialFailure {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            DialFailure::UnknownHost => "no such host",
+            DialFailure::Refused => "refused",
+            DialFailure::Timeout => "timeout",
+            DialFailure::NoRoute => "unreachable",
+            DialFailure::Handshake(message) => message.as_str(),
+        })
+    }
+}
 
 /// The addresses whose last dial failed.
 #[derive(Debug, Default)]
@@ -26,7 +49,7 @@ pub struct Unreachable {
 
 #[derive(Debug)]
 struct Failure {
-    why: String,
+    why: DialFailure,
     since_ms: i64,
     last_ms: i64,
     next_line_ms: i64,
@@ -35,29 +58,30 @@ struct Failure {
 
 impl Unreachable {
     /// Why an address could not be reached when it was last tried, if so.
-    pub fn why(&self, place: &HostPort) -> Option<&str> {
-        self.places.get(place).map(|failure| failure.why.as_str())
+    pub fn why(&self, place: &HostPort) -> Option<&DialFailure> {
+        self.places.get(place).map(|failure| &failure.why)
     }
 
     /// Records a failed dial. When a log line is due, returns for how long the address has been
     /// unreachable, in ms.
-    pub fn note(&mut self, place: &HostPort, why: &str, now_ms: i64) -> Option<i64> {
+    pub fn note(&mut self, place: &HostPort, why: &DialFailure, now_ms: i64) -> Option<i64> {
         if self.places.len() >= PLACES_MAX {
             self.places.clear();
         }
         let failure = self.places.entry(place.clone()).or_insert_with(|| Failure {
-            why: why.to_owned(),
+            why: why.clone(),
             since_ms: now_ms,
             last_ms: now_ms,
             next_line_ms: now_ms,
             pause_ms: PAUSE_MS,
         });
         // Nobody has dialed for a while, so the server may have been there meanwhile.
-        if now_ms - std::mem::replace(&mut failure.last_ms, now_ms) > DIALS_GAP_MS && why == REFUSED
+        if now_ms - std::mem::replace(&mut failure.last_ms, now_ms) > DIALS_GAP_MS
+            && *why == DialFailure::Refused
         {
             failure.since_ms = now_ms;
         }
-        if failure.why != why {
+        if failure.why != *why {
             why.clone_into(&mut failure.why);
             (failure.next_line_ms, failure.pause_ms) = (now_ms, PAUSE_MS);
         }
@@ -84,15 +108,18 @@ mod tests {
         let (mut away, place) = (Unreachable::default(), ("h2".to_owned(), 3888));
         let mut lines = Vec::new();
         for now_ms in (0..100_000).step_by(100) {
-            let why = if now_ms < 50_000 { "refused" } else { "no such host" };
-            if away.note(&place, why, now_ms).is_some() {
+            let why = if now_ms < 50_000 { DialFailure::Refused } else { DialFailure::UnknownHost };
+            if away.note(&place, &why, now_ms).is_some() {
                 lines.push(now_ms);
             }
         }
         assert_eq!(lines, [0, 5_000, 15_000, 35_000, 50_000, 55_000, 65_000, 85_000]);
-        assert_eq!(away.why(&place), Some("no such host"));
+        assert_eq!(away.why(&place), Some(&DialFailure::UnknownHost));
         away.forget(std::slice::from_ref(&place));
         assert_eq!(away.why(&place), None);
-        assert_eq!([0, 13_000].map(|now_ms| away.note(&place, REFUSED, now_ms)), [Some(0); 2]);
+        assert_eq!(
+            [0, 13_000].map(|now_ms| away.note(&place, &DialFailure::Refused, now_ms)),
+            [Some(0); 2]
+        );
     }
 }
