@@ -28,6 +28,7 @@ pub const TARGETS: &[Target] = &[
     ("path", wire::path),
     ("reply", wire::reply),
     ("ensemble", wire::ensemble),
+    ("status_text", wire::status_text),
     ("txn", core::txn),
     ("session_stream", core::session_stream),
     ("peer_stream", peer::peer_stream),

@@ -6,6 +6,7 @@ use zk_wire::frame::{self, Cut};
 use zk_wire::header::RequestHeader;
 use zk_wire::multi::SubRequests;
 use zk_wire::request::{self, AclList};
+use zk_wire::status::{MemberStatus, ServerStatus};
 use zk_wire::{Acl, Op, Reader, path as paths};
 use zkclient::State;
 use zkclient::session::{Config, Extra, Outcome, Session, WatchWish};
@@ -26,6 +27,19 @@ pub fn frame_cut(bytes: &[u8]) {
             Cut::Frame { length } => at += 4 + length,
             Cut::Wait { .. } | Cut::TooLong { .. } => return,
         }
+    }
+}
+
+/// Any text can be parsed as a status record, and writing the record preserves its values.
+pub fn status_text(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    let server = ServerStatus::parse(&text);
+    let reread = ServerStatus::parse(&server.to_string());
+    assert_eq!(reread.mode, server.mode);
+    assert_eq!(reread.zxid, server.zxid);
+    assert_eq!(reread.trouble, server.trouble);
+    if let Some(member) = MemberStatus::parse(&text) {
+        assert_eq!(MemberStatus::parse(&member.to_string()), Some(member));
     }
 }
 
