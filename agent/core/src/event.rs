@@ -40,6 +40,13 @@ pub enum Event<'a> {
         /// The client.
         conn: ConnId,
     },
+    /// The client that has just been opened has given a SASL user's password to the admin port.
+    ClientLoggedIn {
+        /// The client.
+        conn: ConnId,
+        /// The user's ID in ACLs.
+        user: &'a str,
+    },
     /// The shell has checked the token of [`Effect::Authenticate`](crate::Effect::Authenticate).
     ClientAuthenticated {
         /// The client.

@@ -10,6 +10,7 @@ use crate::admin::info::Info;
 use crate::disk::Disk;
 use crate::metrics::meters::Meters;
 use crate::net::{Clients, Peers};
+use crate::settings::SaslSettings;
 
 /// Something that only the loop can do. It does so right after the query that gave the order.
 #[derive(Debug)]
@@ -22,9 +23,20 @@ pub enum Order {
     Restore(Box<Recovered>),
     /// Passes an order with this number to the leader.
     Leader(i64, zk_core::order::Order),
-    /// Takes a socket as the connection of a client with this address and this x509 id; if true, as the
-    /// super user.
-    Admit(TcpStream, SocketAddr, Option<String>, bool),
+    /// Serves a socket as the connection of a client with this identity.
+    Admit(TcpStream, CallerIdentity),
+}
+
+/// What the admin port has verified about a caller for whom it opens a session.
+#[derive(Debug)]
+pub struct CallerIdentity {
+    pub address: SocketAddr,
+    /// The `x509` ID of the caller's certificate.
+    pub certificate: Option<String>,
+    /// The `sasl` ID of the user whose password the caller has given.
+    pub sasl_user: Option<String>,
+    /// Whether the caller is on the admin socket, and therefore the superuser.
+    pub is_socket: bool,
 }
 
 /// The server, as one query sees it.
@@ -42,6 +54,8 @@ pub struct View<'a> {
     pub peers: Option<&'a Peers>,
     /// The settings as they were last read, as text.
     pub settings: &'a str,
+    /// The SASL settings that the client port uses, including reloaded users.
+    pub sasl: Option<&'a SaslSettings>,
     /// The current time.
     pub now: Now,
     /// The time of the core's last step, `Now::mono_ms`.

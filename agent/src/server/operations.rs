@@ -37,6 +37,7 @@ impl Server {
             disk: &self.disk,
             peers: self.peers.as_ref().map(|peers| &*peers.links),
             settings: self.reloader.settings(),
+            sasl: self.clients.sasl.settings(),
             now: self.now,
             is_stopping: self.manager.is_told_to_stop(),
             order: None,
@@ -207,15 +208,19 @@ impl Server {
                 self.flush_peers();
             }
             Some(Order::Restore(state)) => self.restore(*state),
-            Some(Order::Admit(socket, peer, certificate, is_super)) => {
-                let arrival = (socket, peer, PortKind::Plain);
+            Some(Order::Admit(socket, caller)) => {
+                let arrival = (socket, caller.address, PortKind::Plain);
                 let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) else {
                     return;
                 };
                 self.clients.table.set_internal(slot);
-                let (conn, certificate) = (ConnId(slot), certificate.as_deref());
-                self.step(Event::ClientOpened { conn, peer: peer.ip(), certificate });
-                if is_super {
+                let conn = ConnId(slot);
+                let certificate = caller.certificate.as_deref();
+                self.step(Event::ClientOpened { conn, peer: caller.address.ip(), certificate });
+                if let Some(user) = caller.sasl_user.as_deref() {
+                    self.step(Event::ClientLoggedIn { conn, user });
+                }
+                if caller.is_socket {
                     self.step(Event::ClientTrusted { conn });
                 }
             }

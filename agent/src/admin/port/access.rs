@@ -6,13 +6,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use zk_core::Config;
 use zk_core::ip;
-use zk_core::session::auth::{Verdict, authenticate, of_certificate};
+use zk_core::session::auth::of_certificate;
 use zk_core::tree::DataTree;
 use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, perms};
 
+use super::login::{admits_sasl_user, digest_ids, sasl_ids};
 use super::origin::Origin;
 use super::rights::{Rights, missing_login};
 use super::shared::{Outcome, Shared};
@@ -34,7 +34,7 @@ const FORWARDING: [&str; 7] = [
 ];
 const OPEN_ROOT: &str = "the ACL of / lets everybody in, so of logins only the super user's counts";
 const REMEDY: &str = "run the command as root on the server's host, or log in as the super user \
-    (DigestAuthenticationProvider.superDigest) or as a user that the ACL of / names";
+    (see zkctl user add --super) or with a digest identity that the ACL of / names";
 
 /// A status and its reason.
 pub type Refusal = (u16, String);
@@ -54,6 +54,8 @@ pub struct Caller {
     doubt: Option<String>,
     /// A header shows that it is.
     has_proxys_address: bool,
+    /// Why the login could not be checked against the SASL users.
+    unchecked: Option<Unanswered>,
 }
 
 impl Caller {
@@ -75,7 +77,7 @@ impl Caller {
             request.header("authorization").map(|text| text.split_once(' ').unwrap_or((text, "")));
         let login =
             words.filter(|(scheme, data)| *scheme == "digest" && !data.is_empty()).map(|it| it.1);
-        let stated = words.map(|(scheme, _)| match (scheme, login) {
+        let mut stated = words.map(|(scheme, _)| match (scheme, login) {
             ("ip", _) => vec![address.clone()],
             ("x509", _) => certified.clone(),
             (_, Some(login)) => digest_ids(&shared.config, login),
@@ -86,13 +88,32 @@ impl Caller {
         ids.extend(stated.iter().flatten().filter(|_| login.is_some()).cloned());
         ids.extend(origin.is_socket.then(|| Id::new("super", "")));
         let is_near = origin.is_socket || is_near;
-        let rights = match is_near && doubt.is_none() {
-            true => Rights::new(shared, ids),
-            false => Rights::of_untrusted(shared, ids),
-        };
-        let (login, has_proxys_address) =
-            (login.map(str::to_owned), header.is_some() && doubt.is_some());
-        Caller { origin, rights, stated, login, is_near, doubt, has_proxys_address }
+        let is_trusted = is_near && doubt.is_none();
+        let is_private = origin.has_tls || is_near;
+        let mut unchecked = None;
+        // A user's password must not replace a certificate that the client port requires.
+        if let (Some(login), Some(stated)) = (login, &mut stated)
+            && is_private
+            && (is_trusted || admits_sasl_user(shared, &ids))
+        {
+            match sasl_ids(shared, login, origin.address) {
+                Ok(user_ids) => {
+                    stated.extend_from_slice(&user_ids);
+                    ids.extend(user_ids);
+                }
+                Err(why) => unchecked = Some(why),
+            }
+        }
+        let rights =
+            if is_trusted { Rights::new(shared, ids) } else { Rights::of_untrusted(shared, ids) };
+        let login = login.map(str::to_owned);
+        let has_proxys_address = header.is_some() && doubt.is_some();
+        Caller { origin, rights, stated, login, is_near, doubt, has_proxys_address, unchecked }
+    }
+
+    /// The ID of the SASL user whose password the caller has given.
+    pub fn sasl_user(&self) -> Option<&str> {
+        self.rights.ids().iter().find(|id| id.scheme() == "sasl").map(|id| id.id())
     }
 
     /// It is on this host, and is known to be root, the server's user or one that the settings name.
@@ -122,8 +143,10 @@ impl Caller {
             Some([]) => return Ok(Some((401, "Not authenticated".into()))),
             Some(ids) => ids,
         };
+        // A snapshot bypasses all ACLs, which on the client port only a SASL superuser can do.
+        let ids: Vec<Id> = ids.iter().filter(|id| id.scheme() != "sasl").cloned().collect();
         let authenticated = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
-        let all = [Vec::new(), ids.to_vec(), authenticated.cloned().collect()];
+        let all = [Vec::new(), ids.clone(), authenticated.cloned().collect()];
         let all = all.map(|ids| Rights::new(shared, ids));
         let is_trusted = all[1].is_super() || self.is_trusted() || shared.settings.trusts_open_root;
         let has_all = |tree: &DataTree, rights: Rights| {
@@ -166,6 +189,11 @@ impl Caller {
 
     /// Refuses a login that was not accepted, or whose password has crossed the network in the open.
     pub fn check_login(&self) -> Outcome<()> {
+        if let Some(why) = self.unchecked
+            && !self.rights.is_super()
+        {
+            return Err(why.into());
+        }
         if self.stated.as_ref().is_some_and(Vec::is_empty) {
             return Err(Response::error(
                 401,
@@ -211,18 +239,15 @@ impl Caller {
     pub fn check_tree(&self) -> Outcome<()> {
         self.check_console()?;
         self.check_user()?;
-        let Some(reason) = missing_login(self.rights.shared(), self.rights.ids()) else {
-            return Ok(());
+        let shared = self.rights.shared();
+        let Some(reason) = missing_login(shared, self.rights.ids()) else { return Ok(()) };
+        let remedy = if self.is_trusted() || admits_sasl_user(shared, self.rights.ids()) {
+            "or log in as the super user"
+        } else {
+            "a SASL user's password alone is accepted only from trusted local users"
         };
-        let refusal = format!("{reason}, and so must callers here; or log in as the super user");
+        let refusal = format!("{reason}, and so must callers here; {remedy}");
         Err(Response::error(403, refusal))
-    }
-}
-
-fn digest_ids(config: &Config, login: &str) -> Vec<Id> {
-    match authenticate(config, "digest", Some(login.as_bytes()), &[]) {
-        Verdict::Accepted(ids) => ids,
-        Verdict::Failed | Verdict::CloseNow => Vec::new(),
     }
 }
 

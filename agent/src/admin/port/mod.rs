@@ -7,6 +7,7 @@
 mod origin;
 mod shared;
 mod rights;
+mod login;
 mod access;
 mod lists;
 mod backup;

@@ -126,7 +126,8 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
 pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
     let ids = caller.rights.ids();
     let login = ids.iter().find(|id| id.scheme() == "digest").cloned();
-    let mut is_known = login.as_ref().map(|_| caller.rights.is_super());
+    let is_verified = caller.rights.is_super() || caller.sasl_user().is_some();
+    let mut is_known = caller.login.as_ref().map(|_| is_verified);
     if let (Some(login), Some(is_known @ false)) = (login, &mut is_known) {
         let piece = move |first: usize, view: &mut View<'_>| {
             let (acls, next) = (&view.core.tree().acls, first + ITEMS_PER_PIECE);

@@ -22,6 +22,7 @@ use crate::metrics::readings::{Metrics, Value};
 use crate::metrics::table::Metric;
 use crate::metrics::tls::Secured;
 use crate::metrics::window::Window;
+use crate::net::log_limit::LogLimit;
 use crate::service::memory;
 use crate::settings::admin::AdminSettings;
 use crate::settings::{PortKind, SecureSettings, Settings};
@@ -111,6 +112,8 @@ pub struct Shared {
     pub config: Config,
     pub clients: Mutex<ClientRules>,
     pub trusted_users: TrustedUsers,
+    /// Limits the warnings about wrong passwords.
+    pub failed_logins: Mutex<LogLimit>,
     pub secured: Secured,
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
@@ -145,6 +148,7 @@ impl Shared {
             config: Config { x509: true, ..settings.core.clone() },
             clients: Mutex::new(ClientRules::of(settings.secure.as_ref(), settings.client_kind)),
             trusted_users: TrustedUsers::new(&settings.admin),
+            failed_logins: Mutex::new(LogLimit::for_clients()),
             secured,
             data_dir: settings.data_dir.clone(),
             log_dir: settings.log_dir.clone(),

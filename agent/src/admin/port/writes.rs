@@ -21,7 +21,7 @@ use super::shared::{Outcome, Shared};
 use super::tree::path_of;
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
-use crate::admin::view::Order;
+use crate::admin::view::{CallerIdentity, Order};
 use crate::json::{Json, object};
 
 /// How long the server may take for each reply.
@@ -156,8 +156,9 @@ fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
         .and_then(|()| ours.set_write_timeout(Some(PATIENCE)))
         .map_err(failed)?;
     let theirs = mio::net::TcpStream::from_std(OwnedFd::from(theirs).into());
-    let Origin { address, certificate, .. } = caller.origin.clone();
-    let order = Order::Admit(theirs, address, certificate, caller.origin.is_socket);
+    let Origin { address, certificate, is_socket, .. } = caller.origin.clone();
+    let sasl_user = caller.sasl_user().map(str::to_owned);
+    let order = Order::Admit(theirs, CallerIdentity { address, certificate, sasl_user, is_socket });
     match shared.queries.ask(|view| (view.serves(), view.order = Some(order)).0)? {
         true => Ok(ours),
         false => Err(Response::error(503, NO_QUORUM)),
@@ -175,7 +176,9 @@ fn call(socket: &mut UnixStream, caller: &Caller, op: Op, record: &[u8]) -> io::
             .map(|header| header.code)
             .map_err(io::Error::other)
     };
-    if let Some(login) = &caller.login {
+    if let Some(login) = &caller.login
+        && caller.rights.holds("digest")
+    {
         let mut packet = Vec::new();
         encode_auth(&mut packet, "digest", login.as_bytes());
         request(xid::AUTH, Op::AUTH, &packet)?;

@@ -74,6 +74,17 @@ impl Users {
         self.passwords.iter().map(|(name, password)| (name.as_str(), password.as_str()))
     }
 
+    /// Returns whether this is the user's password, or `None` if there is no such user.
+    ///
+    /// Hashes are compared, so the time does not reveal how much of the password was correct.
+    pub fn check_password(&self, user: &str, password: &str) -> Option<bool> {
+        let expected = self.passwords.get(user);
+        let hash = |text: &str| sha2::Sha256::digest(text.as_bytes());
+        let pairs = hash(expected.map_or("", String::as_str)).into_iter().zip(hash(password));
+        let difference = pairs.fold(0, |difference, (left, right)| difference | (left ^ right));
+        expected.map(|_| difference == 0)
+    }
+
     /// Gives the user `super` this password, whatever it was before.
     pub fn set_super_password(&mut self, password: &str) {
         self.passwords.insert(SUPER.to_string(), password.to_string());

@@ -7,6 +7,7 @@ mod api;
 mod backup;
 mod commands;
 mod history;
+mod login;
 mod long_lists;
 mod metrics;
 mod protocol;

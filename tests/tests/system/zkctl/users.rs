@@ -3,9 +3,11 @@
 use std::os::unix::fs::PermissionsExt;
 
 use zk_tests::scratch::Scratch;
-use zk_tests::server::Kind;
+use zk_tests::secured::Files;
+use zk_tests::server::{Kind, Options};
 use zk_tests::wait;
 
+use super::admin::Watched;
 use super::{bad, fed, good, good_fed, server, zkctl};
 
 #[test]
@@ -96,4 +98,26 @@ fn a_missing_znode_keeps_its_exit_code_below_a_root_that_nobody_may_read() {
     good(&server, &["create", "/app"]);
     good(&server, &["acl", "set", "/", "world:anyone:a"]);
     assert!(bad(&server, 3, &["set", "/app/missing", "x"]).contains("set -p"));
+}
+
+#[test]
+fn the_administrator_logs_in_to_the_admin_port() {
+    let files = Files::new();
+    let users = files.write("users", "admin:secret\nbob:secret\n");
+    let options = Options::new(Kind::Ours).line(&format!("sasl.users={}", users.display()));
+    let watched = Watched::start(options.line("superUser=admin"));
+    let password = files.write("password", "secret\n").display().to_string();
+    let exit_as = |user: &str, words: &[&str]| {
+        let login = ["--user", user, "--password-file", &password, "--admin", &watched.port];
+        zkctl(watched.server.address(), &[&login[..], words].concat()).exit
+    };
+    assert_eq!(exit_as("admin", &["acl", "set", "/", "world:anyone:r"]), 0);
+    let backup = files.home().join("backup").display().to_string();
+    for words in [vec!["log-level", "info"], vec!["backup", &backup], vec!["restore", "-y", &backup]]
+    {
+        assert_eq!(exit_as("bob", &words), 6, "{words:?}");
+        assert_eq!(exit_as("admin", &words), 0, "{words:?}");
+    }
+    assert_eq!(exit_as("admin", &["acl", "set", "/", "ip:127.0.0.1:cdrwa"]), 0);
+    assert_eq!(exit_as("bob", &["log-level", "info"]), 0, "the address still grants access");
 }

@@ -10,10 +10,11 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use zkclient::Sasl;
 use zkclient::security::Security;
 
 use super::address::{Address, SERVICE_SOCKET};
-use super::http::{self, Response};
+use super::http::{self, Head, Response};
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::servers::{limit, servers};
 use crate::ensemble::survey::in_parallel;
@@ -34,6 +35,8 @@ pub struct Client {
     pub address: Address,
     /// `user:password` of `--auth`, without control characters.
     digest: Option<Vec<u8>>,
+    /// `user:password` of `--user`, if this port may receive it. See [`sasl_login`].
+    user: Option<Vec<u8>>,
     limit: Duration,
 }
 
@@ -56,7 +59,9 @@ impl Client {
     pub fn each(ctx: &mut Context<'_>, all: bool) -> Result<Vec<Client>> {
         let tls = secure::security().has_tls();
         let variable = || ctx.usual_admin.clone().filter(|text| !text.trim().is_empty());
-        let addresses = match ctx.admin.clone().or_else(variable) {
+        let named = ctx.admin.clone().or_else(variable);
+        let is_named = named.is_some();
+        let addresses = match named {
             Some(_) if all => {
                 let what = format!(
                     "--all: name each member in --admin, the context or {VARIABLE} instead"
@@ -72,13 +77,17 @@ impl Client {
             return Err(Failure::usage("--auth: HTTP cannot carry control characters"));
         }
         let limit = limit(ctx).max(Duration::from_millis(1));
-        let client = |address| Client { address, digest: digest.clone(), limit };
+        let client = |address: Address| {
+            let user = sasl_login(ctx.target.sasl.as_ref(), &address, is_named);
+            Client { address, digest: digest.clone(), user, limit }
+        };
         Ok(addresses.into_iter().map(client).collect())
     }
 
     /// The client of a unix socket.
     pub fn of_socket(path: &Path, limit: Duration) -> Client {
-        Client { address: Address::Socket(path.to_owned()), digest: None, limit }.with_limit(limit)
+        let address = Address::Socket(path.to_owned());
+        Client { address, digest: None, user: None, limit }.with_limit(limit)
     }
 
     /// The response to a GET, whatever its status.
@@ -119,13 +128,9 @@ impl Client {
     /// Copies the body of a successful response to `to`. Returns its header `last_zxid`.
     pub fn download(&self, path: &str, to: &mut dyn Write) -> Result<Option<String>> {
         let request = Request { method: "GET", path: path.into(), logs_in: true, body_bytes: 0 };
-        let done = self.start(&request).and_then(|link| {
-            let mut from = BufReader::new(link);
-            let head = http::head(&mut from)?;
-            match head.status {
-                200 => head.copy_body(&mut from, to, u64::MAX).map(|()| Ok(head.last_zxid)),
-                _ => head.response(&mut from).map(|refusal| Err(self.refused(path, &refusal))),
-            }
+        let done = self.open(&request, |link| link).and_then(|(head, mut from)| match head.status {
+            200 => head.copy_body(&mut from, to, u64::MAX).map(|()| Ok(head.last_zxid)),
+            _ => head.response(&mut from).map(|refusal| Err(self.refused(path, &refusal))),
         });
         done.map_err(|error| self.unreached(&error))?
     }
@@ -141,9 +146,7 @@ impl Client {
     /// Like [`Self::upload`], but returns the response, whatever its status.
     pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Response> {
         let request = Request { method: "POST", path: path.into(), logs_in: true, body_bytes };
-        let response = self.start(&request).and_then(|link| {
-            let mut from = BufReader::new(link);
-            let head = http::head(&mut from)?;
+        let response = self.open(&request, |link| link).and_then(|(head, mut from)| {
             if head.status != 100 {
                 return head.response(&mut from);
             }
@@ -169,7 +172,10 @@ impl Client {
             None => format!("status {status}"),
         };
         let (code, remedy) = match status {
-            401 | 403 => (exit::NO_AUTH, "; use --auth, --cert, or the server's unix socket"),
+            401 | 403 => (
+                exit::NO_AUTH,
+                "; use --user with --admin, or --auth, --cert, or the server's unix socket",
+            ),
             404 if why.starts_with("there is no session") => (exit::FAILED, ""),
             404 => (exit::FAILED, "; only zk-agent has this, on its admin port"),
             _ => (exit::FAILED, ""),
@@ -199,58 +205,50 @@ impl Client {
 
     fn exchange(&self, request: &Request) -> io::Result<Response> {
         let deadline = Instant::now() + self.limit;
-        http::read(&mut BufReader::new(Until(self.start(request)?, deadline)))
+        let (head, mut from) = self.open(request, |link| Until(link, deadline))?;
+        head.response(&mut from)
+    }
+
+    /// Sends the head of a request, and reads the head of the response through `wrap`.
+    ///
+    /// A request carries only one identity. The password of `--auth` is preferred to that of
+    /// `--user`, which is preferred to the caller's address. With `--user`, a refused request is
+    /// repeated with the second choice, because an ACL may name that identity instead.
+    fn open<R: Read>(
+        &self,
+        request: &Request,
+        wrap: impl Fn(Box<dyn Link>) -> R,
+    ) -> io::Result<(Head, BufReader<R>)> {
+        let attempt = |login: Option<&[u8]>| -> io::Result<(Head, BufReader<R>)> {
+            let mut from = BufReader::new(wrap(self.start(request, login)?));
+            Ok((http::head(&mut from)?, from))
+        };
+        let mut logins = self.digest.as_deref().into_iter().chain(self.user.as_deref());
+        let (head, from) = attempt(logins.next())?;
+        if matches!(head.status, 401 | 403) && request.logs_in && self.user.is_some() {
+            drop(from);
+            return attempt(logins.next());
+        }
+        Ok((head, from))
     }
 
     /// Connects, and sends the head of a request.
-    fn start(&self, request: &Request) -> io::Result<Box<dyn Link>> {
+    fn start(&self, request: &Request, login: Option<&[u8]>) -> io::Result<Box<dyn Link>> {
         let (head, mut link): (_, Box<dyn Link>) = match &self.address {
             Address::Socket(path) => {
                 let stream = UnixStream::connect(path)?;
                 stream.set_read_timeout(Some(self.limit))?;
                 stream.set_write_timeout(Some(self.limit))?;
-                (self.encode(request, "localhost", "", true), Box::new(stream))
+                (request.encode(login, "localhost", "", true), Box::new(stream))
             }
             Address::Port { server, tls, prefix } => {
                 let security = if *tls { secure::security() } else { Security::default() };
                 let stream = four_letter::open(server, &security, self.limit)?;
                 let is_local = stream.socket.peer_addr()?.ip().to_canonical().is_loopback();
-                (self.encode(request, server, prefix, *tls || is_local), Box::new(stream))
+                (request.encode(login, server, prefix, *tls || is_local), Box::new(stream))
             }
         };
         link.write_all(&head).and_then(|()| link.flush()).map(|()| link)
-    }
-
-    fn encode(&self, request: &Request, host: &str, prefix: &str, is_private: bool) -> Vec<u8> {
-        static REMARK: Once = Once::new();
-        let Request { method, path, logs_in, body_bytes } = request;
-        let mut head = format!(
-            "{method} {prefix}{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\
-             X-Requested-With: zkctl\r\n"
-        )
-        .into_bytes();
-        if *method == "POST" {
-            head.extend(format!("Content-Length: {body_bytes}\r\n").bytes());
-        }
-        if *body_bytes > 0 {
-            head.extend(b"Content-Type: application/octet-stream\r\nExpect: 100-continue\r\n");
-        }
-        match &self.digest {
-            _ if !logs_in => {}
-            Some(digest) if is_private => {
-                head.extend([b"Authorization: digest ", &digest[..], b"\r\n"].concat());
-            }
-            withheld => {
-                if withheld.is_some() {
-                    REMARK.call_once(|| {
-                        eprintln!("zkctl: the password of --auth is not sent to {host} without TLS")
-                    });
-                }
-                head.extend_from_slice(b"Authorization: ip\r\n");
-            }
-        }
-        head.extend_from_slice(b"\r\n");
-        head
     }
 
     fn unreached(&self, error: &io::Error) -> Failure {
@@ -285,6 +283,52 @@ impl Client {
         };
         self.failure(code, &format!("{error}; {remedy}"))
     }
+}
+
+impl Request {
+    fn encode(&self, login: Option<&[u8]>, host: &str, prefix: &str, is_private: bool) -> Vec<u8> {
+        static REMARK: Once = Once::new();
+        let Request { method, path, logs_in, body_bytes } = self;
+        let mut head = format!(
+            "{method} {prefix}{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\
+             X-Requested-With: zkctl\r\n"
+        )
+        .into_bytes();
+        if *method == "POST" {
+            head.extend(format!("Content-Length: {body_bytes}\r\n").bytes());
+        }
+        if *body_bytes > 0 {
+            head.extend(b"Content-Type: application/octet-stream\r\nExpect: 100-continue\r\n");
+        }
+        match login {
+            _ if !logs_in => {}
+            Some(digest) if is_private => {
+                head.extend([b"Authorization: digest ", digest, b"\r\n"].concat());
+            }
+            withheld => {
+                if withheld.is_some() {
+                    REMARK.call_once(|| {
+                        eprintln!("zkctl: the password is not sent to {host} without TLS")
+                    });
+                }
+                head.extend_from_slice(b"Authorization: ip\r\n");
+            }
+        }
+        head.extend_from_slice(b"\r\n");
+        head
+    }
+}
+
+/// Returns the SASL user's `user:password` for an admin port.
+///
+/// Any local user could be listening on the default port, so a port without TLS receives the
+/// password only if the operator has named that port. The socket needs no login.
+fn sasl_login(sasl: Option<&Sasl>, address: &Address, is_named: bool) -> Option<Vec<u8>> {
+    let Sasl::Digest { user, password } = sasl? else { return None };
+    let Address::Port { tls, .. } = address else { return None };
+    let login = format!("{user}:{password}").into_bytes();
+    let fits_in_header = !login.iter().any(u8::is_ascii_control);
+    ((*tls || is_named) && fits_in_header).then_some(login)
 }
 
 /// A stream that fails after a deadline, so that a slow sender keeps no thread alive.
@@ -353,15 +397,26 @@ mod tests {
 
     #[test]
     fn a_password_goes_only_over_a_private_connection() {
-        let address = Address::Socket("unused".into());
-        let client = Client { address, digest: Some(b"a:pw".to_vec()), limit: Duration::ZERO };
         let head = |logs_in, is_private| {
             let request = Request { method: "GET", path: "/x".to_owned(), logs_in, body_bytes: 0 };
-            String::from_utf8(client.encode(&request, "h:1", "/zk", is_private)).unwrap()
+            String::from_utf8(request.encode(Some(b"a:pw"), "h:1", "/zk", is_private)).unwrap()
         };
         assert!(head(true, true).starts_with("GET /zk/x HTTP/1.1\r\nHost: h:1\r\n"));
         assert!(head(true, true).ends_with("\r\nAuthorization: digest a:pw\r\n\r\n"));
         assert!(head(true, false).ends_with("zkctl\r\nAuthorization: ip\r\n\r\n"));
         assert!(!head(false, true).contains("Authorization"));
+    }
+
+    #[test]
+    fn a_sasl_password_is_not_sent_to_a_guessed_port_without_tls() {
+        let is_sent = |password: &str, tls, is_named| {
+            let sasl = Sasl::Digest { user: "ann".to_owned(), password: password.to_owned() };
+            let address = Address::list("localhost", tls).unwrap().remove(0);
+            sasl_login(Some(&sasl), &address, is_named).is_some()
+        };
+        assert!(is_sent("secret", true, false));
+        assert!(is_sent("secret", false, true));
+        assert!(!is_sent("secret", false, false));
+        assert!(!is_sent("two\rlines", true, true));
     }
 }

@@ -97,6 +97,12 @@ impl Clients {
         }
     }
 
+    /// Gives a client the identities of a SASL user whose password the admin port has verified.
+    pub fn on_logged_in(&mut self, cx: &Cx, id: ConnId, user: &str) {
+        let Some(conn) = self.conns.get_mut(id) else { return };
+        of_user(cx.config, user).into_iter().for_each(|identity| conn.add_id(identity));
+    }
+
     /// The shell has checked a token.
     pub fn on_authenticated(
         &mut self,
