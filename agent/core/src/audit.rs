@@ -164,6 +164,12 @@ impl Audit {
         Audit { operation: "reconfig", ..Audit::ephemeral(0, "/zookeeper/config") }
     }
 
+    /// A request on the admin port to end `session`, from a caller with these identities.
+    pub fn end_session(session: i64, ids: &[Id], address: IpAddr, success: bool) -> Audit {
+        let by = By::Client(users(ids), address);
+        Audit { session, by, operation: "endSession", path: None, kind: None, acl: None, success }
+    }
+
     /// An ephemeral that is deleted with its session.
     pub fn ephemeral(session: i64, path: &str) -> Audit {
         Audit {

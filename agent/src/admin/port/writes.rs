@@ -9,6 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use zk_core::Replica;
+use zk_core::audit::Audit;
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
@@ -23,6 +24,7 @@ use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
 use crate::admin::view::{CallerIdentity, Order};
 use crate::json::{Json, object};
+use crate::service::audit::AuditLog;
 
 /// How long the server may take for each reply.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -87,9 +89,28 @@ pub fn change(
     Err(Response::error(status, format!("{path}: {reason}")))
 }
 
-/// Ends a session through any member, and waits until this server has applied that.
+/// Ends a session through any member, and records the caller and the result in the audit log.
 pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     let id = id_of(request)?;
+    let by = caller.origin.address.ip();
+    let outcome = end_and_wait(shared, id);
+    if shared.config.audit {
+        let mut ids = caller.rights.ids().to_vec();
+        if caller.sasl_user().is_some() {
+            // The digest identity of the same login would repeat the name.
+            ids.retain(|id| id.scheme() != "digest");
+        }
+        AuditLog::new(true).change(&Audit::end_session(id, &ids, by, outcome.is_ok()));
+    }
+    outcome?;
+    let login = caller.login.as_deref().and_then(|login| login.split(':').next());
+    let user = login.or(caller.origin.certificate.as_deref()).unwrap_or_default();
+    log::warn!("admin: session_ended session={id:#x} by={by} user={user:?}");
+    Ok(object! { "id": Json::hex(id) })
+}
+
+/// Asks for the end of a session, and waits until this server has applied it.
+fn end_and_wait(shared: &Shared, id: i64) -> Outcome<()> {
     let exists = move |core: &Replica| {
         core.knows_session(id) || core.sessions_from(true, id).next().is_some_and(|it| it.id == id)
     };
@@ -117,11 +138,7 @@ pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outco
         }
         std::thread::sleep(POLL_EVERY);
     }
-    let login = caller.login.as_deref().and_then(|login| login.split(':').next());
-    let user = login.or(caller.origin.certificate.as_deref()).unwrap_or_default();
-    let by = caller.origin.address.ip();
-    log::warn!("admin: session_ended session={id:#x} by={by} user={user:?}");
-    Ok(object! { "id": Json::hex(id) })
+    Ok(())
 }
 
 fn hello() -> ConnectRequest<'static> {

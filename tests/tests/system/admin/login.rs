@@ -105,3 +105,19 @@ fn a_remote_administrator_needs_tls_and_any_certificate_that_clients_need() {
         assert_eq!(status(secure, SNAPSHOT, &[AS_ADMIN, REMOTE]), expected, "{lines:?}");
     }
 }
+
+#[test]
+fn ending_a_session_is_audited() {
+    let files = Files::new();
+    let (server, admin) = start(&files, &["audit.enable=true"]);
+    let conn = Conn::open(server.address());
+    let id = conn.session.session_id;
+    let line = format!("POST /api/session/end?id={id:#x}");
+    for (expected, result) in [(200, "success"), (404, "failure")] {
+        assert_eq!(status(admin, &line, &[AS_ADMIN]), expected);
+        server.wait_line(&format!(
+            "session={id:#x}\tuser=127.0.0.1,admin\tip=127.0.0.1\toperation=endSession\t\
+             result={result}"
+        ));
+    }
+}
