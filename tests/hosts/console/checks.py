@@ -290,7 +290,7 @@ def check_history(scene, page):
         client.set("/scratch/past", "the old secret")
     scene.open("tree", path="/scratch/past")
     page.click(".detail a", "History")
-    page.see(".changes .problem", "only for the super user")
+    page.see(".changes tbody tr:first-child", "set", "110")
     scene.log_in(*SUPER)
     page.see(".changes tbody tr:first-child", "set", "110", f"{MARKUP}U+202E 127.0.0.1")
     assert "secret" not in page.see(".changes", "since")

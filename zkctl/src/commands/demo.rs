@@ -13,6 +13,7 @@ use zk_wire::status::{ServerMode, ServerStatus};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
 use crate::commands::tls::{self, quoted};
+use crate::ensemble::demo_server::HEADING;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask_plain};
 
@@ -169,6 +170,8 @@ impl Node {
     fn start(&self, agent: &Path) -> Result<()> {
         let mut command = Command::new(agent);
         command.arg("--config").arg(self.folder.join("zoo.cfg")).env_remove("NOTIFY_SOCKET");
+        // The server opens its admin socket there, which only this user and root can use.
+        command.env("RUNTIME_DIRECTORY", &self.folder);
         let process = Process::start(&mut command, &self.folder.join("log"))?;
         write(&self.folder.join("pid"), &process.line())
     }
@@ -205,7 +208,7 @@ fn settings(count: usize, port: u16, has_tls: bool, top: &Path) -> Result<Vec<St
     };
     let each = (0..count).map(|at| {
         let mut text = format!(
-            "# Made by zkctl demo up.\ndataDir={}\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
+            "{HEADING}\ndataDir={}\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
              4lw.commands.whitelist=*\nadmin.enableServer=true\nadmin.serverPort={}\n{members}",
             top.join((at + 1).to_string()).join("data").display(),
             admin[at]

@@ -7,6 +7,9 @@ const TIMEOUT_MS = 10_000;
 /** A search or a write may rightly take long. */
 const LONG_TIMEOUT_MS = 60_000;
 const RETRY_MS = 3000;
+/** These requests need an Authorization header even from a trusted local user, who has no password to send. */
+const NEEDS_IDENTITY = ['log', 'log-level', 'history'];
+const IS_LOCAL = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(location.hostname);
 
 let login = null;
 const feeds = new Set();
@@ -27,6 +30,7 @@ export class ApiError extends Error {
 async function request(name, values, { method = 'GET', body, as = login }) {
   const headers = { 'X-Requested-With': 'console' };
   if (as) headers.Authorization = as.header;
+  else if (IS_LOCAL && NEEDS_IDENTITY.includes(name)) headers.Authorization = 'ip';
   const isLong = method === 'POST' || ['search', 'history'].includes(name);
   const signal = AbortSignal.timeout(isLong ? LONG_TIMEOUT_MS : TIMEOUT_MS);
   const query = String(new URLSearchParams(values));

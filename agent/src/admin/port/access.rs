@@ -121,6 +121,21 @@ impl Caller {
         self.is_near && self.doubt.is_none()
     }
 
+    /// Returns whether the caller is the superuser, or the owner of the files that hold the history.
+    ///
+    /// A proxy may run as the same user as the server. The owner therefore qualifies only if its
+    /// address already lets it browse the tree and download a snapshot.
+    pub fn may_read_history(&self) -> Result<bool, Unanswered> {
+        if self.rights.is_super() {
+            return Ok(true);
+        }
+        let is_owner = self.origin.is_server_user && self.is_trusted() && self.login.is_none();
+        Ok(is_owner
+            && self.rights.shared().settings.snapshot
+            && self.check_tree().is_ok()
+            && self.refusal_as_administrator()?.is_none())
+    }
+
     /// Refuses unless the identity that the header names has all five permissions on `/`.
     pub fn refusal_as_administrator(&self) -> Result<Option<Refusal>, Unanswered> {
         self.refusal_without_all(self.stated.as_deref())

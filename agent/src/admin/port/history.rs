@@ -1,4 +1,5 @@
-//! The API that lists past changes. No present ACL describes them, so it is for the super user alone.
+//! The API that lists past changes. No present ACL describes them, so it is only for the superuser
+//! and the owner of the server's files.
 
 use std::time::{Duration, Instant};
 
@@ -18,9 +19,9 @@ const SEARCH_MAX: Duration = Duration::from_secs(5);
 const FIELDS: usize = 9;
 
 pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    if !caller.rights.is_super() {
+    if !caller.may_read_history()? {
         let reason = "the history is only for the super user; log in as that \
-            (DigestAuthenticationProvider.superDigest), or run sudo zkctl history on the server's host";
+            (see zkctl user add --super), or run sudo zkctl history on the server's host";
         return Err(Response::error(403, reason));
     }
     let query = query(request)?;

@@ -15,7 +15,7 @@ use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::socket::{getsockopt, sockopt};
 use zk_secure::tls::Server;
 
-use super::origin::Origin;
+use super::origin::{self, Origin};
 use super::route::{self, COST, Offer};
 use super::shared::{CONNECTIONS_MAX, ClientRules, Shared, Taken};
 use crate::admin::http::body::Body;
@@ -275,16 +275,20 @@ impl Endpoint {
             *lock(&shared.counts).requests.entry(("other", 503)).or_default() += 1;
             return;
         }
-        let doubt = match (&self.socket, self.offer) {
+        let (doubt, is_server_user) = match (&self.socket, self.offer) {
             (Socket::Tcp(..), Offer::All { .. }) => match socket.local_addr() {
-                Ok(ours) => shared.trusted_users.doubt(ours, address),
+                Ok(ours) => {
+                    let doubt = shared.trusted_users.doubt(ours, address);
+                    (doubt, origin::is_server_user(ours, address))
+                }
                 Err(_) => return,
             },
-            _ => None,
+            _ => (None, false),
         };
         let origin = Origin {
             address,
             doubt,
+            is_server_user,
             is_socket: matches!(self.socket, Socket::Unix(..)) && self.offer != Offer::Probes,
             has_tls: false,
             certificate: None,

@@ -18,9 +18,18 @@ pub struct Origin {
     pub is_socket: bool,
     /// Why a connection from this host is not known to be a trusted user's.
     pub doubt: Option<String>,
+    /// Whether the TCP connection belongs to the user that runs the server.
+    pub is_server_user: bool,
     pub has_tls: bool,
     /// The x509 id of its certificate.
     pub certificate: Option<String>,
+}
+
+/// Returns whether the server's own user has opened the loopback connection from `theirs` to `ours`.
+pub fn is_server_user(ours: SocketAddr, theirs: SocketAddr) -> bool {
+    let ours = SocketAddr::new(ours.ip().to_canonical(), ours.port());
+    let user = nix::unistd::geteuid().as_raw();
+    theirs.ip().is_loopback() && owner(ours, theirs).is_ok_and(|found| found == Some(user))
 }
 
 /// The ids of root, the server's user and `admin.trustedUsers`.

@@ -2,16 +2,16 @@
 
 use zk_tests::reconfig::SUPER_DIGEST;
 use zk_tests::{record, wait};
-use zk_wire::Op;
+use zk_wire::{Op, perms};
 
-use super::http::{AS_ALICE, BY_ADDRESS, standalone};
+use super::http::{AS_ALICE, BY_ADDRESS, give_to_alice, standalone};
 
 #[test]
-fn only_the_super_user_gets_the_history_and_never_its_data() {
+fn of_all_logins_only_the_super_user_gets_the_history_and_never_its_data() {
     let (_server, admin, mut conn) = standalone(&[SUPER_DIGEST, "admin.openRootAcl=allow"]);
     conn.ok(Op::CREATE, &record::create("/n", b"secret", 0));
     conn.ok(Op::DELETE, &record::path_int("/n", -1));
-    for headers in [&[][..], &[AS_ALICE], &[BY_ADDRESS], &["Authorization: digest super:wrong"]] {
+    for headers in [&[][..], &[AS_ALICE], &["Authorization: digest super:wrong"]] {
         assert_eq!(admin.call("GET /api/history?path=/n", headers, b"").status, 403, "{headers:?}");
     }
     let ask = |query: &str| {
@@ -26,4 +26,18 @@ fn only_the_super_user_gets_the_history_and_never_its_data() {
         assert_eq!(ask(query).status, 400, "{query}");
     }
     wait::until("a reach", || admin.metric("zk_agent_history_seconds") >= Some(1.0));
+}
+
+#[test]
+fn the_servers_own_user_gets_the_history_only_where_it_gets_a_snapshot() {
+    const HISTORY: &str = "GET /api/history?path=/";
+    let (_server, admin, mut conn) =
+        standalone(&["admin.console.enabled=true", "admin.openRootAcl=allow"]);
+    conn.create("/n", 0);
+    assert_eq!(admin.call(HISTORY, &[BY_ADDRESS], b"").status, 200);
+    assert_eq!(admin.call(HISTORY, &[BY_ADDRESS, "Via: proxy"], b"").status, 403);
+    give_to_alice(&mut conn, "/", perms::ALL);
+    assert_eq!(admin.call(HISTORY, &[BY_ADDRESS], b"").status, 403);
+    let (_server, admin, _) = standalone(&["admin.snapshot.enabled=false"]);
+    assert_eq!(admin.call(HISTORY, &[BY_ADDRESS], b"").status, 403);
 }

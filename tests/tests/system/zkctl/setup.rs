@@ -12,6 +12,7 @@ use zk_tests::{tools, wait};
 
 use super::safe::three;
 use super::{RUNS_OUT, Ran, binary, finish, good, server, spawn, zkctl};
+use crate::admin::http::{Admin, BY_ADDRESS};
 
 /// A call without servers.
 fn alone(words: &[&str]) -> Ran {
@@ -82,6 +83,23 @@ fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
     };
     assert!(shell("whoami").contains("CN=client"));
     assert_eq!(shell("log-level").lines().count(), 3);
+    shell("create /before");
+    shell("wait --synced --timeout 60");
+    assert!(shell("history /before").contains("create"));
+    let ports = demo.call(&["env", "-o", "json"]).out;
+    let ports: serde_json::Value = serde_json::from_str(&ports).unwrap();
+    let port = ports["ZKCTL_ADMIN"].as_str().unwrap().rsplit("http://").next().unwrap();
+    for line in ["GET /api/log", "GET /api/history?path=/"] {
+        assert_eq!(Admin(port.parse().unwrap()).call(line, &[BY_ADDRESS], b"").status, 200, "{line}");
+    }
+    for id in 1..=2 {
+        shell(&format!("cluster move-leader {id}"));
+        shell("wait --synced --timeout 60");
+        let status = demo.call(&["status"]).out;
+        assert!(status.lines().nth(id - 1).unwrap().contains("\tleader\t"), "{status}");
+    }
+    let socket = demo.0.join("1/admin.sock").metadata().unwrap();
+    assert_eq!(socket.permissions().mode() & 0o777, 0o600);
     let killed = demo.call(&["kill", "leader"]).out;
     assert!(
         ["down", "leader", "follower"].iter().all(|it| killed.contains(&format!("\t{it}\t"))),

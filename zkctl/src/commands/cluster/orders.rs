@@ -17,6 +17,7 @@ use super::save::{ADVICE, save_list};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::{Client, Report, local_report};
+use crate::ensemble::demo_server;
 use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::servers::configuration;
 use crate::ensemble::states::{standalone, states, survey};
@@ -25,10 +26,15 @@ use crate::session::context::Context;
 
 const AS_ROOT: &str = "run this as root on a member's host, without -s";
 
+/// Like [`local_report`], but also finds the socket of a demo server.
+fn socket_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
+    Ok(local_report(ctx)?.or_else(|| demo_server::report(ctx)))
+}
+
 /// The socket of this host's member, its report, and the list in force.
 fn own_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
     let what = format!("no local socket of a server of this version answers; {AS_ROOT}");
-    let (client, report) = local_report(ctx)?.ok_or_else(|| Failure::new(exit::NO_AUTH, what))?;
+    let (client, report) = socket_report(ctx)?.ok_or_else(|| Failure::new(exit::NO_AUTH, what))?;
     let list = report.list.clone().ok_or_else(|| standalone(ctx))?;
     Ok((client, report, list))
 }
@@ -77,7 +83,8 @@ pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
 
 /// cluster remove
 pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
-    let (id, mut own) = (args.id, local_report(ctx)?);
+    let id = args.id;
+    let mut own = socket_report(ctx)?;
     let list = match &own {
         Some((_, report)) => report.list.clone(),
         None => configuration(ctx)?,
