@@ -9,6 +9,7 @@ pub mod directory_id;
 pub mod info;
 pub mod four_letter;
 pub mod view;
+pub mod checksums;
 pub mod queries;
 pub mod health;
 pub mod collect;

@@ -97,7 +97,10 @@ pub(super) fn answer_word(
     };
     let unreachable = failures.into_iter().map(|(id, cause)| (id, cause.to_owned())).collect();
     let sizes = &|| disk.sizes();
-    let asked = Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable };
+    let checksums =
+        if word == Word::Itself { admin::checksums::of_view(view) } else { Default::default() };
+    let asked =
+        Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, checksums };
     let mut text = admin::answer(asked, view.core, view.clients, view.info);
     if !whitelist.allows(word) {
         return text;

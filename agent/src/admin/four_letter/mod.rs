@@ -12,7 +12,9 @@ use zk_core::start::clients_znodes;
 use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
-use zk_wire::status::{MemberStatus, NOT_WHITELISTED, PlainPort, RequestLatency, ServerStatus};
+use zk_wire::status::{
+    AccessChecksums, MemberStatus, NOT_WHITELISTED, PlainPort, RequestLatency, ServerStatus,
+};
 
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
@@ -55,6 +57,8 @@ pub struct Asked<'a> {
     pub obstacles: Option<&'a str>,
     /// The voters that this server cannot connect to, with the cause. Only `self` reports them.
     pub unreachable: BTreeMap<i64, String>,
+    /// The checksums of the users and trusted CAs. Only `self` reports them.
+    pub checksums: AccessChecksums,
 }
 
 /// The answer to a word.
@@ -64,7 +68,7 @@ pub fn answer(
     clients: &mut Clients,
     info: &mut Info,
 ) -> String {
-    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable } = asked;
+    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, .. } = asked;
     if !whitelist.allows(word) {
         return format!("{word} {NOT_WHITELISTED}.\n");
     }
@@ -124,7 +128,7 @@ pub fn answer(
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            member_status(core, info, unreachable).to_string()
+            member_status(core, info, unreachable, asked.checksums).to_string()
         }
         Word::Telnet => String::new(),
     }
@@ -150,7 +154,12 @@ fn watch_counts(core: &Replica, clients: &Clients) -> String {
 
 /// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
 /// the settings of a new one.
-fn member_status(core: &Replica, info: &Info, unreachable: BTreeMap<i64, String>) -> MemberStatus {
+fn member_status(
+    core: &Replica,
+    info: &Info,
+    unreachable: BTreeMap<i64, String>,
+    checksums: AccessChecksums,
+) -> MemberStatus {
     let plain_port = match info.plain_port() {
         -1 => PlainPort::Closed,
         _ if info.address.ip().is_loopback() => PlainPort::Loopback,
@@ -179,6 +188,7 @@ fn member_status(core: &Replica, info: &Info, unreachable: BTreeMap<i64, String>
         quorum_sasl: info.quorum_sasl,
         plain_port,
         requires_login: !core.config().enforced_schemes.is_empty(),
+        checksums,
         ensemble: agreed.map(|it| format!("{:032x}", it.id)),
         directory: info.directory.map(|it| it.public_id()),
         unreachable,
@@ -396,6 +406,7 @@ mod tests {
             sizes,
             obstacles: None,
             unreachable: BTreeMap::new(),
+            checksums: AccessChecksums::default(),
         };
         let mut core = sample(&settings.core, now);
         let mut text = answer(asked, &mut core, &mut clients, &mut info);

@@ -52,6 +52,11 @@ impl Secured {
         Secured { admin: Some(stats), ..self }
     }
 
+    /// The checksums of the trust stores in use for clients and for the other servers.
+    pub fn trust_checksums(&self) -> [Option<u64>; 2] {
+        [&self.clients, &self.servers].map(|stats| Some(stats.as_ref()?.trust_checksum()))
+    }
+
     /// Handshakes of clients that have failed.
     pub fn failed_handshakes(&self) -> u64 {
         self.clients.as_ref().map_or(0, |stats| stats.failed())

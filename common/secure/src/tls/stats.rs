@@ -30,6 +30,7 @@ pub struct Stats {
     expires_s: Date,
     authorities_expire_s: [Date; 2],
     revoked_until_s: Date,
+    trust_checksum: AtomicU64,
     reloads: [AtomicU64; 2],
     files_refused: AtomicBool,
     peers: Mutex<Vec<(Vec<String>, i64)>>,
@@ -97,6 +98,16 @@ impl Stats {
     /// Records the date of newly loaded revocation lists.
     pub fn set_revoked_until_s(&self, until_s: Option<i64>) {
         self.revoked_until_s.set(until_s);
+    }
+
+    /// A checksum of the set of trusted certificates, for comparing servers.
+    pub fn trust_checksum(&self) -> u64 {
+        self.trust_checksum.load(Relaxed)
+    }
+
+    /// Records the checksum of a newly loaded trust store.
+    pub fn set_trust_checksum(&self, checksum: u64) {
+        self.trust_checksum.store(checksum, Relaxed);
     }
 
     /// Whether the files were refused when they last changed, so that older certificates are in use.

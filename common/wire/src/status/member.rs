@@ -32,12 +32,24 @@ pub struct MemberStatus {
     pub plain_port: PlainPort,
     /// Whether clients must log in.
     pub requires_login: bool,
+    pub checksums: AccessChecksums,
     /// The ensemble's ID in hexadecimal, once all voters have it.
     pub ensemble: Option<String>,
     /// The public ID of the data directory in hexadecimal.
     pub directory: Option<String>,
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
+}
+
+/// Checksums of what should be the same on all members. Earlier releases report none of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AccessChecksums {
+    /// Covers the names of the SASL users and superusers, but not their passwords.
+    pub users: Option<u64>,
+    /// Covers the trust store for clients, if clients can use TLS.
+    pub client_cas: Option<u64>,
+    /// Covers the trust store for other members, if members can use TLS.
+    pub quorum_cas: Option<u64>,
 }
 
 /// Where a server accepts clients without TLS.
@@ -73,6 +85,11 @@ impl MemberStatus {
                 _ => PlainPort::Open,
             },
             requires_login: lines.value("Login").unwrap_or(false),
+            checksums: AccessChecksums {
+                users: lines.value("Users checksum"),
+                client_cas: lines.value("Client CAs checksum"),
+                quorum_cas: lines.value("Quorum CAs checksum"),
+            },
             ensemble: lines.value("Ensemble"),
             directory: lines.value("Directory"),
             unreachable: unreachable.collect(),
@@ -106,6 +123,9 @@ impl fmt::Display for MemberStatus {
         writeln!(out, "Login: {}", self.requires_login)?;
         write_optional(out, "Ensemble", self.ensemble.as_ref())?;
         write_optional(out, "Directory", self.directory.as_ref())?;
+        write_optional(out, "Users checksum", self.checksums.users)?;
+        write_optional(out, "Client CAs checksum", self.checksums.client_cas)?;
+        write_optional(out, "Quorum CAs checksum", self.checksums.quorum_cas)?;
         for (id, cause) in &self.unreachable {
             writeln!(out, "Unreachable {id}: {cause}")?;
         }

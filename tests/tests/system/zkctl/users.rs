@@ -2,13 +2,14 @@
 
 use std::os::unix::fs::PermissionsExt;
 
+use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options};
 use zk_tests::wait;
 
 use super::admin::Watched;
-use super::{bad, fed, good, good_fed, server, zkctl};
+use super::{bad, fed, finish, good, good_fed, server, spawn, zkctl};
 
 #[test]
 fn users_log_in_and_an_administrator_passes_every_acl() {
@@ -120,4 +121,33 @@ fn the_administrator_logs_in_to_the_admin_port() {
     }
     assert_eq!(exit_as("admin", &["acl", "set", "/", "ip:127.0.0.1:cdrwa"]), 0);
     assert_eq!(exit_as("bob", &["log-level", "info"]), 0, "the address still grants access");
+}
+
+/// Goal: `health --all` reports differing users and CAs, but neither their order nor passwords.
+/// Method: the files of the third member change while it runs.
+#[test]
+fn health_warns_of_members_with_other_users_or_cas() {
+    let files = [Files::new(), Files::new(), Files::new()];
+    let mut cas = files.each_ref().map(|files| std::fs::read_to_string(&files.ca).unwrap());
+    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
+    let mut ensemble = Ensemble::start_with(&members, |at, options| {
+        cas.rotate_left(1);
+        std::fs::write(&files[at].ca, cas.concat()).unwrap();
+        let users = files[at].write("users", &format!("ann:password{at}\n"));
+        files[at].secure(options).0.line(&format!("sasl.users={}", users.display()))
+    });
+    ensemble.wait_serving(3);
+    let servers = [0, 1, 2].map(|at| ensemble.address(at).to_string()).join(",");
+    let health = || finish(spawn(&servers, &["health", "--all"]));
+    wait::until("all members to be healthy", || health().exit == 0);
+    assert_eq!(health().error, "");
+
+    files[2].write("users", "ann:password2\nbob:secret\n");
+    std::fs::write(&files[2].ca, &cas[2]).unwrap();
+    ensemble.servers[2].signal("HUP");
+    for subject in ["users or superusers", "trusted CAs for clients"] {
+        let warning = format!("the {subject} differ between servers 1, 2 and server 3;");
+        wait::until("the warning", || health().error.contains(&warning));
+    }
+    assert_eq!(health().exit, 0);
 }

@@ -1,6 +1,7 @@
 //! health and `wait --quorum`: whether servers serve, have a quorum, and have caught up.
 
 pub mod checks;
+mod differences;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{limit, located};
 use crate::ensemble::survey::Seen;
-use crate::output::printer::Output;
+use crate::output::printer::{self, Output};
 use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, remedy};
@@ -196,6 +197,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     let mut findings: Vec<Finding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
+    differences::warnings(&members).iter().for_each(|text| printer::remark(text));
     ctx.go_on()?;
     let leaders = findings.iter().filter(|f| f.status.mode == Some(ServerMode::Leader)).count();
     let followers = findings.iter().filter(|f| f.status.mode == Some(ServerMode::Follower)).count();
@@ -271,7 +273,7 @@ fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
             }
         }
     }
-    ctx.printer.rows(&columns, rows)
+    ctx.printer.rows_to_fit(&columns, rows, &["queued", "avg_ms", "znodes", "conns"])
 }
 
 /// The release in a server's version: zk-agent's own, or Apache's, without the commit.

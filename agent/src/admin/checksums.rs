@@ -1,0 +1,30 @@
+//! Checksums of the users and trusted CAs, which `zkctl health --all` compares between members.
+//!
+//! The word `self` needs no login, so no password may ever be part of a checksum. Members of
+//! different releases are compared, so a new way to compute a checksum needs a new label.
+
+use std::collections::BTreeSet;
+
+use sha2::{Digest, Sha256};
+use zk_wire::status::AccessChecksums;
+
+use crate::admin::view::View;
+use crate::settings::sasl::Verifier;
+
+/// Returns the checksums of the users and trust stores that the server is using now.
+pub fn of_view(view: &View<'_>) -> AccessChecksums {
+    let users = match view.sasl.map(|sasl| &sasl.verifier) {
+        Some(Verifier::DigestMd5(users)) => users.iter().map(|(name, _)| name).collect(),
+        _ => BTreeSet::new(),
+    };
+    let superusers = view.core.config().sasl.iter().flat_map(|sasl| &sasl.supers);
+    let checksum = users_checksum(users, superusers.map(String::as_str).collect());
+    let [client_cas, quorum_cas] = view.info.secured.trust_checksums();
+    AccessChecksums { users: Some(checksum.into()), client_cas, quorum_cas }
+}
+
+fn users_checksum(users: BTreeSet<&str>, superusers: BTreeSet<&str>) -> u32 {
+    let lists = [users, superusers].map(|names| Vec::from_iter(names).join("\n"));
+    let hash = Sha256::digest(lists.join("\0"));
+    u32::from_be_bytes(std::array::from_fn(|index| hash[index]))
+}
