@@ -65,6 +65,13 @@ fn in_line(names: Vec<String>) -> Vec<(String, bool)> {
     line.into_iter().enumerate().map(|(at, (_, name))| (name, at < holders)).collect()
 }
 
+/// Returns whether kazoo, which by default ignores other names, shares the lock with another library.
+fn mixes_kazoo_with_others(line: &[(String, bool)]) -> bool {
+    let is_kazoo = |name: &str| name.contains("__lock__") || name.contains("__rlock__");
+    let count = line.iter().filter(|(name, _)| is_kazoo(name)).count();
+    0 < count && count < line.len()
+}
+
 fn who(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
     conn.sync(root)?;
     let line = match conn.children(root, false) {
@@ -74,6 +81,12 @@ fn who(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
     };
     if line.is_empty() {
         return Err(Failure::new(exit::NO, format!("lock {root}: nobody holds it")));
+    }
+    if mixes_kazoo_with_others(&line) {
+        remark(
+            "warning: kazoo shares this lock with another library, so a client shown as waiting may \
+             hold it too; kazoo waits for zkctl only with extra_lock_patterns=[\"-lock-\"]",
+        );
     }
     let (addresses, is_table) = (sessions::addresses(ctx), ctx.printer.output == Output::Table);
     let mut rows = Vec::new();

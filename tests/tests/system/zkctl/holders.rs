@@ -60,3 +60,14 @@ fn a_load_over_many_znodes_and_sessions_is_summed() {
     assert!(subtree.0.starts_with("/app") && subtree.1 > 20.0 * path.1, "{subtree:?} {path:?}");
     assert!(host.0 == "127.0.0.1" && host.1 > client.1, "{host:?} {client:?}");
 }
+
+#[test]
+fn a_lock_that_kazoo_shares_with_another_library_gets_a_warning() {
+    let server = super::server(Kind::Ours);
+    good(&server, &["create", "-p", "-s", "/l/a__lock__", "kazoo"]);
+    good(&server, &["lock", "/l", "--who"]);
+    good(&server, &["create", "-s", "/l/b-lock-", "zkctl"]);
+    let ran = zkctl(server.address(), &["lock", "/l", "--who"]);
+    assert_eq!((ran.exit, ran.out.lines().count()), (0, 2), "{ran:?}");
+    assert!(ran.error.contains("extra_lock_patterns"), "{ran:?}");
+}
