@@ -146,6 +146,23 @@ impl<'a> Printer<'a> {
         }
     }
 
+    /// Like [`Self::rows`], but a table on a narrow terminal omits `optional` columns, in their order.
+    pub fn rows_to_fit(
+        &mut self,
+        columns: &[&str],
+        mut rows: Vec<Vec<Value>>,
+        optional: &[&str],
+    ) -> Result<()> {
+        let mut columns = columns.to_vec();
+        if self.is_terminal
+            && self.output == Output::Table
+            && let Some((terminal_width, _)) = terminal_size::terminal_size_of(std::io::stdout())
+        {
+            omit_columns(&mut columns, &mut rows, optional, terminal_width.0.into());
+        }
+        self.rows(&columns, rows)
+    }
+
     /// Records of the same fields.
     pub fn rows(&mut self, columns: &[&str], mut rows: Vec<Vec<Value>>) -> Result<()> {
         match self.output {
@@ -249,6 +266,34 @@ pub fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
     aligned(columns, rows, false)
 }
 
+/// Removes `optional` columns until the table fits. Remarks can have any length, so they may wrap.
+fn omit_columns(
+    columns: &mut Vec<&str>,
+    rows: &mut [Vec<Value>],
+    optional: &[&str],
+    width_max: usize,
+) {
+    for name in optional {
+        let mut measured_columns = columns.clone();
+        let mut measured_rows = rows.to_vec();
+        remove_column(&mut measured_columns, &mut measured_rows, "remark");
+        let headings = for_people(&measured_columns, &mut measured_rows);
+        if table(&headings, &measured_rows).lines().all(|line| width(line) <= width_max) {
+            return;
+        }
+        remove_column(columns, rows, name);
+    }
+}
+
+fn remove_column(columns: &mut Vec<&str>, rows: &mut [Vec<Value>], name: &str) {
+    if let Some(index) = columns.iter().position(|column| *column == name) {
+        columns.remove(index);
+        for row in rows {
+            row.remove(index);
+        }
+    }
+}
+
 fn aligned(columns: &[&str], rows: &[Vec<Value>], colours: bool) -> String {
     let shown = |row: &Vec<Value>| row.iter().map(|value| printable(&cell(value))).collect();
     let heads = columns.iter().map(|name| name.to_uppercase()).collect();
@@ -341,6 +386,17 @@ pub fn kind(stat: &Stat) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_optional_columns_are_omitted_and_only_as_needed() {
+        for (width_max, expected) in [(16, "id sent queued"), (15, "id sent"), (1, "id")] {
+            let mut columns = vec!["id", "sent", "queued"];
+            let mut rows = [vec![json!(1), json!(2), json!(3)]];
+            omit_columns(&mut columns, &mut rows, &["queued", "sent"], width_max);
+            assert_eq!(columns.join(" "), expected);
+            assert_eq!(rows[0].len(), columns.len());
+        }
+    }
 
     fn printed(output: Output, print: impl FnOnce(&mut Printer<'_>)) -> String {
         let mut out = Vec::new();
