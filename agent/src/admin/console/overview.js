@@ -114,7 +114,8 @@ function card(member, x, y, width) {
     el(`div.member.${level}`, { 'data-id': member.id, 'data-state': member.state, title: member.reason },
       el('div', mark(level), el('b', serverName(member.id)), member.me && el('span.tag', t('thisServer')),
         el('span.state', word('state', member.state))),
-      el('p.muted', raw(member.address), !member.voter && member.id > 0 && ` · ${t('noVote')}`),
+      el('p.muted', t(member.id > 0 ? 'quorumAddress' : 'address'), ' ', raw(member.address),
+        !member.voter && member.id > 0 && ` · ${t('noVote')}`),
       el('p.progress', line)));
 }
 

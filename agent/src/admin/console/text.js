@@ -106,6 +106,7 @@ export const TEXTS = {
   'check.running': ['Running', '运行状态'],
   ensemble: ['Ensemble', '集群'],
   seenBy: ['as seen by this server', '本服务器所见'],
+  quorumAddress: ['Quorum address', '集群通信地址'],
   noVote: ['non-voting', '不参与投票'],
   inSync: ['in sync', '已同步'],
   behind: ['{0} transactions behind', '落后 {0} 个事务'],
