@@ -70,6 +70,12 @@ enum Need {
     Nothing,
 }
 
+impl Need {
+    fn is_write(self) -> bool {
+        matches!(self, Need::Create | Need::Overwrite | Need::FinalAcl)
+    }
+}
+
 /// A subtree as it was, after the znodes above it.
 struct Past {
     /// What `zk-agent history` has found out about the moment.
@@ -94,8 +100,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     warnings.iter().for_each(|warning| remark(warning));
     let (all, summary, before) = (past.znodes.len(), past.summary(), cell(&past.head["before"]));
     let (counters, lack) = (past.counters(), past.lack(&root, args.overwrite));
-    past.znodes
-        .retain(|(.., need)| matches!(need, Need::Create | Need::Overwrite | Need::FinalAcl));
+    past.znodes.retain(|(.., need)| need.is_write());
     if past.znodes.is_empty() && past.low_counters.is_empty() {
         lack?;
         return Err(Failure::new(
@@ -297,6 +302,9 @@ impl Past {
             _ => format!("deleted from {first} to {last} by {by}"),
         };
         let counters = (!self.low_counters.is_empty()).then(|| "sequence counters to raise".into());
+        let skipped = self.znodes.iter().filter(|(.., need)| !need.is_write()).count() as u64;
+        let skipped = (skipped > 0).then(|| format!("{} to skip", grouped(skipped)));
+        let parts = parts.chain(skipped);
         printable(&parts.chain(counters).chain([moment]).collect::<Vec<_>>().join(", "))
     }
 

@@ -220,3 +220,14 @@ fn a_queue_whose_counter_cannot_be_read_is_named() {
         assert!(ran.error.contains("too low: 1 znode (/queue)"), "{ran:?}");
     }
 }
+
+#[test]
+fn the_summary_announces_the_znodes_that_will_be_skipped() {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "-p", "/app/config"]);
+    good(&server, &["rm", "/app/config"]);
+    let conf = server.home().join("zoo.cfg").display().to_string();
+    let ran = zkctl(server.address(), &["undelete", "/app/config", "--yes", "--conf", &conf]);
+    assert_eq!(ran.out, "written\t1\nskipped\t1\n", "{ran:?}");
+    assert!(ran.error.contains("1 znode to create, 1 to skip,"), "{ran:?}");
+}
