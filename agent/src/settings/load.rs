@@ -6,6 +6,7 @@ use zk_config::ServerConfig;
 use zk_config::membership::DynamicSearch;
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
+use zk_wire::tool_output::FAILS_ON_HOST;
 
 use crate::settings::effective::Effective;
 use crate::settings::ensemble::{Locations, check_client_address, ensemble};
@@ -108,7 +109,7 @@ fn decide_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
         }
         let Refusal { origin, given, reason, remedy, .. } = refusal;
         let key = given.split('=').next().unwrap_or_default();
-        values.warn_at(origin, key, format!("{reason}; on the host itself: {remedy}"));
+        values.warn_at(origin, key, format!("{reason}{FAILS_ON_HOST}{remedy}"));
     }
     Ok(())
 }

@@ -461,6 +461,8 @@ fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
         let asked = Asked {
             word,
             mask: None,
+            checksums: Default::default(),
+            unreachable: Default::default(),
             whitelist: &whitelist,
             now: view.now,
             stepped_ms: view.stepped_ms,

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use zk_core::replica::SessionStatus;
 use zk_core::session::auth::user_of;
 use zk_core::tree::watch_table::mark;
+use zk_wire::tool_output::NO_SESSION;
 
 use super::access::Caller;
 use super::lists::{self, ITEMS_PER_PIECE};
@@ -104,9 +105,8 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
         }
         Some((owned, ephemerals, watched, watches))
     })?;
-    let (owned, mut ephemerals, watched, mut watches) = found.ok_or_else(|| {
-        Response::error(404, format!("there is no session {id:#x}; it may have ended"))
-    })?;
+    let (owned, mut ephemerals, watched, mut watches) = found
+        .ok_or_else(|| Response::error(404, format!("{NO_SESSION} {id:#x}; it may have ended")))?;
     ephemerals.sort();
     watches.sort();
     let watches = watches.into_iter().map(|(path, marks)| {

@@ -13,6 +13,7 @@ use zk_core::audit::Audit;
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
+use zk_wire::tool_output::NO_SESSION;
 use zk_wire::{Acl, Code, Op, Reader, frame, path};
 
 use super::access::Caller;
@@ -119,9 +120,8 @@ fn end_and_wait(shared: &Shared, id: i64) -> Outcome<()> {
         return Err(Response::error(503, NO_QUORUM));
     }
     if !is_known {
-        let reason = format!(
-            "there is no session {id:#x}; it has ended, or is a local session of another member"
-        );
+        let reason =
+            format!("{NO_SESSION} {id:#x}; it has ended, or is a local session of another member");
         return Err(Response::error(404, reason));
     }
     let began = Instant::now();

@@ -30,7 +30,8 @@ pub use error::{KeyError, StoreError};
 
 /// The largest store that is read.
 pub const BYTES_MAX: usize = 4 << 20;
-/// The warning for a PKCS#12 trust store that openssl has written.
+/// The warning for a PKCS#12 trust store that openssl has written. `zkctl migrate` of every release
+/// looks for this text, so it must not change.
 pub const UNMARKED: &str = "Java would trust none of its certificates, and they are trusted here; \
     add those that are meant by keytool -importcert, or use a PEM file";
 
@@ -71,6 +72,8 @@ impl fmt::Debug for Identity {
 pub struct Loaded<T> {
     pub value: T,
     pub warnings: Vec<String>,
+    /// The subset of `warnings` about certificates that were left out of a trust store.
+    pub skipped: Vec<String>,
 }
 
 /// The types of stores that are read.
@@ -288,7 +291,7 @@ fn assemble(
         chain.push(CertificateDer::from(der.to_vec()));
         last = info;
     }
-    Ok(Loaded { value: Identity { chain, key }, warnings })
+    Ok(Loaded { value: Identity { chain, key }, warnings, skipped: Vec::new() })
 }
 
 /// Why no chain through this authority is accepted. The signature of a root does not
@@ -316,6 +319,7 @@ fn trusted_within(
     };
     let mut seen = HashSet::new();
     let mut value = Vec::new();
+    let mut skipped = Vec::new();
     for der in certificates {
         if !seen.insert(der.clone()) {
             continue;
@@ -331,14 +335,16 @@ fn trusted_within(
             Err(error) => {
                 let name = certificate::subject(&certificate);
                 let name = name.map_or("a certificate".to_owned(), |name| printable(&name));
-                warnings.push(format!("{name} is not trusted: {error}"));
+                let warning = format!("{name} is not trusted: {error}");
+                warnings.push(warning.clone());
+                skipped.push(warning);
             }
         }
     }
     if value.is_empty() {
         return Err(StoreError::NothingTrusted);
     }
-    Ok(Loaded { value, warnings })
+    Ok(Loaded { value, warnings, skipped })
 }
 
 /// The certificates with Java's mark of trust. A store that has none was written by openssl: there,

@@ -18,9 +18,8 @@ pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
             fault.kind == Kind::Dates && certificate::read(der.as_ref()).is_ok_and(only_issues);
         (!is_harmless).then(|| fault.to_string())
     });
-    let skipped = store.warnings.iter().filter(|text| text.contains("is not trusted")).cloned();
     refused
-        .chain(skipped)
+        .chain(store.skipped.iter().cloned())
         .map(|why| format!("{why}, or remove it from the store if nobody uses it"))
         .collect()
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use zk_wire::wording::{is_refusal, printable};
 
 use crate::base::failure::Result;
 use crate::commands::health::short_version;
@@ -86,6 +87,7 @@ pub fn sessions(members: &[Member], limit: Duration) -> Result<Board> {
 
 fn sessions_of(server: &str, limit: Duration) -> Found {
     let (why, is_unreached) = match ask(server, "cons", limit) {
+        Answer::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
         Answer::Text(text) => {
             let rows = connections(&text).iter().filter_map(|it| row(server, it)).collect();
             return Found { rows, ..Found::default() };

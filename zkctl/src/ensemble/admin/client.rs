@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use zkclient::Sasl;
+use zk_wire::tool_output::is_no_session;
 use zkclient::security::Security;
 
 use super::address::{Address, SERVICE_SOCKET};
@@ -176,7 +177,7 @@ impl Client {
                 exit::NO_AUTH,
                 "; use --user with --admin, or --auth, --cert, or the server's unix socket",
             ),
-            404 if why.starts_with("there is no session") => (exit::FAILED, ""),
+            404 if is_no_session(&why) => (exit::FAILED, ""),
             404 => (exit::FAILED, "; only zk-agent has this, on its admin port"),
             _ => (exit::FAILED, ""),
         };
