@@ -125,6 +125,7 @@ impl InUse {
         stats.set_expires_s(self.expires_s);
         stats.set_revoked_until_s(self.server.stats().revoked_until_s());
         stats.set_authorities_expire_s(self.server.stats().authorities_expire_s());
+        stats.set_trust_checksum(self.server.stats().trust_checksum());
         self.server.count_by(stats);
         if let Some(client) = &mut self.client {
             client.count_by(stats);

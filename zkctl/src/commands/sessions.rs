@@ -160,7 +160,9 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     let has_answer = failures.len() < answers.len();
     if has_answer {
         let columns = row(["session", "client", "server"], "ephemerals", FIELDS.map(|it| it.0));
-        ctx.printer.rows(&columns, answers.into_iter().flatten().flatten().collect())?;
+        let rows = answers.into_iter().flatten().flatten().collect();
+        let optional = ["latency_max_ms", "sent", "queued", "received", "last_op", "timeout_ms"];
+        ctx.printer.rows_to_fit(&columns, rows, &optional)?;
     }
     // A server that is down has no sessions, so the list is complete without it.
     failures.sort_by_key(|failure| failure.exit != exit::NOT_REACHED);

@@ -5,6 +5,7 @@ pub mod survey;
 pub mod quorum;
 pub mod servers;
 pub mod admin;
+pub mod demo_server;
 pub mod stores;
 pub mod member_tls;
 pub mod reachability;

@@ -79,6 +79,7 @@ impl Replica {
                 clients.on_opened(cx, conn, peer, certificate);
             }
             Event::ClientTrusted { conn } => clients.on_trusted(cx, conn),
+            Event::ClientLoggedIn { conn, user } => clients.on_logged_in(cx, conn, user),
             Event::ClientAuthenticated { conn, step } => {
                 clients.on_authenticated(cx, pipeline, conn, step);
             }

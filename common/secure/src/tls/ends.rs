@@ -1,5 +1,6 @@
 //! The two ends of TLS. Each is built from the settings once, and opens connections.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error as Cause, ServerConfig, SupportedProtocolVersion};
+use sha2::{Digest, Sha256};
 
 use crate::certificate;
 use crate::trust::{List, Trust};
@@ -120,6 +122,7 @@ impl Server {
         let stats = Stats::default();
         let dates = settings.revoked.iter().filter_map(|list| certificate::next_update(list).ok());
         stats.set_revoked_until_s(dates.min());
+        stats.set_trust_checksum(checksum(&settings.trusted));
         stats.set_authorities_expire_s([&settings.chain[1..], &settings.trusted[..]].map(|all| {
             all.iter().filter_map(|one| Some(certificate::read(one).ok()?.not_after)).min()
         }));
@@ -277,6 +280,13 @@ fn own(
         return Err(refuse(cause.to_owned()));
     }
     Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
+}
+
+/// Returns a checksum that ignores the order of the certificates and any duplicates.
+fn checksum(certificates: &[CertificateDer<'_>]) -> u64 {
+    let sorted: BTreeSet<&[u8]> = certificates.iter().map(|der| &der[..]).collect();
+    let hash = Sha256::digest(Vec::from_iter(sorted).concat());
+    u64::from_be_bytes(std::array::from_fn(|index| hash[index]))
 }
 
 /// The subject for a message. A damaged certificate has none.

@@ -90,7 +90,11 @@ fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
     let ports: serde_json::Value = serde_json::from_str(&ports).unwrap();
     let port = ports["ZKCTL_ADMIN"].as_str().unwrap().rsplit("http://").next().unwrap();
     for line in ["GET /api/log", "GET /api/history?path=/"] {
-        assert_eq!(Admin(port.parse().unwrap()).call(line, &[BY_ADDRESS], b"").status, 200, "{line}");
+        assert_eq!(
+            Admin(port.parse().unwrap()).call(line, &[BY_ADDRESS], b"").status,
+            200,
+            "{line}"
+        );
     }
     for id in 1..=2 {
         shell(&format!("cluster move-leader {id}"));

@@ -114,7 +114,8 @@ fn the_administrator_logs_in_to_the_admin_port() {
     };
     assert_eq!(exit_as("admin", &["acl", "set", "/", "world:anyone:r"]), 0);
     let backup = files.home().join("backup").display().to_string();
-    for words in [vec!["log-level", "info"], vec!["backup", &backup], vec!["restore", "-y", &backup]]
+    for words in
+        [vec!["log-level", "info"], vec!["backup", &backup], vec!["restore", "-y", &backup]]
     {
         assert_eq!(exit_as("bob", &words), 6, "{words:?}");
         assert_eq!(exit_as("admin", &words), 0, "{words:?}");

@@ -12,6 +12,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::demo;
 use crate::session::conn::{SERVERS, addresses};
+use crate::ensemble::demo_server;
 use crate::session::context::{Context, join};
 use crate::session::four_letter::connect;
 
@@ -44,7 +45,14 @@ impl Source {
     ) -> Result<(Vec<u8>, Result<()>)> {
         let mut command = Command::new(host::agent()?);
         command.arg("history").arg(join("/", &format!("{}{path}", chroot(ctx)))).args(options);
-        let conf = if self.is_named() { self.conf.clone() } else { find(&ctx.target.servers)? };
+        let conf = if self.is_named() {
+            self.conf.clone()
+        } else {
+            match find(&ctx.target.servers) {
+                Ok(Some(conf)) => Some(conf),
+                not_found => demo_server::config_file(ctx).map_or(not_found, |it| Ok(Some(it)))?,
+            }
+        };
         for (option, value) in [("--config", &conf), ("--data-dir", &self.data_dir)] {
             command.args(value.iter().flat_map(|value| [option.as_ref(), value.as_os_str()]));
         }

@@ -10,8 +10,8 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use zkclient::Sasl;
 use zk_wire::tool_output::is_no_session;
+use zkclient::Sasl;
 use zkclient::security::Security;
 
 use super::address::{Address, SERVICE_SOCKET};
@@ -129,10 +129,11 @@ impl Client {
     /// Copies the body of a successful response to `to`. Returns its header `last_zxid`.
     pub fn download(&self, path: &str, to: &mut dyn Write) -> Result<Option<String>> {
         let request = Request { method: "GET", path: path.into(), logs_in: true, body_bytes: 0 };
-        let done = self.open(&request, |link| link).and_then(|(head, mut from)| match head.status {
-            200 => head.copy_body(&mut from, to, u64::MAX).map(|()| Ok(head.last_zxid)),
-            _ => head.response(&mut from).map(|refusal| Err(self.refused(path, &refusal))),
-        });
+        let done =
+            self.open(&request, |link| link).and_then(|(head, mut from)| match head.status {
+                200 => head.copy_body(&mut from, to, u64::MAX).map(|()| Ok(head.last_zxid)),
+                _ => head.response(&mut from).map(|refusal| Err(self.refused(path, &refusal))),
+            });
         done.map_err(|error| self.unreached(&error))?
     }
 
