@@ -6,6 +6,7 @@
 
 #[cfg(test)]
 mod testing;
+pub mod log_events;
 #[allow(unsafe_code, reason = "the only module with system calls")]
 pub mod sys;
 pub mod worker;

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 pub mod time;
+pub mod log_events;
 pub mod bugs;
 pub mod hash;
 pub mod ip;

@@ -17,6 +17,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crate::log_events::NOT_ADOPTED;
 use crate::net::socket_activation::{CONNECTION, STATE};
 use crate::service::systemd::Systemd;
 use crate::settings::admission::Admission;
@@ -51,7 +52,7 @@ pub type Adopted = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
 
 /// Logs why connections of the last process are closed.
 pub fn warn(connections: usize, why: &str) {
-    log::warn!("start: not_adopted connections={connections} reason={why:?}");
+    log::warn!("{NOT_ADOPTED} connections={connections} reason={why:?}");
 }
 
 impl Arrived {

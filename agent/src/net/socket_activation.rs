@@ -15,6 +15,7 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt};
 use zk_core::Port;
 
+use crate::log_events::SOCKET_DIFFERS;
 use crate::net::Listener;
 use crate::sys;
 
@@ -153,7 +154,7 @@ impl PassedSockets {
         let address = listener.address();
         if wanted.port() != 0 && !same(address, wanted) {
             log::warn!(
-                "sockets: differs name={name} address={address} settings={wanted} (the socket of the \
+                "{SOCKET_DIFFERS} name={name} address={address} settings={wanted} (the socket of the \
                  service manager is used; correct ListenStream= of its unit, or the settings)"
             );
         }

@@ -7,6 +7,7 @@ use zk_core::{Effect, Effects};
 use super::{ClientSide, End, Operators, Server};
 use crate::admin::Info;
 use crate::disk::Disk;
+use crate::log_events::REPAIR_DONE;
 
 impl Server {
     /// Carries out the core's effects in order. After a disk failure no effect is carried out any
@@ -103,7 +104,7 @@ fn on_repaired(info: &mut Info, disk: &Disk) {
     info.ensemble.iter_mut().for_each(|info| info.repairs += 1);
     // An earlier process may have moved the files.
     let folder = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
-    log::warn!("repair: done folder={}", folder.display());
+    log::warn!("{REPAIR_DONE} folder={}", folder.display());
 }
 
 fn log_line(level: Level, line: &str) {

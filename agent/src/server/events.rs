@@ -11,6 +11,7 @@ use super::core::Due;
 use super::{End, Server};
 use crate::disk::log::reader::Answer;
 use crate::disk::{DiskReport, Report};
+use crate::log_events::SNAPSHOT_FAILED;
 use crate::net::clients::batch::Batch;
 use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
 use crate::net::{Item, PeerEvent};
@@ -59,7 +60,7 @@ impl Server {
                     self.step(Event::SnapshotTaken { zxid });
                 }
                 DiskReport::SnapshotFailed(error) => {
-                    log::error!("server: snapshot_failed error={error:?}");
+                    log::error!("{SNAPSHOT_FAILED} error={error:?}");
                     self.operators.meters.snapshots.failures += 1;
                     self.disk.schedule.on_ended(false, self.now.mono_ms);
                     self.step(Event::SnapshotFailed);

@@ -12,6 +12,7 @@ use zk_core::Members;
 
 use crate::admin::Info;
 use crate::dynamic::DynamicFiles;
+use crate::log_events::{CLIENT_PORT_REFUSED, SOCKET_DIFFERS};
 use crate::net::resolver::{self, Resolver};
 use crate::net::{Listener, Peers};
 use crate::server::LISTENER;
@@ -163,7 +164,7 @@ impl Membership {
         if let Some(addresses) = resolver::literals(std::slice::from_ref(&place)) {
             self.client = addresses.first().map(|address| (*address, i64::MIN));
         } else if let Err(error) = self.resolver.ask(members.version, place) {
-            log::error!("server: client_port_refused error=\"{error}\"");
+            log::error!("{CLIENT_PORT_REFUSED} error=\"{error}\"");
         }
     }
 
@@ -175,9 +176,9 @@ impl Membership {
             }
             match addresses.first() {
                 Some(address) => self.client = Some((*address, i64::MIN)),
-                None => log::error!(
-                    "server: client_port_refused version={version:x} error=\"no such host\""
-                ),
+                None => {
+                    log::error!("{CLIENT_PORT_REFUSED} version={version:x} error=\"no such host\"")
+                }
             }
         }
     }
@@ -214,7 +215,7 @@ impl Membership {
             return false;
         }
         if listener.is_passed() {
-            log::warn!("sockets: differs name=client address={here} settings={wanted}");
+            log::warn!("{SOCKET_DIFFERS} name=client address={here} settings={wanted}");
             return false;
         }
         let moved = listener
@@ -226,7 +227,7 @@ impl Membership {
                 log::info!("server: listening address={}", info.address);
             }
             Err(error) => {
-                log::error!("server: client_port_refused address={wanted} error=\"{error}\"");
+                log::error!("{CLIENT_PORT_REFUSED} address={wanted} error=\"{error}\"");
                 self.client = Some((wanted, now_ms + PAUSE_MS));
             }
         }

@@ -29,6 +29,7 @@ use mio::{Events, Poll, Registry, Token};
 use zk_core::{Event, Now};
 
 use crate::disk::Disk;
+use crate::log_events::SERVER_STALLED;
 use crate::net::peers::TOKENS;
 use crate::service::memory;
 use crate::sys::clock;
@@ -201,7 +202,7 @@ impl Server {
         let late_ms = self.now.mono_ms - due_ms;
         self.clients.on_woken(late_ms > STALL_MS, self.now.mono_ms);
         if late_ms > STALL_MS {
-            log::warn!("server: stalled late_ms={late_ms}");
+            log::warn!("{SERVER_STALLED} late_ms={late_ms}");
             self.operators.meters.stall_ms.add(late_ms);
             self.core.on_stall();
         }

@@ -8,6 +8,7 @@ use super::operators::answer_word;
 use super::{End, Server};
 use crate::admin::health::STUCK_MS;
 use crate::admin::view::{Order, View};
+use crate::log_events::SERVER_STOPPING;
 use crate::service::reload_result::Outcome;
 use crate::settings::{PortKind, Settings, Word};
 use crate::sys::signal::Request;
@@ -70,7 +71,7 @@ impl Server {
     }
 
     fn begin_stop(&mut self) {
-        log::info!("server: stopping clients={}", self.clients.table.count());
+        log::info!("{SERVER_STOPPING} clients={}", self.clients.table.count());
         self.clients.on_stopping(self.poll.registry());
         self.manager.on_stopping(self.now.mono_ms, self.can_hand_over());
         self.step(Event::Stopping);

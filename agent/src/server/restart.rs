@@ -8,6 +8,7 @@ use zk_core::{ConnId, Event};
 use super::Server;
 use crate::handover::state::{KeptConn, State};
 use crate::handover::{self, Adopted, STATE_BYTES_MAX};
+use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
 use crate::settings::PortKind;
 
 impl Server {
@@ -25,7 +26,7 @@ impl Server {
             self.step(Event::SnapshotWanted);
         }
         if self.core.replica.writes_snapshot() {
-            log::info!("server: snapshot_before_stop (it shortens the next start)");
+            log::info!("{SNAPSHOT_BEFORE_STOP} (it shortens the next start)");
         }
         self.disk.preload();
     }
@@ -66,7 +67,7 @@ impl Server {
             let state = State { directory, admission, head, conns };
             if let Err(error) = handover::store(&self.manager.systemd, &state, &sockets) {
                 let (count, why) = (sockets.len(), error.to_string());
-                return log::warn!("server: not_handed_over connections={count} reason={why:?}");
+                return log::warn!("{NOT_HANDED_OVER} connections={count} reason={why:?}");
             }
         }
         log_handed_over(sockets.len(), &closed);
@@ -107,7 +108,7 @@ impl Server {
 
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     let count: usize = closed.values().sum();
-    let mut line = format!("server: handed_over connections={connections} closed={count}");
+    let mut line = format!("{HANDED_OVER} connections={connections} closed={count}");
     if count > 0 {
         let reasons = Vec::from_iter(closed.iter().map(|(why, count)| format!("{why} ({count})")));
         line += &format!(" reason={:?}", reasons.join("; "));

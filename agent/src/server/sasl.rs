@@ -10,6 +10,7 @@ use std::sync::Arc;
 use zk_secure::sasl::digest::{self, Users};
 use zk_secure::sasl::{Step, gssapi};
 
+use crate::log_events::SETTINGS_RELOADED;
 use crate::metrics::tls::count_sasl;
 use crate::settings::SaslSettings;
 use crate::settings::admission::users_of;
@@ -104,7 +105,7 @@ impl Sasl {
         self.users_ever.extend(users_of(Some(&new)));
         *settings = new;
         if changed {
-            log::info!("settings: reloaded users of SASL");
+            log::info!("{SETTINGS_RELOADED} users of SASL");
         }
         changed.then(|| "users of SASL".to_owned())
     }

@@ -9,6 +9,7 @@ use log::Level;
 use nix::unistd::{Uid, User};
 use zk_core::audit::{Audit, By};
 
+use crate::log_events::AUDIT;
 use crate::service::logging::TABBED_TARGET as TARGET;
 
 /// Writes the lines.
@@ -30,7 +31,7 @@ impl AuditLog {
     /// Logs a change.
     pub fn change(&self, audit: &Audit) {
         let level = if audit.success { Level::Info } else { Level::Error };
-        log::log!(target: TARGET, level, "audit: {}", self.line(audit));
+        log::log!(target: TARGET, level, "{AUDIT} {}", self.line(audit));
     }
 
     /// Logs that the server has started.
@@ -54,7 +55,7 @@ impl AuditLog {
             log::log!(
                 target: TARGET,
                 level,
-                "audit: user={user}\toperation={operation}\tresult={result}"
+                "{AUDIT} user={user}\toperation={operation}\tresult={result}"
             );
         }
     }

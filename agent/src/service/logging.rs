@@ -17,6 +17,7 @@ use log::{Level, LevelFilter, Record};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use zk_wire::wording::without_errno;
 
+use crate::log_events::{LINES_LOST, PANIC, START_FAILED};
 use crate::service::journal::{self, Journal};
 use crate::sys::clock;
 use crate::sys::date::Date;
@@ -45,7 +46,7 @@ pub fn start(level: LevelFilter) {
         remember(record);
         let Some(journal) = &journal else { return out.write_all(&line(record, by_lines)) };
         put_or_count(&|entry| journal.put(entry), &entry(record), &|lost| {
-            let text = format!("report: lines_lost count={lost}");
+            let text = format!("{LINES_LOST} count={lost}");
             let mut builder = Record::builder();
             let record = builder.level(Level::Warn).target(module_path!()).build();
             journal::entry(&record, &text, priority(Level::Warn))
@@ -93,7 +94,7 @@ pub fn log_failure(why: &str, exit_code: i32) {
     if Journal::of_stderr().is_some() {
         // Logging has not started if the settings were refused.
         start(LevelFilter::Info);
-        log::error!("start: failed exit_code={exit_code} reason=\"{why}\"");
+        log::error!("{START_FAILED} exit_code={exit_code} reason=\"{why}\"");
     } else {
         say(why);
     }
@@ -111,7 +112,7 @@ pub fn abort_on_panic(before: fn()) {
         let text = what.downcast_ref::<&str>().map(|text| (*text).to_owned());
         let text = text.or_else(|| what.downcast_ref::<String>().cloned()).unwrap_or_default();
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        log::error!("panic: place={place} reason={text:?}");
+        log::error!("{PANIC}={place} reason={text:?}");
         before();
         std::process::abort();
     }));
@@ -207,7 +208,7 @@ fn put_or_count(put: &dyn Fn(&[u8]) -> bool, line: &[u8], about: &dyn Fn(u64) ->
 
 impl Write for Stderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let about = |lost| format!("report: lines_lost count={lost}\n").into_bytes();
+        let about = |lost| format!("{LINES_LOST} count={lost}\n").into_bytes();
         put_or_count(&|line| self.put(line), line, &about);
         Ok(line.len())
     }

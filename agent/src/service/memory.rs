@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zk_core::{Config, Replica};
 
+use crate::log_events::{MEMORY_LIMITED, MEMORY_SCARCE};
 use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES};
 use crate::sys::process::page_bytes;
 
@@ -231,7 +232,7 @@ impl Watch {
         let bounds = Bounds::of(limit.as_ref());
         if let Some(Limit { bytes, file }) = limit.as_ref().filter(|_| limit != self.limit) {
             log::info!(
-                "memory: limited bytes={bytes} file={} output_bytes={} input_bytes={}",
+                "{MEMORY_LIMITED} bytes={bytes} file={} output_bytes={} input_bytes={}",
                 file.display(),
                 bounds.output_bytes,
                 bounds.input_bytes
@@ -249,7 +250,7 @@ impl Watch {
         let scarce = used >= limit.bytes / 10 * SCARCE_TENTHS;
         if scarce && self.scarce.is_none() {
             let (bytes, file) = (limit.bytes, limit.file.display());
-            log::error!("memory: scarce used_bytes={used} limit_bytes={bytes} file={file}");
+            log::error!("{MEMORY_SCARCE} used_bytes={used} limit_bytes={bytes} file={file}");
         }
         self.scarce = scarce.then(|| used.saturating_mul(100) / limit.bytes.max(1));
     }

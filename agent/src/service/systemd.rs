@@ -7,6 +7,7 @@ use std::os::fd::BorrowedFd;
 
 use sd_notify::NotifyState;
 
+use crate::log_events::WATCHDOG_WITHHELD;
 use crate::sys::clock;
 
 /// The service manager.
@@ -150,7 +151,7 @@ impl Systemd {
             }
             Some(busy_ms) => {
                 if !std::mem::replace(&mut self.withheld, true) {
-                    log::error!("systemd: watchdog_withheld busy_ms={busy_ms}");
+                    log::error!("{WATCHDOG_WITHHELD} busy_ms={busy_ms}");
                 }
             }
         }

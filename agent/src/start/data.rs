@@ -16,6 +16,7 @@ use crate::disk::directory::{aside, provenance};
 use crate::disk::recovery::load::{Loaded, load, without_data};
 use crate::disk::recovery::lost_files;
 use crate::disk::{DataDir, Disk, DiskError, EXIT_REFUSED, LogPosition};
+use crate::log_events::REPAIR_BEGUN;
 use crate::settings::Settings;
 use crate::sys::clock;
 use crate::worker::Wake;
@@ -156,7 +157,7 @@ fn verify(
         );
         Failure::Data(EXIT_REFUSED, text)
     })?;
-    log::error!("repair: begun cause={cause:?}");
+    log::error!("{REPAIR_BEGUN} cause={cause:?}");
     log::info!(
         "repair: needs_leader (if all members were restored from copies of running servers, none can \
          lead; then run `zkctl cluster recover HOST... --from {}` on the one with the newest data)",

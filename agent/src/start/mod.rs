@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use crate::admin::{self, Info};
 use crate::dynamic::DynamicFiles;
 use crate::handover::Arrived;
+use crate::log_events::{SERVING, STOPPED};
 use crate::metrics::meters::Meters;
 use crate::net::clients::Threads;
 use crate::net::resolver::Resolver;
@@ -133,7 +134,7 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     server.close();
     match end {
         End::Stopped | End::StoppedAtOnce => {
-            log::info!("start: stopped");
+            log::info!("{STOPPED}");
             Ok(())
         }
         End::DiskFailed(what) => Err(Failure::Disk(what)),
@@ -166,7 +167,7 @@ fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Set
         let again = Instant::now() + ATTEMPT_EVERY;
         while Instant::now() < again {
             if signals.next_request() == Some(Request::Stop) {
-                log::info!("start: stopped");
+                log::info!("{STOPPED}");
                 return Ok(None);
             }
             std::thread::sleep(SIGNAL_EVERY);
@@ -225,7 +226,7 @@ pub fn assemble(
         Server::new(poll, (core, disk, memory), (clients, peers), (manager, reloader, operators))
             .map_err(system("register with the poll"))?;
     log::info!(
-        "start: serving address={address} data={} log={} took_ms={} version={} id={id}",
+        "{SERVING} address={address} data={} log={} took_ms={} version={} id={id}",
         settings.data_dir.display(),
         settings.log_dir.display(),
         clock::now().mono_ms - started.mono_ms,

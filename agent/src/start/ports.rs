@@ -7,6 +7,7 @@ use mio::Poll;
 
 use super::{Failure, system};
 use crate::admin::port::{self, Listening};
+use crate::log_events::SOCKET_UNUSED;
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::clients::Handshakes;
 use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
@@ -78,7 +79,7 @@ pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());
         log::warn!(
-            "sockets: unused name={name} address={address} (this server listens on no such port; \
+            "{SOCKET_UNUSED} name={name} address={address} (this server listens on no such port; \
              connections to it are never accepted: disable the socket unit)"
         );
     }

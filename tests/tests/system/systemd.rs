@@ -68,7 +68,10 @@ fn events_and_catalogs_are_the_same() {
             let (subject, body) = catalog.get(id).unwrap_or_else(|| panic!("{line}: no {name}"));
             assert!(!subject.is_empty() && !body.is_empty(), "{line}: {name}");
         }
-        assert!(code.contains(&format!("\"{line}")), "nobody logs {line:?}");
+        let (before, _) = code.split_once(&format!(": &str = {line:?};")).expect("a constant");
+        let constant = before.rsplit(' ').next().unwrap();
+        let words = code.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
+        assert!(words.filter(|word| *word == constant).count() > 1, "nobody logs {line:?}");
     }
     assert_eq!(english.len(), EVENTS.len(), "entries of the catalog and events of the code");
     assert_eq!(chinese.len(), EVENTS.len(), "entries of the catalog and events of the code");

@@ -17,6 +17,7 @@ use super::cx::Cx;
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Effects, Level};
 use crate::ids::ConnId;
+use crate::log_events::{ADOPTED, NOT_ADOPTED};
 use crate::time::Now;
 
 /// The expected time of a restart is `RESTART_MS`, plus 1 ms for every `ZNODES_PER_MS` znodes.
@@ -150,7 +151,7 @@ impl Replica {
             Ok(head) => head,
             Err(why) => {
                 conns.iter().for_each(|(conn, _)| cx.push(Effect::Close { conn: *conn }));
-                let line = format!("start: not_adopted connections={} reason={why:?}", conns.len());
+                let line = format!("{NOT_ADOPTED} connections={} reason={why:?}", conns.len());
                 return cx.log(Level::Warn, line);
             }
         };
@@ -159,8 +160,7 @@ impl Replica {
         }
         let count = clients.adopt(cx, pipeline, head.contact, conns);
         let (closed, paused_ms) = (conns.len() - count, now.mono_ms - head.stopped_ms);
-        let line =
-            format!("start: adopted connections={count} closed={closed} paused_ms={paused_ms}");
+        let line = format!("{ADOPTED} connections={count} closed={closed} paused_ms={paused_ms}");
         cx.log(Level::Info, line);
         if ensemble.is_none() {
             clients.on_confirmed(cx, Zxid::ZERO);

@@ -21,6 +21,7 @@ use super::zeros::{Pace, fill};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::Context;
 use crate::disk::files::remove;
+use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::{is_full, random_u64, space, sync_dir};
 use crate::worker::{Task, Wake, Worker};
 
@@ -266,10 +267,7 @@ impl SegmentAllocator {
             if ready.file.was_replaced(&ready.path)
                 || ready.file.was_truncated(&ready.path, ready.header.size)
             {
-                log::warn!(
-                    "disk: files_removed file={} (it was still unused)",
-                    ready.path.display()
-                );
+                log::warn!("{FILES_REMOVED} file={} (it was still unused)", ready.path.display());
             } else if ready.header.size >= size {
                 let (size, path) = (ready.header.size, ready.path.clone());
                 self.worker.order(Order::Used(SegmentInfo { serial, after: None, size, path }));
@@ -400,7 +398,7 @@ impl Allocation {
             None => self.make(serial, size, least_bytes),
         };
         if made.is_some() && self.flags.full.swap(false, Ordering::AcqRel) {
-            log::info!("disk: there is room for the next log segment again");
+            log::info!("{DISK_HAS_SPACE} for the next log segment again");
         }
         if made.is_none() && !self.closing {
             self.retry = Some((Instant::now() + RETRY, request));
@@ -435,7 +433,7 @@ impl Allocation {
             }
         }
         if !self.flags.full.swap(true, Ordering::AcqRel) {
-            log::error!("disk: no room for the next log segment error=\"{error}\"");
+            log::error!("{DISK_FULL} for the next log segment error=\"{error}\"");
         }
         None
     }

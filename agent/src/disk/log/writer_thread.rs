@@ -13,6 +13,7 @@ use super::log_file::LogFile;
 use super::record::{self, Kind};
 use super::segment::{Header, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Segment};
 use crate::disk::directory::extent::Recorder;
+use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::is_full;
 use crate::worker::Wake;
 
@@ -240,7 +241,7 @@ impl LogThread {
         self.restore_while(LogFile::was_removed)?;
         if self.shared.stuck.load(Ordering::Relaxed) {
             self.shared.stuck.store(false, Ordering::Release);
-            log::info!("disk: there is room for the log again");
+            log::info!("{DISK_HAS_SPACE} for the log again");
             (self.wake)();
         }
         Ok(())
@@ -254,7 +255,7 @@ impl LogThread {
                 Err(error) => return Err(failed("restore", &self.segment.path, &error)),
                 Ok(()) => {
                     log::error!(
-                        "disk: files_removed file={} (it was truncated, so the server writes a new \
+                        "{FILES_REMOVED} file={} (it was truncated, so the server writes a new \
                          snapshot; exclude this directory from cleanup jobs)",
                         self.segment.path.display()
                     );
@@ -275,7 +276,7 @@ impl LogThread {
         while is_lost(&self.segment.file, &self.segment.path) {
             match self.segment.file.restore(&self.segment.path) {
                 Ok(()) => log::error!(
-                    "disk: files_removed file={} (the segment has been written again; exclude this \
+                    "{FILES_REMOVED} file={} (the segment has been written again; exclude this \
                      directory from cleanup jobs)",
                     self.segment.path.display()
                 ),
@@ -297,7 +298,7 @@ impl LogThread {
         }
         if !self.shared.stuck.swap(true, Ordering::AcqRel) {
             let path = self.segment.path.display();
-            log::error!("disk: no room to write the log file={path} error=\"{error}\"");
+            log::error!("{DISK_FULL} to write the log file={path} error=\"{error}\"");
             (self.wake)();
         }
         // Waiting for free space does not count as a hung write.

@@ -8,6 +8,7 @@ use crate::disk::directory::identity::load_epochs;
 use crate::disk::directory::layout::DataDir;
 use crate::disk::error::DiskError;
 use crate::disk::log::writer::LogPosition;
+use crate::log_events::{DISK_RECOVERED, STORED_DIGEST_MISMATCH};
 use crate::service::systemd::Systemd;
 use crate::sys::clock;
 
@@ -53,11 +54,11 @@ pub fn load(
     let mut recovered = loading.loader.finish();
     recovered.epochs = found.epochs;
     if let Some((first, count)) = recovered.mismatches {
-        log::warn!("disk: digest_mismatch first_zxid={first} txns={count}");
+        log::warn!("{STORED_DIGEST_MISMATCH} first_zxid={first} txns={count}");
     }
     let took_ms = clock::now().mono_ms - began_ms;
     log::info!(
-        "disk: recovered zxid={} snapshot={} txns={} znodes={} sessions={} took_ms={took_ms}",
+        "{DISK_RECOVERED} zxid={} snapshot={} txns={} znodes={} sessions={} took_ms={took_ms}",
         found.last,
         found.snapshot.map_or("none".to_owned(), |zxid| zxid.to_string()),
         found.txns,

@@ -9,6 +9,7 @@ use crate::disk::directory::extent::{EXTENT, GENERATION};
 use crate::disk::directory::folders::{Folders, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::snapshots::purge::{Kept, Retention, Room};
+use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
 use crate::sys::clock;
 
 /// A larger step of the wall clock is a jump, in ms.
@@ -84,11 +85,11 @@ impl Housekeeping {
         let kept = purged.unwrap_or_default();
         if kept.is_shortened && now.mono_ms >= self.warn_at_ms {
             self.warn_at_ms = now.mono_ms + WARNING_PAUSE_MS;
-            log::warn!("disk: history_shortened (the disk is nearly full, or a quota is used up)");
+            log::warn!("{HISTORY_SHORTENED} (the disk is nearly full, or a quota is used up)");
         }
         if kept.is_incomplete && !self.kept.is_incomplete {
             log::error!(
-                "disk: files_removed (the next start would lack a snapshot or a log segment, so the \
+                "{FILES_REMOVED} (the next start would lack a snapshot or a log segment, so the \
                  server writes a new snapshot; exclude the data directory from cleanup jobs)"
             );
         }
@@ -108,7 +109,7 @@ impl Housekeeping {
         }
         if !missing.is_empty() && !self.lacked_files {
             log::error!(
-                "disk: files_removed files={missing:?} (the server writes them again; exclude the data \
+                "{FILES_REMOVED} files={missing:?} (the server writes them again; exclude the data \
                  directory from cleanup jobs)"
             );
         }

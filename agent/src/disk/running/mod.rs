@@ -38,6 +38,7 @@ use super::running::provenance_writer::ProvenanceWriter;
 use super::running::schedule::SnapshotSchedule;
 use super::running::snapshotter::{SnapshotEnd, SnapshotOptions, SnapshotWriter};
 use super::snapshots::purge::{Retention, SnapshotsKept};
+use crate::log_events::SLOW_SYNC;
 use crate::settings::Settings;
 use crate::sys::file::dir_bytes;
 use crate::worker::{Pool, Wake, Worker};
@@ -571,7 +572,7 @@ impl Disk {
         if took_us > self.slow_sync_us {
             let syncs = stats.syncs - self.seen.syncs;
             self.slow_syncs += 1;
-            log::warn!("disk: slow_sync took_ms={} syncs={syncs}", took_us / 1000);
+            log::warn!("{SLOW_SYNC} took_ms={} syncs={syncs}", took_us / 1000);
         }
         self.seen = stats;
     }

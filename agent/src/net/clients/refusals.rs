@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use log::Level;
 use zk_core::refusal::Cause;
 
+use crate::log_events::OUTPUT_OVERFLOW;
 use crate::net::log_limit::LogLimit;
 use crate::sys::clock;
 
@@ -40,7 +41,7 @@ impl Refusals {
         let event = match cause {
             Cause::Sasl => "sasl: client_refused",
             Cause::LoginRequired => "client: login_required",
-            Cause::Overflow => "net: overflow",
+            Cause::Overflow => OUTPUT_OVERFLOW,
             _ => "net: client_refused",
         };
         log::log!(level, "{event} peer={peer} reason=\"{reason}\"");

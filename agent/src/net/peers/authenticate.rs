@@ -12,6 +12,7 @@ use super::hosts::Hosts;
 use super::link::{Authentication, Link, Phase};
 use super::secure::why_no_tls;
 use super::{FIRST_BYTE_MS, PeerCertificate, PeerEvent, Peers, token_of};
+use crate::log_events::SETTINGS_RELOADED;
 use crate::settings::QuorumSasl;
 use crate::settings::quorum_sasl::Logins;
 use crate::sys::clock;
@@ -91,7 +92,7 @@ impl Peers {
         let same = sasl.logins.has_same_passwords(&new);
         sasl.logins = new;
         if !same {
-            log::info!("settings: reloaded passwords between servers");
+            log::info!("{SETTINGS_RELOADED} passwords between servers");
         }
         (!same).then(|| "passwords between servers".to_owned())
     }

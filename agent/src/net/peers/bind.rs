@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use zk_core::Port;
 
 use super::LISTENERS_MAX;
+use crate::log_events::BIND_FAILED;
 use crate::net::resolver::HostPort;
 use crate::net::socket_activation::{self, PassedSockets};
 use crate::net::{Listener, resolver};
@@ -40,7 +41,7 @@ pub fn bind(
                      free; only behind NAT set quorumListenOnAllIPs=true"
                 ));
             }
-            log::warn!("peers: bind_failed port={port} address={place} error=\"{why}\"");
+            log::warn!("{BIND_FAILED} port={port} address={place} error=\"{why}\"");
             std::thread::sleep(std::time::Duration::from_millis(PAUSE_MS));
         }
         *names = bound.iter().map(|(name, _)| name.clone()).collect();

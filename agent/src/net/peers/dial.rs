@@ -15,6 +15,7 @@ use zk_core::{PeerId, Port};
 use super::link::{Dialing, Link, Phase};
 use super::unreachable::DialFailure;
 use super::{Lookup, Peers, token_of};
+use crate::log_events::PEER_NOT_REACHED;
 use crate::net::stream::Stream;
 use crate::net::{resolver, socket_activation};
 use crate::sys::clock;
@@ -90,8 +91,9 @@ impl Peers {
                 let level = if for_ms < ABSENCE_MS_USUAL { Level::Info } else { Level::Warn };
                 log::log!(
                     level,
-                    "peers: not_reached port={port} address={host}:{number} reason=\"{why}\" \
-                     for_s={}",
+                        "{PEER_NOT_REACHED} port={port} address={host}:{number} reason=\"{why}\" \
+                     for_s={}"
+,
                     for_ms / 1000
                 );
             }

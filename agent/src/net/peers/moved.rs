@@ -13,6 +13,7 @@ use zk_core::Port;
 use super::bind::{all_addresses, places};
 use super::unreachable::Unreachable;
 use super::{LISTENERS_MAX, Lookup, Peers, TOKENS};
+use crate::log_events::BIND_FAILED;
 use crate::net::resolver::HostPort;
 use crate::net::{Listener, resolver, socket_activation};
 use crate::settings::PeerSettings;
@@ -181,7 +182,7 @@ impl Peers {
         if self.moves.failures.note(place, why, now_ms).is_some() {
             let ((host, number), port) = (place, socket_activation::name_of(port));
             log::error!(
-                "peers: bind_failed port={port} address={host}:{number} error=\"{why}\" (it is tried \
+                "{BIND_FAILED} port={port} address={host}:{number} error=\"{why}\" (it is tried \
                  again every second)"
             );
         }

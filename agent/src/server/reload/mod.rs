@@ -3,6 +3,7 @@
 
 mod users;
 
+use crate::log_events::{NEEDS_RESTART, RELOAD_REFUSED, SETTINGS_RELOADED};
 use crate::server::sasl::Sasl;
 use crate::service::logging;
 use crate::service::reload_result::{self, Outcome};
@@ -89,7 +90,7 @@ impl Reloader {
     /// outcome is reported.
     pub(super) fn finish(&mut self, outcome: &Outcome, systemd: &mut Systemd, now_ms: i64) -> bool {
         if let Err(why) = outcome {
-            log::error!("settings: reload_refused reason=\"{why}\"");
+            log::error!("{RELOAD_REFUSED} reason=\"{why}\"");
         }
         if self.again {
             systemd.ready();
@@ -105,10 +106,10 @@ impl Reloader {
 /// Logs a change, and returns its line for the operator.
 fn logged(Change { text, is_applied }: Change) -> String {
     if is_applied {
-        log::info!("settings: reloaded {text}");
+        log::info!("{SETTINGS_RELOADED} {text}");
         return text;
     }
-    log::warn!("settings: needs_restart {text}");
+    log::warn!("{NEEDS_RESTART} {text}");
     format!("{text} (needs a restart)")
 }
 

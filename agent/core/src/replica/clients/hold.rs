@@ -22,6 +22,7 @@ use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Phase, SessionScope, Waiting};
 use crate::effect::{Effect, Level};
 use crate::ids::{Client, ConnId};
+use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
 use crate::pending::Request;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Pipeline, Write};
@@ -128,7 +129,8 @@ impl Hold {
         cx.measures.hold_us.add(held_ms * 1000);
         cx.measures.counts.held_released += count as u64;
         cx.measures.counts.held_closed += closed as u64;
-        let mut line = format!("clients: released count={count} closed={closed} held_ms={held_ms}");
+        let mut line =
+            format!("{CLIENTS_RELEASED} count={count} closed={closed} held_ms={held_ms}");
         if let Some(reason) = self.reason {
             line += &format!(" reason={reason:?}");
         }
@@ -173,7 +175,7 @@ impl Clients {
                 cx.push(Effect::Serve { on: false });
                 let conns = self.close_all_but_settled(cx);
                 if !conns.is_empty() {
-                    cx.log(Level::Info, format!("clients: held count={}", conns.len()));
+                    cx.log(Level::Info, format!("{CLIENTS_HELD} count={}", conns.len()));
                 }
                 self.begin_hold(cx, contact, conns, unanswered);
             }

@@ -10,6 +10,7 @@ use crate::config::{Config, LocalSessions};
 use crate::conn::{Phase, SessionScope};
 use crate::effect::Level;
 use crate::ids::{ConnId, PeerId};
+use crate::log_events::SESSION_EXPIRED;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::request::ephemeral::creates_ephemeral;
@@ -92,7 +93,7 @@ impl Clients {
             self.stats.sessions_expired += 1;
             let ended = self.locals.table.remove(session).expect("it has expired just now");
             let line = format!("session={session:#x} timeout_ms={} local=true", ended.timeout_ms);
-            cx.log(Level::Info, format!("session: expired {line}"));
+            cx.log(Level::Info, format!("{SESSION_EXPIRED} {line}"));
             if let Some(id) = ended.owner {
                 self.close(cx, id);
             }

@@ -33,6 +33,7 @@ use crate::config::Config;
 use crate::conn::{Conn, Phase};
 use crate::effect::{Effect, Level};
 use crate::ids::{Client, ConnId};
+use crate::log_events::READ_ONLY;
 use crate::request::listing::Listing;
 use crate::request::read::ChildrenCache;
 use crate::session::LocalSessions;
@@ -199,7 +200,7 @@ impl Clients {
             if pipeline.is_consistent() {
                 self.close_held(cx, "read-only mode begins");
                 self.service = Service::ReadOnly;
-                cx.log(Level::Warn, format!("ensemble: read-only zxid={}", pipeline.applied()));
+                cx.log(Level::Warn, format!("{READ_ONLY}={}", pipeline.applied()));
             } else {
                 self.service = OFF;
                 let reason = "the database was received in part";

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use zk_wire::Code;
 
 use crate::effect::Level;
+use crate::log_events::WRITE_REFUSED;
 use crate::members::{Known, Sid};
 use crate::replica::cx::Cx;
 
@@ -63,7 +64,7 @@ impl Kinds {
         if cx.now.mono_ms >= self.next_warning_ms {
             self.next_warning_ms = cx.now.mono_ms + WARNING_PAUSE_MS;
             let line = format!(
-                "ensemble: write_refused bytes={} reason=\"server {sid} {what}, and Apache's \
+                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {what}, and Apache's \
                  servers take {REQUEST_BYTES_MAX} at most; larger writes are possible when all \
                  members are zk-agent\"",
                 HEADER_BYTES + body_bytes

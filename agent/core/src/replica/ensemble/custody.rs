@@ -4,6 +4,7 @@ use zk_wire::Zxid;
 
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
+use crate::log_events::{HISTORY_DIVERGED, REPAIR_BEGUN};
 use crate::members::Sid;
 use crate::provenance::{Claim, Lineage, Provenance, REPAIR_PAUSE_MS, Repair};
 use crate::replica::cx::Cx;
@@ -176,7 +177,7 @@ impl Custody {
 
     fn set_diverged(&mut self, cx: &mut Cx, why: String) {
         if self.diverged.as_ref() != Some(&why) {
-            cx.log(Level::Error, format!("history: diverged reason=\"{why}\""));
+            cx.log(Level::Error, format!("{HISTORY_DIVERGED} reason=\"{why}\""));
         }
         self.diverged = Some(why);
     }
@@ -227,7 +228,10 @@ impl Custody {
     }
 
     pub fn repair_tree(&mut self, cx: &mut Cx) {
-        cx.log(Level::Error, "repair: begun cause=\"a quorum has another tree than this server\"");
+        cx.log(
+            Level::Error,
+            format!("{REPAIR_BEGUN} cause=\"a quorum has another tree than this server\""),
+        );
         self.provenance.begin_repair(Repair::Fetching, cx.now.wall_ms);
         self.save(cx, false);
     }

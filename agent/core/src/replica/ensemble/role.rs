@@ -15,6 +15,7 @@ use crate::config::EmptyDisk;
 use crate::effect::{Effect, Level};
 use crate::event::Event;
 use crate::ids::{PeerId, Port};
+use crate::log_events::{ELECTED, HANDING_OVER, LOOKING};
 use crate::members::{Members, Sid};
 use crate::order::Order;
 use crate::replica::clients::Contact;
@@ -74,7 +75,7 @@ impl Role {
             Event::Stopping => {
                 host.peers.stopping = true;
                 if matches!(self, Role::Leading(_)) {
-                    host.cx.log(Level::Info, "ensemble: handing over");
+                    host.cx.log(Level::Info, HANDING_OVER);
                 }
                 Ok(())
             }
@@ -172,7 +173,7 @@ impl Role {
             if is_routine {
                 host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
             }
-            host.cx.log(level, format!("ensemble: looking for a leader reason={why:?}"));
+            host.cx.log(level, format!("{LOOKING} reason={why:?}"));
             let contact = self.contact(host.peers, host.now_ms());
             let unanswered = match std::mem::replace(self, Role::Flushing) {
                 Role::Leading(leader) => {
@@ -222,7 +223,7 @@ impl Role {
         if leader == host.peers.me && host.peers.custody.abstains() {
             return leave("it cannot lead while it repairs itself");
         }
-        host.cx.log(Level::Info, format!("ensemble: elected leader={leader}"));
+        host.cx.log(Level::Info, format!("{ELECTED} leader={leader}"));
         host.clients.on_election_ended(&mut host.cx, host.pipeline);
         host.peers.voting.links.forget_votes();
         let result;

@@ -7,6 +7,7 @@ use crate::config::EnsembleConfig;
 use crate::effect::{Effect, Level};
 use crate::hash::hash;
 use crate::ids::Port;
+use crate::log_events::WAITING_FOR_VOTERS;
 use crate::members::{Known, Members, Sid};
 use crate::provenance::ServerProcess;
 use crate::replica::cx::Cx;
@@ -107,7 +108,7 @@ impl Voting {
     fn log_missing(&mut self, cx: &mut Cx, known: &Known) {
         let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
         let line = format!(
-            "ensemble: waiting missing={missing:?} reason=\"this disk is empty: it may be a replaced \
+            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this disk is empty: it may be a replaced \
              one, so this server votes only when every voter has answered; start them, take \
              removed ones out of its settings, or create the file initialize in a new ensemble\""
         );

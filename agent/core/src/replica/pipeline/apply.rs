@@ -11,6 +11,7 @@ use crate::audit::Audit;
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
 use crate::load::replay;
+use crate::log_events::DIGEST_MISMATCH;
 use crate::pending::{Pending, Request};
 use crate::replica::cx::Cx;
 use crate::session::table::{ENDING_TIMEOUT_MS, Session};
@@ -154,8 +155,7 @@ impl Pipeline {
     fn on_mismatch(&mut self, cx: &mut Cx, duty: Duty, zxid: Zxid) {
         cx.measures.counts.mismatches += u64::from(!duty.receives_history());
         if !duty.receives_history() && !std::mem::replace(&mut self.mismatch_logged, true) {
-            let line =
-                format!("ensemble: digest_mismatch zxid={zxid}: this tree is not the leader's");
+            let line = format!("{DIGEST_MISMATCH} zxid={zxid}: this tree is not the leader's");
             cx.log(Level::Error, line);
         }
     }

@@ -13,6 +13,7 @@ use super::Pipeline;
 use super::sequencer::Sequencer;
 use super::write::{Prepared, Write};
 use crate::effect::Level;
+use crate::log_events::SESSION_EXPIRED;
 use crate::replica::cx::Cx;
 use crate::session::table::ENDING_TIMEOUT_MS;
 use crate::txn::TxnHeader;
@@ -47,7 +48,7 @@ impl Pipeline {
             let timeout_ms = self.sessions.find(*session).map_or(0, |it| it.timeout_ms);
             cx.log(
                 Level::Info,
-                format!("session: expired session={session:#x} timeout_ms={timeout_ms}"),
+                format!("{SESSION_EXPIRED} session={session:#x} timeout_ms={timeout_ms}"),
             );
             self.close_session(cx, sequencer, *session);
         }

@@ -20,6 +20,7 @@ use zk_wire::{Op, Zxid};
 use super::cx::Cx;
 use crate::config::Config;
 use crate::effect::{Effect, Level};
+use crate::log_events::{LOG_FULL, LOG_HAS_SPACE};
 use crate::members::Members;
 use crate::pending::{PendingQueue, Request};
 use crate::request::Outstanding;
@@ -195,11 +196,13 @@ impl Pipeline {
 
     pub fn on_disk_space(&mut self, cx: &mut Cx, available: bool) {
         match (std::mem::replace(&mut self.disk_has_room, available), available) {
-            (false, true) => cx.log(Level::Info, "the log has room again: writes are accepted"),
+            (false, true) => cx.log(Level::Info, format!("{LOG_HAS_SPACE}: writes are accepted")),
             (true, false) => cx.log(
                 Level::Error,
-                "the log has no room: its disk is full, and writes and new sessions are refused \
-                 until space is freed",
+                format!(
+                    "{LOG_FULL}: its disk is full, and writes and new sessions are refused \
+                 until space is freed"
+                ),
             ),
             _ => {}
         }

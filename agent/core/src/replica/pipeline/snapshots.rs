@@ -8,6 +8,7 @@ use crate::config::Config;
 use crate::effect::{Effect, Level};
 use crate::hash::Rng;
 use crate::ids::PeerId;
+use crate::log_events::SNAPSHOT_TAKEN;
 use crate::replica::cx::Cx;
 use crate::time::Now;
 
@@ -191,7 +192,7 @@ impl Pipeline {
     /// Returns whether the snapshot was a received database.
     pub fn on_snapshot_taken(&mut self, cx: &mut Cx, zxid: Zxid) -> bool {
         (self.snapshots.last, self.snapshots.retry_ms) = (zxid, RETRY_MS_MIN);
-        cx.log(Level::Info, format!("snapshot: taken zxid={zxid}"));
+        cx.log(Level::Info, format!("{SNAPSHOT_TAKEN} zxid={zxid}"));
         self.snapshots.end_on_disk()
     }
 

@@ -18,6 +18,7 @@ use crate::bugs::{self, Bug};
 use crate::config::{APACHE_REQUEST_BYTES_MAX, Config};
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
+use crate::log_events::SOFT_QUOTA;
 use crate::pending::Request;
 use crate::replica::cx::Cx;
 use crate::request::prepare::Preparer;
@@ -307,7 +308,7 @@ impl Pipeline {
         let txn = start..out.len();
         self.enqueue(zxid, request, &out[start..]);
         if soft_quota {
-            cx.log(Level::Warn, "quota: a soft limit is exceeded");
+            cx.log(Level::Warn, format!("{SOFT_QUOTA} is exceeded"));
         }
         if is_too_large {
             self.warn_of_size(cx, session, bytes_max);

@@ -11,6 +11,7 @@ use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
 use crate::effect::Level;
 use crate::ids::PeerId;
+use crate::log_events::LEADING;
 use crate::members::{Electorate, Known, Sid};
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::zab::epoch::{first_zxid, is_credible};
@@ -397,7 +398,7 @@ impl Leader {
         host.pipeline.begin_epoch(first_zxid(epoch));
         host.pipeline.on_caught_up();
         host.peers.voting.election.established(epoch);
-        host.cx.log(Level::Info, format!("ensemble: leading epoch={epoch} history={history_end}"));
+        host.cx.log(Level::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
         let stays = self.activate_inherited(host);
         for peer in self.peers_where(|f| f.stage == Stage::Synced) {
             self.let_serve(host, peer);

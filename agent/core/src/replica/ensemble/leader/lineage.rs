@@ -7,6 +7,7 @@ use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
 use crate::hash::hash;
 use crate::ids::PeerId;
+use crate::log_events::QUORUM_WAS_EMPTY;
 use crate::members::Sid;
 use crate::provenance::{Branch, Claim, Found, Lineage, Position, Verdict};
 use crate::replica::ensemble::host::{Host, PacketResult, refuse};
@@ -162,6 +163,6 @@ impl Leader {
              after {last}{time} may be missing",
             Vec::from_iter(&self.empty)
         );
-        host.peers.custody.warn(&mut host.cx, "history: quorum_was_empty", text);
+        host.peers.custody.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);
     }
 }

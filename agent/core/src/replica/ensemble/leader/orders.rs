@@ -6,6 +6,7 @@ use super::admit::is_active;
 use super::follower::{Follower, Stage};
 use super::{Leader, Leading};
 use crate::effect::Level;
+use crate::log_events::HANDING_OVER;
 use crate::members::{LENIENT, Members, Sid};
 use crate::order::{Answer, Order};
 use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
@@ -164,7 +165,7 @@ impl Leader {
         for (peer, follower) in self.learners.iter().filter(|(_, f)| f.takes_messages()) {
             host.cx.send_message(*peer, &Message::HandOver(next, is_right(follower)));
         }
-        host.cx.log(Level::Info, format!("ensemble: handing over to={next}"));
+        host.cx.log(Level::Info, format!("{HANDING_OVER} to={next}"));
         host.peers.voting.designated = Some(next);
         leave_routinely("it has handed over")
     }

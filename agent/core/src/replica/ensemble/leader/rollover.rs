@@ -18,6 +18,7 @@ use super::follower::{Follower, Stage};
 use super::lineage::lineage_with;
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
+use crate::log_events::LEADING;
 use crate::members::Sid;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::replica::pipeline::Pipeline;
@@ -181,9 +182,8 @@ impl Leader {
         host.pipeline.begin_epoch(first_zxid(epoch));
         host.peers.voting.election.established(epoch);
         let (took_ms, waited) = (host.now_ms() - begun_ms, host.pipeline.pending().len());
-        let line = format!(
-            "ensemble: leading epoch={epoch} history={last} took_ms={took_ms} waited={waited}"
-        );
+        let line =
+            format!("{LEADING} epoch={epoch} history={last} took_ms={took_ms} waited={waited}");
         host.cx.log(Level::Info, line);
         for peer in self.peers_where(Follower::serves) {
             host.cx.send_packet(peer, kind::UPTODATE, Zxid::NONE, None);

@@ -8,6 +8,7 @@ use super::proposal::Proposal;
 use super::{Learner, Phase};
 use crate::effect::{Effect, Level};
 use crate::load::Loader;
+use crate::log_events::FOLLOWING;
 use crate::members::Members;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::replica::ensemble::membership;
@@ -293,10 +294,7 @@ impl Learner {
         host.pipeline.on_caught_up();
         host.pipeline.sessions_mut().collect_touches();
         let (leader, epoch, zxid) = (self.leader, self.epoch, host.pipeline.applied());
-        host.cx.log(
-            Level::Info,
-            format!("ensemble: following leader={leader} epoch={epoch} zxid={zxid}"),
-        );
+        host.cx.log(Level::Info, format!("{FOLLOWING} leader={leader} epoch={epoch} zxid={zxid}"));
         self.serve_clients(host);
         Ok(())
     }

@@ -3,6 +3,7 @@
 use super::discovery::terms_of;
 use super::{Learner, Phase};
 use crate::effect::Level;
+use crate::log_events::FOLLOWING;
 use crate::replica::ensemble::host::{Host, PacketResult, refuse};
 use crate::zab::packet::{Packet, kind};
 
@@ -59,7 +60,7 @@ impl Learner {
                 (self.phase, self.epoch) = (Phase::Serving(None), epoch);
                 host.peers.voting.election.established(epoch);
                 self.ack_leader(host);
-                host.cx.log(Level::Info, format!("ensemble: following epoch={epoch}"));
+                host.cx.log(Level::Info, format!("{FOLLOWING} epoch={epoch}"));
             }
             step => unreachable!("epochs were saved with {step:?}"),
         }

@@ -15,6 +15,7 @@ use zk_wire::Zxid;
 use super::voting::{Voting, own_address};
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
+use crate::log_events::CONFIGURATION_IN_FORCE;
 use crate::members::{Known, Member, Members, Sid};
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
@@ -156,10 +157,7 @@ impl Membership {
             return false;
         }
         let (members, was_observer) = (self.localized(members), self.is_observer());
-        cx.log(
-            Level::Info,
-            format!("ensemble: configuration_in_force version={:x}", members.version),
-        );
+        cx.log(Level::Info, format!("{CONFIGURATION_IN_FORCE} version={:x}", members.version));
         // An older edit must not undo this change.
         if self.is_dynamic && members.reconfig_zxid() != Zxid::ZERO {
             // The server rewrites its file.
