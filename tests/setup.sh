@@ -210,7 +210,7 @@ everything() {
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     comparison
-    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.7
+    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"

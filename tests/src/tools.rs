@@ -22,7 +22,7 @@ pub enum Release {
 
 impl Release {
     /// The reference for the 3.8 line. Debian's package is 3.8.0.
-    pub const LATEST_38: Release = Release::Older("3.8.7");
+    pub const LATEST_38: Release = Release::Older("3.8.6");
 }
 
 /// Where the jars of the peers are.
