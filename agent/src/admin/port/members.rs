@@ -112,7 +112,7 @@ fn cause_of_dial(failure: &DialFailure) -> Cause {
         DialFailure::UnknownHost => NO_NAME,
         DialFailure::Timeout => SILENT,
         DialFailure::NoRoute => NO_ROUTE,
-        DialFailure::Handshake(_) => NOT_CONNECTED,
+        DialFailure::Other(_) => NOT_CONNECTED,
     }
 }
 

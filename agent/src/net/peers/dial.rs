@@ -91,9 +91,8 @@ impl Peers {
                 let level = if for_ms < ABSENCE_MS_USUAL { Level::Info } else { Level::Warn };
                 log::log!(
                     level,
-                        "{PEER_NOT_REACHED} port={port} address={host}:{number} reason=\"{why}\" \
-                     for_s={}"
-,
+                    "{PEER_NOT_REACHED} port={port} address={host}:{number} reason=\"{why}\" \
+                     for_s={}",
                     for_ms / 1000
                 );
             }

@@ -11,7 +11,7 @@ use mio::{Interest, Token};
 use zk_core::Port;
 
 use super::bind::{all_addresses, places};
-use super::unreachable::Unreachable;
+use super::unreachable::{DialFailure, Unreachable};
 use super::{LISTENERS_MAX, Lookup, Peers, TOKENS};
 use crate::log_events::BIND_FAILED;
 use crate::net::resolver::HostPort;
@@ -179,7 +179,7 @@ impl Peers {
     }
 
     fn try_later(&mut self, port: Port, place: &HostPort, why: &str, now_ms: i64) {
-        if self.moves.failures.note(place, why, now_ms).is_some() {
+        if self.moves.failures.note(place, &DialFailure::Other(why.to_owned()), now_ms).is_some() {
             let ((host, number), port) = (place, socket_activation::name_of(port));
             log::error!(
                 "{BIND_FAILED} port={port} address={host}:{number} error=\"{why}\" (it is tried \

@@ -218,7 +218,7 @@ impl Peers {
     pub(super) fn give_up(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
-            self.note_unreachable(peer, &DialFailure::Handshake(why.to_owned()));
+            self.note_unreachable(peer, &DialFailure::Other(why.to_owned()));
             return self.drop_link(peer);
         }
         let is_known = link.is_known;
@@ -262,7 +262,7 @@ impl Peers {
         }
         match link.tls_fault() {
             Some(fault) if link.dialing.names.is_empty() => self.note_refused(peer, &fault),
-            Some(fault) => self.note_unreachable(peer, &DialFailure::Handshake(fault)),
+            Some(fault) => self.note_unreachable(peer, &DialFailure::Other(fault)),
             None => self.unreachable.forget(&link.dialing.names),
         }
     }

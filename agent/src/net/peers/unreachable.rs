@@ -25,8 +25,8 @@ pub enum DialFailure {
     Refused,
     Timeout,
     NoRoute,
-    /// TLS or SASL has failed, with this message.
-    Handshake(String),
+    /// Another failure, such as one of TLS or SASL, with its message.
+    Other(String),
 }
 
 impl fmt::Display for DialFailure {
@@ -36,7 +36,7 @@ impl fmt::Display for DialFailure {
             DialFailure::Refused => "refused",
             DialFailure::Timeout => "timeout",
             DialFailure::NoRoute => "unreachable",
-            DialFailure::Handshake(message) => message.as_str(),
+            DialFailure::Other(message) => message.as_str(),
         })
     }
 }
