@@ -379,12 +379,23 @@ fn zxid(text: &str) -> Result<Zxid, &'static str> {
 
 /// Everything that settings come from: the file, `-D`, and Java's flags in the environment.
 pub fn source(config: Option<PathBuf>, given: Vec<(String, String)>) -> Source {
-    let mut overrides = keys::options(|name| std::env::var(name).unwrap_or_default());
+    let variable = |name: &str| std::env::var(name).unwrap_or_default();
+    let mut shared_options = keys::shared_options(variable);
+    shared_options.retain(|option| !given.contains(option));
+    let mut overrides = keys::options(variable);
     overrides.extend(given);
     let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
     let own_addresses = Some(own_id::own_addresses as fn() -> _);
     let state_dir = state_dir();
-    Source { file: config, overrides, state_dir, credentials, own_addresses, only_checks: None }
+    Source {
+        file: config,
+        overrides,
+        shared_options,
+        state_dir,
+        credentials,
+        own_addresses,
+        only_checks: None,
+    }
 }
 
 /// The data directory of a server without a settings file.

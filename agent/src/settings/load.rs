@@ -4,6 +4,7 @@ use std::path::Path;
 
 use zk_config::ServerConfig;
 use zk_config::membership::DynamicSearch;
+use zk_config::shared_options::skip_unusable;
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
 use zk_wire::tool_output::FAILS_ON_HOST;
@@ -24,7 +25,9 @@ const READ_ONLY_AFTER_MS: i64 = 2000;
 
 /// Reads and checks everything.
 pub fn load(source: &Source) -> Result<Settings, Refusal> {
-    assemble(&read(source)?)
+    let (mut settings, skipped) = skip_unusable(source, &|source| assemble(&read(source)?))?;
+    settings.warnings.extend(skipped);
+    Ok(settings)
 }
 
 /// Checks `bytes` as if they were the content of `file`, which is not read.

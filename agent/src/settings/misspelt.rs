@@ -22,13 +22,6 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     {
         return Some(("has no effect by this name".to_owned(), format!("write {rest}")));
     }
-    // Files that were joined have a byte order mark in the middle, and options get pasted.
-    let bare = name.trim_start_matches(|c: char| !c.is_ascii());
-    let bare = bare.strip_prefix("-D").map_or(bare, |it| it.trim_start_matches("zookeeper."));
-    if bare != name && keys::find(bare).is_some_and(|key| key.decides.is_some()) {
-        let remedy = format!("begin the line with {bare}, without -D or a byte order mark");
-        return Some(("has no effect by this name".to_owned(), remedy));
-    }
     if let Some(word) = nearly_of_the_list(name) {
         let example = match word {
             "server" => "server.1=zk1:2888:3888",
@@ -81,8 +74,6 @@ mod tests {
             ("groups.1", "1:2"),
             ("zookeeper.server.1", "a:1:2"),
             ("zookeeper.dataDir", "/d"),
-            ("\u{ef}\u{bb}\u{bf}enforce.auth.enabled", "true"),
-            ("-Dzookeeper.sessionRequireClientSASLAuth", "true"),
             ("ZOO_SERVERS", "zk1 zk2 zk3"),
             ("members", "zk1:2888:3888, zk2:2888:3888"),
             ("members", "1=zk1:2888:3888;2181"),

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use zk_config::membership::DynamicSearch;
+use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
 
 use crate::settings::ensemble::{Locations, ensemble};
@@ -23,6 +24,10 @@ pub struct Offline {
 
 /// Reads them. `asks`: the port is wanted, for which names may be looked up.
 pub fn load(source: &Source, asks: bool) -> Result<Offline, Refusal> {
+    skip_unusable(source, &|source| assemble(source, asks)).map(|(offline, _)| offline)
+}
+
+fn assemble(source: &Source, asks: bool) -> Result<Offline, Refusal> {
     let config = read(source)?;
     let values = config.values();
     let (data_dir, log_dir) = config.directories()?;

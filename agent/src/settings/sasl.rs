@@ -343,9 +343,13 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
     const VARIABLE: &str = "KRB5_CONFIG";
     let Some(path) = text(values, KRB5_CONF) else { return Ok(()) };
     if let Err(error) = File::open(&path) {
-        let remedy = "give a readable file, or leave it out for /etc/krb5.conf".to_owned();
-        let refusal = values.refuse(KRB5_CONF, &error.to_string(), remedy);
-        return Err((scope(Path::new(&path), &error), refusal));
+        if may_pass(&error) {
+            let refusal =
+                values.refuse(KRB5_CONF, &error.to_string(), "give a readable file".into());
+            return Err((Scope::Host, Refusal { may_pass: true, ..refusal }));
+        }
+        values.warn(KRB5_CONF, format!("{error}; ${VARIABLE} or /etc/krb5.conf is used instead"));
+        return Ok(());
     }
     if std::env::var_os(VARIABLE).is_some_and(|it| it == *path) || set_variable(VARIABLE, &path) {
         return Ok(());

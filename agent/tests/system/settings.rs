@@ -307,3 +307,65 @@ fn what_is_printed_can_be_read() {
     let again = ConfigDir::new().load(&settings.to_string()).unwrap();
     assert_eq!(again.to_string(), settings.to_string());
 }
+
+#[test]
+fn an_ignored_line_is_refused_only_if_it_is_essential() {
+    for line in [
+        "-Dzookeeper.4lw.commands.whitelist=*",
+        "-Dzookeeper.sessionRequireClientSASLAuth=false",
+        "-Dzookeeper.dataLogDir=/log",
+        "-Dzookeeper.clientPortAddress=127.0.0.1\nclientPortAddress=127.0.0.1",
+        "metricsProvider.httpport=7000",
+    ] {
+        let warnings = warnings(&of(line).unwrap()).concat();
+        assert!(warnings.contains("has no effect by this name"), "{line}: {warnings}");
+    }
+    for line in [
+        "-Dzookeeper.sessionRequireClientSASLAuth=true",
+        "\u{feff}enforce.auth.enabled=true",
+        "\u{feff}server.2=b:1:2",
+    ] {
+        assert!(of(line).unwrap_err().contains("has no effect by this name"), "{line}");
+    }
+}
+
+#[test]
+fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
+    use zk_agent::settings::{keys, offline};
+
+    let state = tempfile::tempdir().unwrap();
+    std::fs::create_dir(state.path().join("zk-agent")).unwrap();
+    std::fs::write(state.path().join("zk-agent/log-1"), "").unwrap();
+    let source = |variable: &str, option: &str| {
+        let environment =
+            |name: &str| if name == variable { option.to_owned() } else { String::new() };
+        Source {
+            overrides: keys::options(environment),
+            shared_options: keys::shared_options(environment),
+            state_dir: Some(state.path().to_owned()),
+            ..Source::default()
+        }
+    };
+    for option in [
+        "-Djute.maxbuffer=4M",
+        "-Dzookeeper.server.principal=zk/host -Dzookeeper.servers=a:2181",
+        "-Dzookeeper.group=app",
+        "-Djava.security.auth.login.config=/missing/client.jaas",
+        "-Dzookeeper.dataDir=/other",
+        "-Dzookeeper.dataLogDir=/other",
+    ] {
+        let shared = source("JAVA_TOOL_OPTIONS", option);
+        let settings = load(&shared).unwrap();
+        assert_eq!(settings.warnings.len(), 1, "{option}: {:?}", settings.warnings);
+        assert_eq!(settings.log_dir, state.path());
+        assert_eq!(offline::load(&shared, true).unwrap().log_dir, state.path());
+        assert!(!load(&source("JVMFLAGS", option)).is_ok_and(|it| it.log_dir == state.path()));
+    }
+    for option in [
+        "-Dzookeeper.enforce.auth.enabled=ture",
+        "-Dzookeeper.enforce.auth.enabeld=true",
+        "-Dzookeeper.sessionRequireClientSASLAuth=true -Djava.security.auth.login.config=/missing",
+    ] {
+        assert!(load(&source("JAVA_TOOL_OPTIONS", option)).is_err(), "{option}");
+    }
+}

@@ -11,6 +11,8 @@ pub mod values;
 pub mod source;
 pub mod files;
 pub mod paths;
+pub mod stored_data;
+pub mod shared_options;
 pub mod servers;
 pub mod own_id;
 pub mod membership;

@@ -12,7 +12,7 @@ use crate::membership::{self, DynamicSearch};
 use crate::servers::ServerList;
 use crate::source::Source;
 use crate::values::{Origin, Refusal, Values};
-use crate::{files, names, paths};
+use crate::{files, keys, names, paths, shared_options};
 
 /// How an error refers to the configuration file.
 const FILE_LABEL: &str = "config file";
@@ -58,8 +58,7 @@ impl ServerConfig {
             values.set(&key, &value, Origin::File(file, line));
         }
         for (name, value) in source.overrides.iter().rev() {
-            let name = name.strip_prefix("zookeeper.").unwrap_or(name);
-            values.set_default(name, value.trim(), Origin::CommandLine);
+            values.set_default(keys::key_in(name), value.trim(), Origin::CommandLine);
         }
         ServerConfig { source, values }
     }
@@ -77,10 +76,25 @@ impl ServerConfig {
     /// # Errors
     /// See [`paths::directory`].
     pub fn data_dir(&self) -> Result<Option<PathBuf>, Refusal> {
-        match paths::directory(&self.values, names::DATA_DIR)? {
-            None if self.source.file.is_none() => Ok(self.source.state_dir.clone()),
-            configured => Ok(configured),
-        }
+        let default = if self.source.file.is_none() { self.source.state_dir.clone() } else { None };
+        self.directory(names::DATA_DIR, default)
+    }
+
+    fn directory(&self, key: &str, default: Option<PathBuf>) -> Result<Option<PathBuf>, Refusal> {
+        Ok(match (paths::directory(&self.values, key)?, default) {
+            (Some(named), Some(default))
+                if shared_options::hides_data(
+                    &self.values,
+                    &self.source,
+                    key,
+                    &named,
+                    &default,
+                ) =>
+            {
+                Some(default)
+            }
+            (named, default) => named.or(default),
+        })
     }
 
     /// Returns the data directory and the directory of the transaction log.
@@ -93,7 +107,9 @@ impl ServerConfig {
             let remedy = "name the directory for snapshots and logs".into();
             return Err(values.refuse(names::DATA_DIR, "not given", remedy));
         };
-        let log = paths::directory(values, names::DATA_LOG_DIR)?.unwrap_or_else(|| data.clone());
+        let log = self
+            .directory(names::DATA_LOG_DIR, Some(data.clone()))?
+            .unwrap_or_else(|| data.clone());
         values.settle(names::DATA_DIR, data.display());
         values.settle(names::DATA_LOG_DIR, log.display());
         Ok((data, log))

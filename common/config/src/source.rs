@@ -12,6 +12,8 @@ pub struct Source {
     /// `-Dname=value`, as `(name, value)`. As in Apache's server, the last of a name counts, and the file
     /// wins over these.
     pub overrides: Vec<(String, String)>,
+    /// The `overrides` that may be meant for other programs, as in `JAVA_TOOL_OPTIONS`.
+    pub shared_options: Vec<(String, String)>,
     /// Where data goes without a file and without `dataDir`.
     pub state_dir: Option<PathBuf>,
     /// The service manager's directory of credentials, if any.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use zk_wire::properties::is_secret;
 use zk_wire::wording::printable;
 
-use crate::keys::{self, Key, Part, Support, ValueType};
+use crate::keys::{self, Decides, Key, Part, Support, ValueType};
 
 /// Given an unknown key and its value, returns why the key must be refused, and the remedy.
 pub type UnknownKeyCheck = fn(&str, &str) -> Option<(String, String)>;
@@ -49,6 +49,13 @@ pub struct Refusal {
     /// The error may go away without a change of the settings, such as a name that does not resolve
     /// yet.
     pub may_pass: bool,
+}
+
+impl Refusal {
+    /// Returns the key that was refused.
+    pub fn key(&self) -> &str {
+        self.given.split_once('=').map_or(&self.given, |(key, _)| key)
+    }
 }
 
 impl fmt::Display for Refusal {
@@ -319,13 +326,18 @@ impl Values {
     pub fn check_names(&self, decisive: UnknownKeyCheck) -> Result<(), Refusal> {
         self.check_repeated()?;
         for (name, given) in &self.given {
-            match keys::find(name) {
-                // Every key of a provider of metrics has a row, also a misspelt one of ours.
-                Some(key) if key.name != name && is_in_another_case(name) => {
-                    self.check_unknown(name, &given.value, decisive)?;
+            match (keys::find(name), in_correct_case(name)) {
+                // A misspelled key of a metrics provider matches the row `metricsProvider.*`.
+                (Some(key), Some(meant)) if key.name != name => {
+                    self.check_ignored(
+                        name,
+                        &given.value,
+                        meant,
+                        format!("did you mean {meant}?"),
+                    )?;
                 }
-                Some(key) => self.check_known(name, &given.value, key)?,
-                None => self.check_unknown(name, &given.value, decisive)?,
+                (Some(key), _) => self.check_known(name, &given.value, key)?,
+                (None, _) => self.check_unknown(name, &given.value, decisive)?,
             }
         }
         Ok(())
@@ -387,12 +399,39 @@ impl Values {
         Ok(())
     }
 
+    /// Reports a line that fails to set the key `meant`. It is an error only if the server would
+    /// otherwise run without a member or a protection.
+    fn check_ignored(
+        &self,
+        name: &str,
+        value: &str,
+        meant: &str,
+        remedy: String,
+    ) -> Result<(), Refusal> {
+        const REASON: &str = "has no effect by this name";
+        // No server has applied such a line, so no data is stored in the directory that it names.
+        let is_directory = keys::find(meant).is_some_and(|key| key.decides == Some(Decides::Data));
+        let is_decided = self
+            .given
+            .get(meant)
+            .is_some_and(|given| given.value == value || !keys::is_server_list_key(meant));
+        if keys::is_essential(meant, value) && !is_directory && !is_decided {
+            return Err(self.refuse(name, REASON, remedy));
+        }
+        self.warn(name, format!("{REASON}; {remedy}"));
+        Ok(())
+    }
+
     fn check_unknown(
         &self,
         name: &str,
         value: &str,
         decisive: UnknownKeyCheck,
     ) -> Result<(), Refusal> {
+        if let Some(meant) = without_stray_prefix(name) {
+            let remedy = format!("begin the line with {meant}, without -D or a byte order mark");
+            return self.check_ignored(name, value, meant, remedy);
+        }
         if let Some((reason, remedy)) = decisive(name, value) {
             return Err(self.refuse(name, &reason, remedy));
         }
@@ -419,8 +458,17 @@ impl Values {
     }
 }
 
-fn is_in_another_case(name: &str) -> bool {
-    keys::all().any(|key| key.name != name && key.name.eq_ignore_ascii_case(name))
+/// Returns the known key that follows `-D` or a byte order mark in `name`.
+///
+/// Such lines appear when Java options are pasted into a file, or when files are concatenated.
+fn without_stray_prefix(name: &str) -> Option<&str> {
+    let bare = name.trim_start_matches(|c: char| !c.is_ascii());
+    let bare = bare.strip_prefix("-D").map_or(bare, keys::key_in);
+    (bare != name && keys::find(bare).is_some()).then_some(bare)
+}
+
+fn in_correct_case(name: &str) -> Option<&'static str> {
+    keys::all().map(|key| key.name).find(|key| *key != name && key.eq_ignore_ascii_case(name))
 }
 
 /// Reads decimal digits, or hexadecimal ones after `0x` or `#` as in Java's properties.

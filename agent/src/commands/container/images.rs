@@ -6,17 +6,20 @@
 use std::path::Path;
 
 use super::secure::{self, is_on, value};
-use super::variables::{is_service_link, must_refuse};
-use super::{Setting, Variables, refused};
-use crate::settings::keys::{self, Decides};
+use super::variables::is_service_link;
+use super::{Setting, Variables, list, refused, servers};
+use crate::settings::keys::{self, Decides, key_in};
+use crate::settings::misspelt::names_a_server;
 
 const CONFLUENT: &str = "ZOOKEEPER_";
 const BITNAMI: &str = "ZOO_CFG_";
+/// Without this key, the membership that reconfigs have made is discarded.
+const RECONFIG: &str = "reconfigEnabled";
 /// Java's options in Confluent's image.
 const OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
-/// Variables with the value of a key: the official image's, then Bitnami's.
-const NAMED: [(&str, &str); 20] = [
+/// The official image's variables for individual keys. They take precedence over those of other images.
+const OFFICIAL: [(&str, &str); 10] = [
     ("ZOO_TICK_TIME", "tickTime"),
     ("ZOO_INIT_LIMIT", "initLimit"),
     ("ZOO_SYNC_LIMIT", "syncLimit"),
@@ -27,6 +30,10 @@ const NAMED: [(&str, &str); 20] = [
     ("ZOO_ADMINSERVER_ENABLED", "admin.enableServer"),
     ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
     ("ZOO_PORT", "clientPort"),
+];
+
+/// Bitnami's variables for individual keys.
+const NAMED: [(&str, &str); 10] = [
     ("ZOO_PORT_NUMBER", "clientPort"),
     ("ZOO_ADMIN_SERVER_PORT_NUMBER", "admin.serverPort"),
     ("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "metricsProvider.httpPort"),
@@ -76,17 +83,18 @@ const DEFAULTS: [(&str, &str, &str); 5] = [
     ("standaloneEnabled", "true", "true"),
 ];
 
-/// Where other images keep their data.
-pub const DATA_DIRS: [&str; 2] = ["/var/lib/zookeeper/data", "/bitnami/zookeeper/data"];
-
 /// What the variables ask for.
 #[derive(Debug, Default)]
 pub struct Asked {
-    /// All variables, those of [`RENAMED`] under their first names.
+    /// All variables, with the members and the server ID under their `ZOO_` names.
     pub variables: Variables,
     pub settings: Vec<Setting>,
     /// The options in Confluent's variables, where no other variable of that image is given.
     pub unused: Vec<Setting>,
+    /// Variables with one of our prefixes that set nothing, with their values.
+    pub unknown: Vec<(String, String)>,
+    /// Settings that the server has rejected, which are left out.
+    rejected: Vec<Setting>,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
     /// A variable of Confluent's image counts.
@@ -94,24 +102,39 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// Reads all but the variables of `secure`.
+    /// Reads all but the variables of `secure` and `directories`, and skips the `rejected` settings.
     ///
     /// # Errors
     /// For a variable that must not be ignored and is not understood, or that contradicts another.
-    pub fn by(given: &Variables) -> Result<Asked, String> {
+    pub fn by(given: &Variables, rejected: &[Setting]) -> Result<Asked, String> {
         let mut variables = given.clone();
         variables.retain(|name, value| !value.trim().is_empty() && !is_service_link(name, value));
-        let mut asked = Asked { variables: variables.clone(), ..Asked::default() };
-        for (name, key) in NAMED {
-            value(&variables, name)?.map_or(Ok(()), |value| asked.set(key, &value, name))?;
-        }
-        for (name, key, [yes, no]) in SWITCHES {
-            if value(&variables, name)?.is_some() {
-                asked.set(key, if is_on(&variables, name)? { yes } else { no }, name)?;
+        let mut asked =
+            Asked { variables: variables.clone(), rejected: rejected.to_vec(), ..Asked::default() };
+        for (name, key) in OFFICIAL.into_iter().chain(NAMED) {
+            if let Some(value) = asked.optional_value(name) {
+                asked.set(
+                    key,
+                    if name == "ZOO_LOG_LEVEL" { log_level(&value) } else { &value },
+                    name,
+                )?;
             }
         }
-        for (name, other) in RENAMED {
-            asked.rename(name, other)?;
+        for (name, key, [yes, no]) in SWITCHES {
+            match is_on(&variables, name) {
+                Ok(_) if value(&variables, name)?.is_none() => {}
+                Ok(is_on) => asked.set(key, if is_on { yes } else { no }, name)?,
+                Err(refusal) if key == RECONFIG => return Err(refusal),
+                Err(refusal) => asked.remarks.push(format!("ignoring {refusal}")),
+            }
+        }
+        asked.take_members()?;
+        asked.take_id()?;
+        for (official, confluent) in RENAMED {
+            if let Ok(Some(theirs)) = value(&asked.variables, confluent) {
+                asked.is_confluent |=
+                    value(&asked.variables, official)?.is_none_or(|own| own == theirs);
+            }
         }
         for (name, value) in variables.iter().filter(|(name, _)| is_ours(name) && !is_named(name)) {
             asked.take(name, value.trim())?;
@@ -144,35 +167,110 @@ impl Asked {
         DEFAULTS.into_iter().map(move |it| (it.0, if is_confluent { it.2 } else { it.1 }))
     }
 
-    /// Adds a setting.
-    ///
-    /// # Errors
-    /// If another variable gives the key another value.
-    pub fn set(&mut self, key: &str, value: &str, variable: &str) -> Result<(), String> {
+    /// Warns that a variable is ignored.
+    pub fn remark(&mut self, variable: &str, reason: &str) {
+        self.remarks.push(format!("${variable} has no effect: {reason}"));
+    }
+
+    /// Adds a setting of `secure`, which takes precedence over the generic variables.
+    pub fn overrule(&mut self, setting: &Setting) {
+        if let Some(index) = self.settings.iter().position(|it| it.key == setting.key) {
+            let other = self.settings.remove(index);
+            if other.value != setting.value {
+                let Setting { key, variable, .. } = setting;
+                self.remarks
+                    .push(format!("${variable} overrides the {key} of ${}", other.variable));
+            }
+        }
+        self.settings.push(setting.clone());
+    }
+
+    /// Returns the setting of `key` by `variable`, if the server may start without it.
+    pub fn dispensable(&self, variable: &str, key: &str) -> Option<Setting> {
+        let is_strict = OFFICIAL.iter().any(|it| it.0 == variable) || secure::knows(variable);
+        let setting = self.settings.iter().find(|it| it.key == key && it.variable == variable)?;
+        (!is_strict && !is_indispensable(key, &setting.value) && !self.rejected.contains(setting))
+            .then(|| setting.clone())
+    }
+
+    /// Adds a setting. If an earlier variable has set the key, the earlier value applies.
+    fn set(&mut self, key: &str, value: &str, variable: &str) -> Result<(), String> {
+        let setting = Setting::new(key, value, variable);
+        if self.rejected.contains(&setting) {
+            return Ok(());
+        }
         match self.settings.iter().find(|it| it.key == key) {
-            None => self.settings.push(Setting::new(key, value, variable)),
+            None => self.settings.push(setting),
             Some(other) if other.value == value => {}
             Some(other) => {
                 let reason = format!("${} gives {key} another value", other.variable);
-                return Err(refused(variable, "", &reason, "leave one of them out"));
+                if is_indispensable(key, value) {
+                    return Err(refused(variable, "", &reason, "leave one of them out"));
+                }
+                self.remark(variable, &reason);
+                return Ok(());
             }
         }
+        self.is_confluent |=
+            variable.starts_with(CONFLUENT) && LISTS.iter().all(|it| it.0 != variable);
         Ok(())
     }
 
-    fn rename(&mut self, name: &str, other: &str) -> Result<(), String> {
-        let (own, theirs) = (value(&self.variables, name)?, value(&self.variables, other)?);
-        self.is_confluent |= theirs.is_some();
-        if let Some((own, theirs)) = own.as_ref().zip(theirs.as_ref()).filter(|(a, b)| a != b) {
-            return Err(refused(
-                other,
-                theirs,
-                &format!("${name} is {own}"),
-                "leave one of them out",
-            ));
-        }
-        self.variables.extend(own.or(theirs).map(|value| (name.to_owned(), value)));
+    /// Returns the value of a variable, and only warns if its `_FILE` form cannot be read.
+    fn optional_value(&mut self, name: &str) -> Option<String> {
+        value(&self.variables, name).unwrap_or_else(|refusal| {
+            self.remarks.push(format!("ignoring {refusal}"));
+            self.variables.remove(&format!("{name}_FILE"));
+            self.variables.get(name).map(|it| it.trim().to_owned())
+        })
+    }
+
+    /// Applications also use `ZOOKEEPER_SERVERS`, for their connection string.
+    fn take_members(&mut self) -> Result<(), String> {
+        const ALIAS: &str = "ZOOKEEPER_SERVERS";
+        let is_member_list = |text: &str| {
+            list::file(text).is_some()
+                || servers::lines(text).is_ok()
+                || text.split([' ', ',', ';']).any(names_a_server)
+        };
+        let members = match value(&self.variables, "ZOO_SERVERS")? {
+            Some(own) => {
+                if self.optional_value(ALIAS).is_some_and(|other| other != own) {
+                    self.remark(ALIAS, "$ZOO_SERVERS names the members");
+                }
+                Some(own)
+            }
+            None => match value(&self.variables, ALIAS)? {
+                Some(other) if !is_member_list(&other) => {
+                    self.discard(ALIAS, "it does not list members as host:2888:3888");
+                    self.unknown.push((ALIAS.to_owned(), other));
+                    None
+                }
+                other => other,
+            },
+        };
+        self.variables.extend(members.map(|list| ("ZOO_SERVERS".to_owned(), list)));
         Ok(())
+    }
+
+    fn take_id(&mut self) -> Result<(), String> {
+        const ALIAS: &str = "ZOOKEEPER_SERVER_ID";
+        let mut id = value(&self.variables, "ZOO_SERVER_ID")?;
+        if let Some(other) = value(&self.variables, ALIAS)? {
+            let own = id.as_ref().or(self.variables.get("ZOO_MY_ID"));
+            if own.is_some_and(|own| own.trim().parse::<i64>() != other.parse()) {
+                self.discard(ALIAS, "$ZOO_MY_ID or $ZOO_SERVER_ID gives another ID");
+            } else {
+                id = Some(other);
+            }
+        }
+        self.variables.extend(id.map(|id| ("ZOO_SERVER_ID".to_owned(), id)));
+        Ok(())
+    }
+
+    fn discard(&mut self, variable: &str, reason: &str) {
+        self.variables.retain(|name, _| name.strip_suffix("_FILE").unwrap_or(name) != variable);
+        self.remark(variable, reason);
     }
 
     /// Takes a variable that has no name of its own.
@@ -188,31 +286,40 @@ impl Asked {
             |key: &str| keys::find(key).is_some_and(|it| it.decides == Some(Decides::Data));
         let key = rest.and_then(key_of).filter(|key| !key.starts_with("server.") && !is_data(key));
         if let Some(key) = key {
-            self.is_confluent |= name.starts_with(CONFLUENT);
             return self.set(&key, value, name);
         }
-        self.remarks.push(format!("${name} has no effect: there is no such variable"));
-        must_refuse(name, value)
-            .map_or(Ok(()), |(why, remedy)| Err(refused(name, "", &why, remedy)))
+        self.remark(name, "there is no such variable");
+        self.unknown.push((name.to_owned(), value.to_owned()));
+        Ok(())
     }
 
     /// Takes `-Dname=value`. As in Apache's server, the file wins.
     fn take_options(&mut self, variable: &str, options: &str) {
         for (name, value) in keys::defined(options).rev() {
             let key = key_in(name);
+            let setting = Setting::new(key, value, variable);
             if keys::find(key).is_none() {
                 self.remarks
                     .push(format!("${variable}: -D{name} has no effect: there is no such key"));
-            } else if self.value_of(key).is_none() {
-                self.settings.push(Setting::new(key, value, variable));
+            } else if self.value_of(key).is_none() && !self.rejected.contains(&setting) {
+                self.settings.push(setting);
             }
         }
     }
 }
 
-/// The key that a Java option sets.
-pub fn key_in(option: &str) -> &str {
-    option.strip_prefix("zookeeper.").unwrap_or(option)
+fn is_indispensable(key: &str, value: &str) -> bool {
+    key == RECONFIG || keys::is_essential(key, value)
+}
+
+/// Translates the level names of Java's logging libraries.
+fn log_level(level: &str) -> &str {
+    match &*level.to_ascii_uppercase() {
+        "FATAL" | "SEVERE" => "error",
+        "WARNING" => "warn",
+        "ALL" => "trace",
+        _ => level,
+    }
 }
 
 fn is_ours(name: &str) -> bool {
@@ -222,16 +329,20 @@ fn is_ours(name: &str) -> bool {
 /// Whether a variable has a name of its own, or names a file with the value of such a one.
 fn is_named(name: &str) -> bool {
     let plain = name.strip_suffix("_FILE").unwrap_or(name);
-    NAMED.iter().any(|it| it.0 == plain)
+    OFFICIAL.iter().chain(&NAMED).any(|it| it.0 == plain)
         || SWITCHES.iter().any(|it| it.0 == plain)
         || RENAMED.iter().any(|it| it.0 == plain || it.1 == plain)
         || OTHERS.contains(&name)
         || secure::knows(name)
 }
 
+/// Normalizes the name of a key or variable for comparison.
+pub fn letters(name: &str) -> String {
+    name.replace(['_', '.', '-'], "").to_ascii_uppercase()
+}
+
 /// The key that a variable names after its prefix.
 fn key_of(rest: &str) -> Option<String> {
-    let letters = |name: &str| name.replace(['_', '.', '-'], "").to_ascii_uppercase();
     // Confluent's image has the letters in this order.
     let wanted = letters(rest).replace("OCPS", "OCSP");
     let (of_one, of_several): (Vec<_>, Vec<_>) = keys::all().partition(|it| it.prefix().is_none());
@@ -269,7 +380,7 @@ mod tests {
 
     fn asked(given: &str) -> Result<Asked, String> {
         let pairs = given.split('|').filter_map(|pair| pair.trim().split_once('='));
-        Asked::by(&pairs.map(|(name, value)| (name.into(), value.into())).collect())
+        Asked::by(&pairs.map(|(name, value)| (name.into(), value.into())).collect(), &[])
     }
 
     fn lines(given: &str) -> Vec<String> {
@@ -289,7 +400,7 @@ mod tests {
                 assert_eq!(lines(&format!("{name}=7")), [format!("{}=7", key.name)]);
             }
         }
-        for key in NAMED.map(|it| it.1).into_iter().chain(SWITCHES.map(|it| it.1)) {
+        for key in OFFICIAL.iter().chain(&NAMED).map(|it| it.1).chain(SWITCHES.map(|it| it.1)) {
             assert_eq!(keys::find(key).map(|it| it.support), Some(Support::Honoured), "{key}");
         }
     }
@@ -311,26 +422,5 @@ mod tests {
         let wanted =
             ["$ZOOKEEPER_LOG4J_ROOT_LOGLEVEL", "$ZOOKEEPER_SASL_ENABLED", "$KAFKA_OPTS: -Da"];
         assert_eq!(named, wanted);
-    }
-
-    #[test]
-    fn what_concerns_members_or_protection_stops_the_start() {
-        for (given, named) in [
-            ("ZOOKEEPER_SSL_KEYSTORE_PASWORD=hidden", "$ZOOKEEPER_SSL_KEYSTORE_PASWORD: "),
-            ("ZOOKEEPER_KERBEROS_SERVICE_PRINCIPAL=a", "$ZOOKEEPER_KERBEROS_SERVICE_PRINCIPAL: "),
-            ("ZOOKEEPER_SASL_ENABLED=true", "$ZOOKEEPER_SASL_ENABLED: "),
-            ("ZOO_TLS_ENABLE=yes", "$ZOO_TLS_ENABLE: "),
-            ("ZOO_CFG_server_2=a:1:2", "$ZOO_CFG_server_2: "),
-            ("ZOO_CFG_dataDir=/a", "$ZOO_CFG_dataDir: "),
-            ("ZOO_RECONFIG_ENABLED=ture", "$ZOO_RECONFIG_ENABLED=ture: "),
-            ("ZOOKEEPER_TICK_TIME=1|ZOO_TICK_TIME=2", "$ZOOKEEPER_TICK_TIME: $ZOO_TICK_TIME gives"),
-            (
-                "ZOOKEEPER_SERVER_ID=1|ZOO_SERVER_ID=2",
-                "$ZOOKEEPER_SERVER_ID=1: $ZOO_SERVER_ID is 2",
-            ),
-        ] {
-            let refusal = asked(given).unwrap_err();
-            assert!(refusal.starts_with(named) && !refusal.contains("hidden"), "{refusal}");
-        }
     }
 }

@@ -5,58 +5,32 @@
 use std::fs;
 use std::path::Path;
 
-use zk_wire::properties::Document;
-
-use super::images::{Asked, key_in};
-use super::{Setting, Variables, list, refused, secure, servers};
-use crate::settings::keys::{self, Decides, Preset};
-
-/// Keys that decide about access, and whose loss admits nobody more. Files name the port in other ways too.
-const HARMLESS: [&str; 3] = ["clientPort", "4lw.commands.whitelist", "skipACL"];
-
-/// Keys by which a login is required.
-const LOGIN_KEYS: [&str; 2] = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
-
-/// The settings that the server will have: a file, and the options that the server itself reads.
-struct InForce {
-    file: Document,
-    options: Vec<(String, String)>,
-}
-
-impl InForce {
-    /// `None` for a file that the start will refuse.
-    fn of(text: &[u8], variables: &Variables) -> Option<InForce> {
-        let options = keys::options(|name| variables.get(name).cloned().unwrap_or_default());
-        Some(InForce { file: Document::parse(text).ok()?, options })
-    }
-
-    fn value(&self, key: &str) -> Option<&str> {
-        let option = self.options.iter().rfind(|it| key_in(&it.0) == key);
-        self.file.value(key).or(option.map(|it| it.1.as_str())).filter(|it| !it.is_empty())
-    }
-
-    /// Whether a setting protects something, is not the default, and is not decided otherwise.
-    fn lacks(&self, Setting { key, value, .. }: &Setting) -> bool {
-        let Some(row) = keys::find(key) else { return false };
-        let is_default = matches!(row.preset, Preset::Value(it) if it.eq_ignore_ascii_case(value));
-        row.decides == Some(Decides::Access)
-            && !HARMLESS.contains(&row.name)
-            && !is_default
-            && self.value(key).is_none()
-    }
-
-    fn has_members(&self) -> bool {
-        self.file.entries().any(|(key, _)| key == "dynamicConfigFile" || key.starts_with("server."))
-    }
-}
+use super::applied::{AppliedSettings, LOGIN_KEYS};
+use super::images::Asked;
+use super::{Setting, Variables, list, refused, secure, servers, unknown};
 
 /// Checks the settings that were written from the variables.
 ///
 /// # Errors
 /// A line for the operator.
-pub fn check_written(text: &str, asked: &Asked) -> Result<(), String> {
-    let Some(has) = InForce::of(text.as_bytes(), &asked.variables) else { return Ok(()) };
-    asked.unused.iter().find(|it| has.lacks(it)).map_or(Ok(()), |lost| {
+pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
+    let Some(has) = AppliedSettings::of(text.as_bytes(), &asked.variables) else { return Ok(()) };
+    unknown::check(asked, &has, false)?;
+    if let Some((variable, _)) = secure::requires_login(&asked.variables)?
+        && !secure::is_on(&asked.variables, secure::SASL)?
+        && !has.enables_any(&LOGIN_KEYS)
+    {
+        let remedy = format!("set ${}=yes with its users, or leave it out", secure::SASL);
+        return Err(refused(variable, "", "it is off, and no login is required", &remedy));
+    }
+    let has_admin_port =
+        has.value("admin.enableServer").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    if has_admin_port && has.value("admin.serverAddress").is_none() {
+        let hint = "the admin port listens only on 127.0.0.1; to reach it from outside the \
+                    container, add admin.serverAddress=0.0.0.0 to $ZOO_CFG_EXTRA";
+        asked.remarks.push(hint.to_owned());
+    }
+    asked.unused.iter().find(|it| has.lacks(&it.key, &it.value)).map_or(Ok(()), |lost| {
         let reason = format!("it sets {}, and has no effect without $ZOOKEEPER_*", lost.key);
         Err(refused(&lost.variable, "", &reason, "give that option in $JVMFLAGS, or leave it out"))
     })
@@ -67,31 +41,33 @@ pub fn check_written(text: &str, asked: &Asked) -> Result<(), String> {
 /// # Errors
 /// A line for the operator.
 pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String> {
-    let Some(has) = fs::read(config).ok().and_then(|text| InForce::of(&text, variables)) else {
+    let Some(has) = fs::read(config).ok().and_then(|text| AppliedSettings::of(&text, variables))
+    else {
         return Ok(());
     };
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
         Err(refused(variable, "", &reason, "set that up in the file, or leave this out"))
     };
-    let is_on = |key: &&str| has.value(key).is_some_and(|it| !it.eq_ignore_ascii_case("false"));
     for (switch, keys) in secure::SWITCHED_KEYS {
-        if secure::is_on(variables, switch)? && !keys.iter().any(is_on) {
+        if secure::is_on(variables, switch)? && !has.enables_any(keys) {
             return refusal(switch, keys[0]);
         }
     }
     if let Some((variable, may_be_off)) = secure::requires_login(variables)? {
-        let is_decided = |key: &&str| is_on(key) || may_be_off && has.value(key).is_some();
+        let is_decided =
+            |key: &&str| has.enables_any(&[key]) || may_be_off && has.value(key).is_some();
         if !LOGIN_KEYS.iter().any(is_decided) {
             return refusal(variable, LOGIN_KEYS[0]);
         }
     }
-    let asked = Asked::by(variables)?;
+    let asked = Asked::by(variables, &[])?;
+    unknown::check(&asked, &has, true)?;
     let get = |name: &str| asked.variables.get(name).map_or("", |it| it.trim());
     let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|it| it.split_once('='));
     let extra: Vec<_> = extra.map(|(key, it)| Setting::new(key, it, "ZOO_CFG_EXTRA")).collect();
     let mut all = asked.settings.iter().chain(&asked.unused).chain(&extra);
-    if let Some(lost) = all.find(|it| has.lacks(it)) {
+    if let Some(lost) = all.find(|it| has.lacks(&it.key, &it.value)) {
         return refusal(&lost.variable, &lost.key);
     }
     let list = get("ZOO_SERVERS");

@@ -12,8 +12,11 @@ mod variables;
 mod passwords;
 mod servers;
 mod secure;
-mod images;
 mod list;
+mod images;
+mod directories;
+mod applied;
+mod unknown;
 mod lost;
 mod voters;
 
@@ -30,7 +33,7 @@ use crate::disk::files::{self, create_dirs, io_error};
 use crate::settings::files::without_mark;
 use crate::settings::load::load_bytes;
 use crate::settings::values::{Origin, Refusal};
-use crate::settings::{Source, keys, offline, paths};
+use crate::settings::{Source, keys, offline};
 use images::Asked;
 pub use list::{follow_list, restarts};
 pub use passwords::{execute_again, hide_passwords};
@@ -39,10 +42,11 @@ pub use voters::await_list;
 /// The environment variables.
 pub type Variables = BTreeMap<String, String>;
 
-/// The default directories.
+/// The default directory of a mounted configuration file.
 const CONF_DIR: &str = "/conf";
-const DATA_DIR: &str = "/data";
-const LOG_DIR: &str = "/datalog";
+
+/// The variable for the server ID in Confluent's image.
+const CONFLUENT_ID: &str = "ZOOKEEPER_SERVER_ID";
 
 /// The first line of the settings.
 const HEADING: &str = "# Made at each start from the variables ZOO_*.";
@@ -60,6 +64,13 @@ pub struct Prepared {
     pub config: PathBuf,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
+}
+
+impl Prepared {
+    fn with_remark(mut self, remark: String) -> Prepared {
+        self.remarks.push(remark);
+        self
+    }
 }
 
 /// The name and the addresses of this host.
@@ -106,7 +117,7 @@ impl Host {
 }
 
 /// A key, its value, and the variable that it comes from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Setting {
     key: String,
     value: String,
@@ -180,37 +191,33 @@ fn read(path: &Path) -> Option<String> {
     String::from_utf8(without_mark(&bytes).ok()?.to_owned()).ok()
 }
 
-/// A directory that a variable names.
-fn directory(variable: &str, given: Option<&str>, default: &str) -> Result<PathBuf, String> {
-    let path = given.unwrap_or(default);
-    match paths::slip(path).filter(|_| !Path::new(path).exists()) {
-        Some((why, remedy)) => Err(refused(variable, path, why, remedy)),
-        None => Ok(PathBuf::from(path)),
-    }
-}
-
 /// Writes the settings file and `myid`. The error is a line for the operator.
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let folder = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
     let mounted = Path::new(folder.unwrap_or(CONF_DIR)).join("zoo.cfg");
     if mounted.is_file() {
         lost::check_mounted(&mounted, variables)?;
-        write_id_beside(&mounted, variables)?;
-        return Ok(Prepared {
-            remarks: images::beside_a_file(variables, &mounted),
-            config: mounted,
-        });
+        let mut remarks = images::beside_a_file(variables, &mounted);
+        // A server that needs an ID and has none reports that at startup.
+        remarks.extend(write_id_beside(&mounted, variables).err());
+        return Ok(Prepared { config: mounted, remarks });
     }
-    let mut asked = Asked::by(variables)?;
+    generate(variables, host, &[])
+}
+
+/// Generates the configuration file from the variables, without the `rejected` settings.
+fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prepared, String> {
+    let mut asked = Asked::by(given, rejected)?;
     let variables = &asked.variables.clone();
     let get = |name: &str| variables.get(name).map(|v| v.trim());
-    let data = directory("ZOO_DATA_DIR", get("ZOO_DATA_DIR"), DATA_DIR)?;
-    let log = directory("ZOO_DATA_LOG_DIR", get("ZOO_DATA_LOG_DIR"), LOG_DIR)?;
-    if get("ZOO_DATA_DIR").is_none() {
-        check_other_volumes(&data, &images::DATA_DIRS.map(Path::new))?;
+    let [data, log] = directories::choose(&mut asked)?;
+    if let Some(reason) = unusable_confluent_id(given, &asked, &data) {
+        let mut reduced = given.clone();
+        reduced.remove(CONFLUENT_ID);
+        let remark = format!("${CONFLUENT_ID} has no effect: {reason}");
+        return generate(&reduced, host, rejected).map(|it| it.with_remark(remark));
     }
-    let extra = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace();
-    let extra: Vec<&str> = extra.filter(|entry| entry.starts_with("server.")).collect();
+    let extra = extra_members(&asked);
     let list = match get("ZOO_SERVERS") {
         Some(list) => list.to_owned(),
         None if extra.is_empty() && !has_plain_port(&asked) => "localhost".to_owned(),
@@ -224,7 +231,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         None => server_lines(&list)?,
     };
     let mut secure = secure::from(variables, &conf)?;
-    secure.settings.iter().try_for_each(|it| asked.set(&it.key, &it.value, &it.variable))?;
+    secure.settings.iter().for_each(|setting| asked.overrule(setting));
     secure.hide_passwords(&mut asked.settings, &conf);
     fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
     fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;
@@ -233,7 +240,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let before = read(&config);
     let lines = lines(&asked, &servers, [&data, &log], id, before.as_deref());
     let text = lines.text();
-    lost::check_written(&text, &asked)?;
+    lost::check_written(&text, &mut asked)?;
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
     let path = data.join("myid");
@@ -249,7 +256,16 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         if fresh {
             fs::remove_file(&path).map_err(|e| failed(&path, "ZOO_DATA_DIR", &e))?;
         }
-        return Err(by_variable(refusal, &lines));
+        let refusal = by_variable(refusal, &lines);
+        if let Origin::Environment(variable) = &refusal.origin
+            && let Some(setting) = asked.dispensable(variable, refusal.key())
+        {
+            return match generate(given, host, &[rejected, &[setting]].concat()) {
+                Ok(prepared) => Ok(prepared.with_remark(format!("ignoring {refusal}"))),
+                Err(next) => Err(format!("{refusal}; without that setting: {next}")),
+            };
+        }
+        return Err(refusal.to_string());
     }
     if before.as_deref() != Some(&text) {
         write_settings(&config, &text)?;
@@ -263,19 +279,27 @@ fn has_plain_port(asked: &Asked) -> bool {
     !asked.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
 }
 
-/// A server that begins empty beside another image's volume would seem to have lost everything.
-fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
-    let has_data = |dir: &Path| ["version-2", "zk-agent"].iter().any(|it| dir.join(it).exists());
-    let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
-        return Ok(());
-    };
-    let reason = format!("not given, and {} holds data", other.display());
-    Err(refused(
-        "ZOO_DATA_DIR",
-        "",
-        &reason,
-        "name it, and the volume of the log in ZOO_DATA_LOG_DIR",
-    ))
+/// Returns the `server.N` lines in `ZOO_CFG_EXTRA`.
+fn extra_members(asked: &Asked) -> Vec<&str> {
+    let extra = asked.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
+    extra.split_whitespace().filter(|entry| entry.starts_with("server.")).collect()
+}
+
+/// Returns why Confluent's server ID must be ignored, if it must.
+///
+/// With Confluent's member list, a mismatch remains an error. It means that an older image has
+/// ignored both variables, and has run each member as a separate standalone server.
+fn unusable_confluent_id(given: &Variables, asked: &Asked, data: &Path) -> Option<String> {
+    let id = asked.variables.get(CONFLUENT_ID)?.trim().parse::<i64>();
+    let members = asked.variables.get("ZOO_SERVERS");
+    let is_ensemble =
+        members.is_some_and(|list| servers::lines(list).map_or(true, |it| it.len() > 1));
+    if is_ensemble && !given.contains_key("ZOO_SERVERS") {
+        return None;
+    }
+    let Ok(id) = id else { return Some("it is not a number".to_owned()) };
+    let stored = read(&data.join("myid"))?.trim().parse::<i64>().ok()?;
+    (id != stored).then(|| format!("the volume belongs to server {stored}"))
 }
 
 /// Gives a new data directory of a mounted file its `myid`, as the official image does.
@@ -288,7 +312,7 @@ fn write_id_beside(config: &Path, variables: &Variables) -> Result<(), String> {
         return Ok(());
     }
     let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
-    let other = get("ZOO_SERVER_ID").or(get("ZOOKEEPER_SERVER_ID"));
+    let other = get("ZOO_SERVER_ID").or(get(CONFLUENT_ID));
     let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
     let written = create_dirs(&data).and_then(|()| write_text(&path, &format!("{id}\n")));
     written.map_err(|error| failed(&path, "ZOO_MY_ID", &error))
@@ -316,13 +340,13 @@ fn write_text(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Replaces the line number in a refusal by the variable.
-fn by_variable(refusal: Refusal, lines: &Lines) -> String {
+fn by_variable(refusal: Refusal, lines: &Lines) -> Refusal {
     let origin = match &refusal.origin {
         Origin::File(_, line) => lines.variable(*line).map(Origin::Environment),
         _ => None,
     };
     let origin = origin.unwrap_or(refusal.origin.clone());
-    Refusal { origin, ..refusal }.to_string()
+    Refusal { origin, ..refusal }
 }
 
 /// This server's id, from the first of: `myid` on the volume, `ZOO_MY_ID`, the only server line,

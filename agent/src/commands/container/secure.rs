@@ -11,14 +11,14 @@ use std::path::{Path, PathBuf};
 use super::{Setting, Variables, failed, read, refused};
 use crate::disk::files::{io_error, write_with_mode};
 
-const TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
+pub const TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
 const TLS_PORT: &str = "ZOO_TLS_PORT_NUMBER";
 const TLS_AUTH: &str = "ZOO_TLS_CLIENT_AUTH";
 const KEY_STORE: &str = "ZOO_TLS_CLIENT_KEYSTORE_FILE";
 const KEY_PASSWORD: &str = "ZOO_TLS_CLIENT_KEYSTORE_PASSWORD";
 const TRUST_STORE: &str = "ZOO_TLS_CLIENT_TRUSTSTORE_FILE";
 const TRUST_PASSWORD: &str = "ZOO_TLS_CLIENT_TRUSTSTORE_PASSWORD";
-const PEER_TLS: &str = "ZOO_TLS_QUORUM_ENABLE";
+pub const PEER_TLS: &str = "ZOO_TLS_QUORUM_ENABLE";
 const PEER_AUTH: &str = "ZOO_TLS_QUORUM_CLIENT_AUTH";
 /// The variables of a key store and a trust store, each with that of its password.
 const STORES: [&str; 4] = [KEY_STORE, KEY_PASSWORD, TRUST_STORE, TRUST_PASSWORD];
@@ -28,11 +28,11 @@ const PEER_STORES: [&str; 4] = [
     "ZOO_TLS_QUORUM_TRUSTSTORE_FILE",
     "ZOO_TLS_QUORUM_TRUSTSTORE_PASSWORD",
 ];
-const SASL: &str = "ZOO_ENABLE_AUTH";
+pub const SASL: &str = "ZOO_ENABLE_AUTH";
 const ANONYMOUS: &str = "ALLOW_ANONYMOUS_LOGIN";
 const USERS: &str = "ZOO_SERVER_USERS";
 const PASSWORDS: &str = "ZOO_SERVER_PASSWORDS";
-const QUORUM: &str = "ZOO_ENABLE_QUORUM_AUTH";
+pub const QUORUM: &str = "ZOO_ENABLE_QUORUM_AUTH";
 const OWN_USER: &str = "ZOO_QUORUM_LEARNER_USER";
 const OWN_PASSWORD: &str = "ZOO_QUORUM_LEARNER_PASSWORD";
 const QUORUM_USERS: &str = "ZOO_QUORUM_SERVER_USERS";
@@ -105,10 +105,6 @@ pub struct Secure {
 /// A line for the operator when something is missing or contradicts itself. It shows no password.
 pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
     let mut secure = Secure::default();
-    if forbids_anonymous(variables)? && !is_on(variables, SASL)? {
-        let remedy = format!("set ${SASL}=yes with its users, or leave it out");
-        return Err(refused(ANONYMOUS, "", "it is off, and no login is required", &remedy));
-    }
     for (switch, details) in DETAILS {
         let is_on = is_on(variables, switch)?;
         match switch {
@@ -407,7 +403,6 @@ mod tests {
             (vec![(TLS, "yes")], "$ZOO_TLS_CLIENT_KEYSTORE_FILE: not given, and TLS needs it; "),
             (vec![(TLS, "yes"), (KEY_STORE, "/k")], "$ZOO_TLS_CLIENT_TRUSTSTORE_FILE: not given"),
             (vec![(TLS, "ture")], "$ZOO_TLS_CLIENT_ENABLE=ture: neither yes nor no; "),
-            (vec![(ANONYMOUS, "no")], "$ALLOW_ANONYMOUS_LOGIN: it is off, "),
             (vec![on], "$ZOO_SERVER_USERS: not given, "),
             (vec![on, users, (PASSWORDS, "hidden")], "$ZOO_SERVER_PASSWORDS: 1 passwords for 2 "),
             (vec![on, (USERS, "a:b"), (PASSWORDS, "hidden")], "$ZOO_SERVER_USERS: a:b cannot be"),

@@ -24,6 +24,18 @@ impl Volume {
         prepare(&variables, &host)
     }
 
+    /// Prepares a server from variables in the form `NAME=value|NAME=value`.
+    fn prepare_from(&self, given: &str) -> Result<Prepared, String> {
+        let pairs: Vec<_> = given.split('|').filter_map(|it| it.split_once('=')).collect();
+        self.prepare(&pairs, "zk-0")
+    }
+
+    fn store(&self, file: &str) {
+        let path = self.0.path().join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "").unwrap();
+    }
+
     fn settings(&self) -> String {
         fs::read_to_string(self.0.path().join("d/conf/zoo.cfg")).unwrap()
     }
@@ -210,7 +222,7 @@ fn confluents_port_with_tls_stays_the_only_one() {
     let told = volume.prepare(&given, "box").unwrap_err();
     assert!(told.starts_with("$ZOOKEEPER_SSL_KEYSTORE_LOCATION: ssl.keyStore.location="), "{told}");
     let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let asked = Asked::by(&given.into()).unwrap();
+    let asked = Asked::by(&given.into(), &[]).unwrap();
     let servers = server_lines("localhost").unwrap();
     let text = lines(&asked, &servers, [Path::new("/d"); 2], 1, None).text();
     assert!(!text.contains("\nclientPort") && !text.contains("2181"), "{text}");
@@ -219,11 +231,11 @@ fn confluents_port_with_tls_stays_the_only_one() {
 #[test]
 fn data_on_another_images_volume_is_not_left_behind() {
     let (own, other) = (Volume::new(), Volume::new());
-    let check = || check_other_volumes(own.0.path(), &[other.0.path()]);
+    let check = || directories::check_other_volumes(own.0.path(), &[other.0.path()]);
     assert_eq!(check(), Ok(()));
-    fs::create_dir(other.0.path().join("version-2")).unwrap();
+    other.store("version-2/snapshot.0");
     assert!(check().unwrap_err().starts_with("$ZOO_DATA_DIR: not given"));
-    fs::create_dir(own.0.path().join("zk-agent")).unwrap();
+    own.store("zk-agent/identity");
     assert_eq!(check(), Ok(()));
 }
 
@@ -305,4 +317,108 @@ fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
     assert!(leaves.settings().contains("server.3"));
     assert!(new.prepare(&given, "zk-2").unwrap_err().contains("is zk-2; add it there"));
     assert_eq!(new.id(), None);
+}
+
+#[test]
+fn harmless_variables_cause_a_warning_and_change_nothing() {
+    for base in ["ZOO_TICK_TIME=500".to_owned(), format!("ZOO_TICK_TIME=500|ZOO_SERVERS={THREE}")] {
+        let volume = Volume::new();
+        volume.prepare_from(&base).unwrap();
+        volume.store("d/zk-agent/identity");
+        let expected = volume.settings();
+        for variable in [
+            "ZOOKEEPER_SERVERS=zk:2181",
+            "ZOOKEEPER_SERVERS=a:2181,b:2181",
+            "ZOOKEEPER_QUORUM=a,b,c",
+            "ZOOKEEPER_PASSWORD=hidden",
+            "ZOOKEEPER_TLS_SKIP_VERIFY=true",
+            "ZOOKEEPER_TICK_TIME=700",
+            "ZOOKEEPER_SERVER_ID=2",
+            "ZOOKEEPER_DATA_DIR=/elsewhere",
+            "ZOOKEEPER_MAX_SESSION_TIMEOUT=30s",
+            "ZOO_TICK_TIME_FILE=/missing",
+            "ZOO_MY_IP=127.0.0.1",
+            "ZOO_LOG_LEVEL=verbose",
+            "ZOO_CFG_dataDir=/a",
+            "ZOO_ENABLE_ADMIN_SERVER=maybe",
+            "KAFKA_OPTS=-Djava.security.auth.login.config=/kafka -Dzookeeper.ssl.protocol=TLSv1.3",
+        ] {
+            let remarks =
+                volume.prepare_from(&format!("{base}|{variable}")).unwrap().remarks.concat();
+            assert!(remarks.contains(variable.split('=').next().unwrap()), "{variable}: {remarks}");
+            assert!(!remarks.contains("hidden"), "{remarks}");
+            assert_eq!(volume.settings(), expected, "{variable}");
+        }
+    }
+}
+
+#[test]
+fn a_variable_is_refused_only_while_the_server_lacks_what_it_asks_for() {
+    const LOGIN: &str = "ZOO_ENABLE_AUTH=yes|ZOO_SERVER_USERS=ann|ZOO_SERVER_PASSWORDS=hidden";
+    const ENFORCED: &str = "ZOO_CFG_EXTRA=enforce.auth.enabled=true enforce.auth.schemes=digest";
+    let members = &*format!("ZOO_SERVERS={THREE}");
+    for (variable, remedy) in [
+        ("ZOOKEEPER_SASL_ENABLED=true", Some(LOGIN)),
+        ("ZOO_ENABLE_AUHT=yes", Some(LOGIN)),
+        ("ALLOW_ANONYMOUS_LOGIN=no", Some(ENFORCED)),
+        ("ZOO_SERVER=zk1", Some(members)),
+        ("ZOO_CFG_server_2=a:1:2", Some(members)),
+        ("ZOOKEEPER_SERVERS=a:2181,b:2181", Some(members)),
+        ("ZOO_MYID=1", Some("ZOO_MY_ID=1")),
+        ("ZOO_CFG_dataDir=/a", None),
+        ("ZOO_TLS_ENABLE=yes", None),
+        ("ZOO_TLS_QUORUM_ENABLED=TRUE", None),
+        ("ZOOKEEPER_SECURE_CLIENT_PROT=2281", None),
+        ("ZOOKEEPER_SSL_QUORUM=ture", None),
+        ("ZOOKEEPER_SSL_QUORUM=false|ZOO_CFG_sslQuorum=true", None),
+        ("ZOO_RECONFIG_ENABLED=ture", None),
+    ] {
+        let volume = Volume::new();
+        let refusal = volume.prepare_from(variable).expect_err(variable);
+        assert!(refusal.contains(variable.split('=').next().unwrap()), "{variable}: {refusal}");
+        if let Some(remedy) = remedy {
+            volume.prepare_from(&format!("{variable}|{remedy}")).unwrap();
+        }
+    }
+}
+
+#[test]
+fn confluents_directories_never_hide_existing_data() {
+    for (key, suffix, file) in
+        [("dataDir", "DATA_DIR", "identity"), ("dataLogDir", "DATA_LOG_DIR", "log-1")]
+    {
+        let volume = Volume::new();
+        let [default, named] = ["default", "named"].map(|it| volume.0.path().join(it));
+        let choose = || {
+            let variables = [(format!("ZOOKEEPER_{suffix}"), named.display().to_string())];
+            let mut asked = Asked::by(&variables.into(), &[]).unwrap();
+            let chosen =
+                directories::choose_one(&mut asked, key, suffix, default.to_str().unwrap());
+            (chosen.unwrap(), asked.remarks.len())
+        };
+        assert_eq!(choose(), (named.clone(), 0));
+        volume.store(&format!("default/zk-agent/{file}"));
+        volume.store("named/zk-agent/lock");
+        assert_eq!(choose(), (default.clone(), 1));
+        volume.store(&format!("named/zk-agent/{file}"));
+        assert_eq!(choose(), (named.clone(), 1));
+    }
+}
+
+#[test]
+fn javas_log_levels_are_translated() {
+    let volume = Volume::new();
+    for (given, level) in [("FATAL", "error"), ("ALL", "trace"), ("WARNING", "warn")] {
+        volume.prepare(&[("ZOO_LOG_LEVEL", given)], "box").unwrap();
+        assert!(volume.settings().contains(&format!("\nagent.logLevel={level}\n")), "{given}");
+    }
+}
+
+#[test]
+fn an_admin_port_on_loopback_comes_with_a_hint() {
+    for switch in ["ZOO_ADMINSERVER_ENABLED=true", "ZOO_ENABLE_ADMIN_SERVER=yes"] {
+        let remarks = |given: &str| Volume::new().prepare_from(given).unwrap().remarks.concat();
+        assert!(remarks(switch).contains("admin.serverAddress=0.0.0.0"));
+        assert_eq!(remarks(&format!("{switch}|ZOO_CFG_EXTRA=admin.serverAddress=127.0.0.1")), "");
+    }
 }

@@ -1,22 +1,4 @@
-//! Variables of other images, and misspelt ones, that must not be ignored: they name this server,
-//! the other members, the data directory, or the server's protection.
-
-use crate::settings::keys::distance;
-
-/// A name that is nearly one of these is taken for a typo.
-const DECISIVE: [&str; 6] = [
-    "ZOO_ENABLE_AUTH",
-    "ZOO_MY_ID",
-    "ZOO_SERVERS",
-    "ZOO_DATA_DIR",
-    "ZOO_DATA_LOG_DIR",
-    "ZOO_CONF_DIR",
-];
-
-/// Words in a name that concern protection, members or the data.
-const DECISIVE_WORDS: &str = "SSL TLS SECURE AUTH SASL KERBEROS KRB5 JAAS SUPER SUPERUSER PASSWORD \
-    PASSWORDS ACL KEYSTORE TRUSTSTORE QUORUM PEER PEERS SERVERS MEMBERS ENSEMBLE OBSERVER RECONFIG \
-    DATADIR DATALOGDIR AUTHENTICATION AUTHORIZATION SECURITY CERT CERTIFICATE ENCRYPTION";
+//! Recognizes Kubernetes service links, and reads the server ID.
 
 /// Kubernetes makes such variables for each Service, also for one named zoo or zookeeper.
 pub fn is_service_link(name: &str, value: &str) -> bool {
@@ -28,23 +10,6 @@ pub fn is_service_link(name: &str, value: &str) -> bool {
         || name.ends_with("_SERVICE_HOST")
         || words.windows(2).any(|words| words == ["SERVICE", "PORT"])
         || words.windows(3).any(is_port)
-}
-
-/// Why an unknown variable stops the start, if it does: the reason and the remedy.
-pub fn must_refuse(name: &str, value: &str) -> Option<(String, &'static str)> {
-    let is_off = ["no", "false", "0", "off"].iter().any(|off| value.eq_ignore_ascii_case(off));
-    let capitals = name.to_ascii_uppercase();
-    let is_decisive = capitals.starts_with("ZOO_CFG_SERVER_")
-        || capitals.split('_').any(|word| DECISIVE_WORDS.split(' ').any(|it| it == word));
-    let letters = |name: &str| name.replace('_', "");
-    // One slip, or other underscores. A Kubernetes service link has whole words more.
-    let meant = DECISIVE.iter().find(|known| distance(&letters(name), &letters(known)) <= 1);
-    let reason = match meant {
-        Some(meant) => format!("did you mean ${meant}?"),
-        None if is_decisive && !is_off => "it seems to concern members or protection".to_owned(),
-        None => return None,
-    };
-    Some((format!("there is no such variable; {reason}"), "correct the name, or leave it out"))
 }
 
 /// This server's number, by the official image's variable or that of others.
@@ -73,22 +38,6 @@ pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, St
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn mistakes_that_decide_are_noticed() {
-        for (name, value) in [
-            ("ZOO_SERVER", "zk1"),
-            ("ZOO_MYID", "1"),
-            ("ZOO_ENABLE_AUHT", "yes"),
-            ("ZOO_DATADIR", "/d"),
-            ("ZOO_TLS_QUORUM_ENABLED", "TRUE"),
-        ] {
-            assert!(must_refuse(name, value).is_some(), "{name}");
-        }
-        for (name, value) in [("ZOO_TLS_QUORUM_ENABLED", "no"), ("ZOO_TICKTIME", "1")] {
-            assert_eq!(must_refuse(name, value), None, "{name}");
-        }
-    }
 
     #[test]
     fn a_number_may_have_two_names() {

@@ -47,7 +47,7 @@ pub const LOGINS: &[Key] = &[
     text("java.security.krb5.conf").derived("`$KRB5_CONFIG` or `/etc/krb5.conf`").decides(Access)
         .does(
         "The Kerberos configuration file. If Kerberos is in use and this setting names a missing \
-         file, the server refuses to start"),
+         file, the server logs a warning and uses the default"),
     text("java.security.krb5.realm").derived("taken from `krb5.conf`").reloads().decides(Access)
         .does(
         "The default Kerberos realm. The `DEFAULT` rule of `security.auth_to_local` maps \

@@ -10,9 +10,11 @@ mod server;
 mod access;
 mod http;
 mod options;
+mod essential;
 
+pub use essential::is_essential;
 pub use key::{Decides, Key, Part, Preset, Support, ValueType};
-pub use options::{OPTION_VARIABLES, defined, options};
+pub use options::{OPTION_VARIABLES, defined, key_in, options, shared_options};
 
 /// The keys with an effect, by their headings in the manual.
 pub const SECTIONS: &[(&str, Part, &[Key])] = &[

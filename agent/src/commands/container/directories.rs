@@ -1,0 +1,97 @@
+//! Chooses the data directory and the transaction log directory.
+//!
+//! Every release reads `ZOO_DATA_DIR` and `ZOO_DATA_LOG_DIR`, but older ones ignored the other ways
+//! to name a directory. Those aliases therefore never take the server away from existing data.
+
+use std::path::{Path, PathBuf};
+
+use zk_config::stored_data::StoredData;
+
+use super::images::Asked;
+use super::refused;
+use super::secure::value;
+use crate::settings::paths;
+
+/// Where other images keep their data.
+const OTHER_DATA_DIRS: [&str; 2] = ["/var/lib/zookeeper/data", "/bitnami/zookeeper/data"];
+
+/// Returns the data directory and the log directory.
+///
+/// # Errors
+/// If a path is malformed, or if the server would start empty next to existing data.
+pub fn choose(asked: &mut Asked) -> Result<[PathBuf; 2], String> {
+    let data = choose_one(asked, "dataDir", "DATA_DIR", "/data")?;
+    let log = choose_one(asked, "dataLogDir", "DATA_LOG_DIR", "/datalog")?;
+    let names =
+        ["ZOO_DATA_DIR", "ZOO_DATA_DIR_FILE", "ZOOKEEPER_DATA_DIR", "ZOOKEEPER_DATA_DIR_FILE"];
+    if !names.iter().any(|name| asked.variables.contains_key(*name)) {
+        check_other_volumes(&data, &OTHER_DATA_DIRS.map(Path::new))?;
+    }
+    Ok([data, log])
+}
+
+/// Chooses the value of `key` from the variables whose names end in `suffix`.
+pub fn choose_one(
+    asked: &mut Asked,
+    key: &str,
+    suffix: &str,
+    default: &str,
+) -> Result<PathBuf, String> {
+    let stored = |path: &str| StoredData::of(key, Path::new(path));
+    let official = format!("ZOO_{suffix}");
+    let confluent = format!("ZOOKEEPER_{suffix}");
+    let original = asked.variables.get(&official).map_or(default, |it| it.trim()).to_owned();
+    let (variable, named) =
+        match (value(&asked.variables, &official)?, value(&asked.variables, &confluent)?) {
+            (Some(own), Some(other)) if own != other => {
+                let reason = format!("${official} is {own}");
+                if stored(&own) == StoredData::None && stored(&other) != StoredData::None {
+                    let reason = format!("it holds data, but {reason}");
+                    return Err(refused(&confluent, &other, &reason, "leave one of them out"));
+                }
+                asked.remark(&confluent, &reason);
+                (format!("{official}_FILE"), own)
+            }
+            (_, Some(other)) => (confluent, other),
+            (own, None) => (format!("{official}_FILE"), own.unwrap_or_else(|| original.clone())),
+        };
+    let chosen = if stored(&original) > stored(&named) {
+        asked.remark(
+            &variable,
+            &format!("the data is in {original}; set ${official} to use another directory"),
+        );
+        original
+    } else {
+        if stored(&original) == StoredData::ZkAgent && Path::new(&original) != Path::new(&named) {
+            asked
+                .remarks
+                .push(format!("${variable} selects {named}, but {original} holds data too"));
+        }
+        named
+    };
+    // A Java option of Confluent's image would override the directory.
+    let hides_data =
+        asked.settings.iter().position(|it| it.key == key && stored(&chosen) > stored(&it.value));
+    if let Some(option) = hides_data.map(|index| asked.settings.remove(index)) {
+        asked
+            .remarks
+            .push(format!("${}: {key} has no effect: the data is in {chosen}", option.variable));
+    }
+    match paths::slip(&chosen) {
+        Some((why, remedy)) if !Path::new(&chosen).exists() => {
+            Err(refused(&official, &chosen, why, remedy))
+        }
+        _ => Ok(PathBuf::from(chosen)),
+    }
+}
+
+/// A server that starts empty next to another image's volume would seem to have lost everything.
+pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
+    let has_data = |directory: &Path| StoredData::of("dataDir", directory) != StoredData::None;
+    let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
+        return Ok(());
+    };
+    let reason = format!("not given, and {} holds data", other.display());
+    let remedy = "name it, and the volume of the log in ZOO_DATA_LOG_DIR";
+    Err(refused("ZOO_DATA_DIR", "", &reason, remedy))
+}

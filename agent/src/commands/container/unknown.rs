@@ -1,0 +1,140 @@
+//! Decides whether an unknown variable stops the container.
+//!
+//! Servers often share their environment with applications, so a suggestive name is not enough. The
+//! variable must ask for members, a directory or a protection that the server would otherwise lack.
+
+use std::path::Path;
+
+use zk_config::stored_data::StoredData;
+
+use super::applied::{AppliedSettings, LOGIN_KEYS};
+use super::images::{Asked, letters};
+use super::{refused, secure};
+use crate::settings::keys::{self, distance};
+use crate::settings::misspelt::names_a_server;
+
+const PREFIXES: [&str; 3] = ["ZOO_CFG_", "ZOO_", "ZOOKEEPER_"];
+
+/// Words in variable names, by what they suggest.
+const MEMBER_WORDS: &str = "QUORUM PEER PEERS SERVERS MEMBERS ENSEMBLE OBSERVER";
+const TLS_WORDS: &str = "SSL TLS SECURE ENCRYPTION";
+const LOGIN_WORDS: &str = "AUTH SASL KERBEROS KRB5 JAAS AUTHENTICATION AUTHORIZATION SECURITY";
+const REQUIRING_WORDS: &str = "REQUIRE REQUIRED ENFORCE";
+const RELAXING_WORDS: &str = "SKIP ALLOW DISABLE DISABLED INSECURE NO DEBUG";
+
+/// Checks the unknown variables. `is_mounted` means that the settings come from a mounted file.
+///
+/// # Errors
+/// A message that names the variable, but not its value.
+pub fn check(asked: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Result<(), String> {
+    let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
+    let is_new = StoredData::of("dataDir", data_dir) == StoredData::None;
+    let has_members = if is_mounted {
+        applied.has_members()
+    } else {
+        asked.variables.contains_key("ZOO_SERVERS") || !super::extra_members(asked).is_empty()
+    };
+    for (name, value) in &asked.unknown {
+        let variable = UnknownVariable { name, value };
+        let (reason, remedy) = if !is_mounted && let Some(meant) = variable.misspells(asked) {
+            (format!("there is no such variable; did you mean ${meant}?"), "correct the name")
+        } else if !has_members && variable.names_an_ensemble(is_new) {
+            (
+                "it names an ensemble, but this server would run standalone".to_owned(),
+                "list the members in $ZOO_SERVERS or in the mounted zoo.cfg",
+            )
+        } else if is_new && !is_mounted && variable.names_another_directory(applied) {
+            (
+                "there is no such variable, so the data would be stored elsewhere".to_owned(),
+                "use $ZOO_DATA_DIR or $ZOO_DATA_LOG_DIR",
+            )
+        } else if let Some(key) = variable.missing_protection(applied) {
+            (
+                format!("there is no such variable, and the server would run without {key}"),
+                "correct the name",
+            )
+        } else {
+            continue;
+        };
+        return Err(refused(name, "", &reason, &format!("{remedy}, or leave it out")));
+    }
+    Ok(())
+}
+
+struct UnknownVariable<'a> {
+    name: &'a str,
+    value: &'a str,
+}
+
+impl UnknownVariable<'_> {
+    /// Returns an important variable that is not set, has almost this name, and takes such a value.
+    fn misspells(&self, asked: &Asked) -> Option<&'static str> {
+        let candidates = [
+            ("ZOO_ENABLE_AUTH", self.is_on()),
+            ("ZOO_MY_ID", self.value.parse::<i64>().is_ok()),
+            ("ZOO_SERVERS", super::servers::lines(self.value).is_ok()),
+            ("ZOO_DATA_DIR", true),
+            ("ZOO_DATA_LOG_DIR", true),
+            ("ZOO_CONF_DIR", true),
+        ];
+        candidates.into_iter().find_map(|(known, fits)| {
+            let is_close = distance(&letters(self.name), &letters(known)) <= 1;
+            (is_close && fits && !asked.variables.contains_key(known)).then_some(known)
+        })
+    }
+
+    /// A connection string is suspicious only for a new server, which may be one of its hosts.
+    fn names_an_ensemble(&self, is_new: bool) -> bool {
+        let entries: Vec<_> =
+            self.value.split([' ', ',', ';']).filter(|it| !it.is_empty()).collect();
+        let is_server_line = self.name.to_ascii_uppercase().starts_with("ZOO_CFG_SERVER_");
+        (is_server_line || self.has_word(MEMBER_WORDS))
+            && (entries.iter().any(|it| names_a_server(it)) || is_new && entries.len() > 1)
+    }
+
+    fn names_another_directory(&self, applied: &AppliedSettings) -> bool {
+        let is_lost =
+            |key| self.key_letters() == letters(key) && applied.value(key) != Some(self.value);
+        (is_lost("dataDir") || is_lost("dataLogDir")) && self.has_word("DATADIR DATALOGDIR")
+    }
+
+    /// Returns the key of a protection that this variable asks for and the server does not have.
+    fn missing_protection(&self, applied: &AppliedSettings) -> Option<&'static str> {
+        let is_off = ["no", "false", "0", "off"].contains(&&*self.value.to_ascii_lowercase());
+        let switch = match (self.has_word(TLS_WORDS), self.has_word("QUORUM PEER")) {
+            _ if is_off => return None,
+            (true, true) => secure::PEER_TLS,
+            (true, false) => secure::TLS,
+            _ if !self.has_word(LOGIN_WORDS) => return None,
+            (false, true) => secure::QUORUM,
+            (false, false) => secure::SASL,
+        };
+        let wanted = self.key_letters();
+        if let Some(key) = keys::all().find(|key| distance(&wanted, &letters(key.name)) <= 1) {
+            return applied.lacks(key.name, self.value).then_some(key.name);
+        }
+        if !self.is_on() || self.has_word(RELAXING_WORDS) {
+            return None;
+        }
+        let (_, enabling_keys) = secure::SWITCHED_KEYS.iter().find(|(name, _)| *name == switch)?;
+        match switch {
+            secure::SASL if applied.enables_any(&LOGIN_KEYS) => None,
+            secure::SASL if self.has_word(REQUIRING_WORDS) => Some(LOGIN_KEYS[0]),
+            _ => (!applied.enables_any(enabling_keys)).then_some(enabling_keys[0]),
+        }
+    }
+
+    fn is_on(&self) -> bool {
+        ["yes", "true", "1", "on", "required"].contains(&&*self.value.to_ascii_lowercase())
+    }
+
+    fn has_word(&self, words: &str) -> bool {
+        self.name.split('_').any(|word| words.split(' ').any(|it| it.eq_ignore_ascii_case(word)))
+    }
+
+    fn key_letters(&self) -> String {
+        letters(
+            PREFIXES.iter().find_map(|prefix| self.name.strip_prefix(prefix)).unwrap_or(self.name),
+        )
+    }
+}

@@ -1,0 +1,83 @@
+//! Decides which settings are too important to ignore.
+//!
+//! A setting that cannot be applied stops the server only if ignoring it could lose data, split the
+//! ensemble or drop a protection. Any other setting causes a warning.
+
+use super::key::{Decides, Support};
+
+/// Access control keys that are safe to ignore. Each one either grants access, has the strictest
+/// value as its default, or supplies credentials that another key has to require.
+const PERMISSIVE_KEYS: [&str; 24] = [
+    "clientPort",
+    "4lw.commands.whitelist",
+    "skipACL",
+    "superUser",
+    "superUser.*",
+    "DigestAuthenticationProvider.superDigest",
+    "SASLAuthenticationProvider.superPassword",
+    "X509AuthenticationProvider.superUser",
+    "allowSaslFailedClients",
+    "letAnySaslUserDoX",
+    "authProvider.*",
+    "sasl.users",
+    "java.security.auth.login.config",
+    "java.security.krb5.conf",
+    "java.security.krb5.realm",
+    "kerberos.removeHostFromPrincipal",
+    "kerberos.removeRealmFromPrincipal",
+    "ssl.quorum.members",
+    "admin.serverAddress",
+    "admin.openRootAcl",
+    "admin.trustedUsers",
+    "admin.console.writes",
+    "metricsProvider.ssl.need.client.auth",
+    "metricsProvider.ssl.want.client.auth",
+];
+
+/// Parts of the names of the permissive keys in every TLS family.
+const PERMISSIVE_TLS_KEYS: [&str; 4] =
+    [".keyStore.", ".trustStore.", ".clientAuth", ".hostnameVerification"];
+
+/// Returns whether ignoring `name=value` could lose data, split the ensemble or drop a protection.
+pub fn is_essential(name: &str, value: &str) -> bool {
+    let Some(key) = super::find(name) else { return false };
+    let is_default = key.default_value().is_some_and(|it| it.eq_ignore_ascii_case(value));
+    if value.is_empty() || is_default || key.support != Support::Honoured {
+        return false;
+    }
+    let is_number = |text: &str| text.trim().parse::<i64>().is_ok();
+    let is_numbered = name.split_once('.').is_some_and(|(_, id)| is_number(id));
+    match (key.decides, key.name) {
+        (None, _) | (_, "standaloneEnabled" | "reconfigEnabled" | "peerType") => false,
+        (_, "server.*") => is_numbered,
+        (_, "group*" | "weight*") => is_numbered && value.split(':').any(is_number),
+        (_, "clientPortAddress" | "secureClientPortAddress") => !["0.0.0.0", "::"].contains(&value),
+        (_, "admin.console.enabled") => !value.eq_ignore_ascii_case("true"),
+        (Some(Decides::Access), name) => {
+            !PERMISSIVE_KEYS.contains(&name)
+                && !PERMISSIVE_TLS_KEYS.iter().any(|part| name.contains(part))
+        }
+        (Some(Decides::Members | Decides::Data), _) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_data_members_and_protections_are_essential() {
+        let essential = "dataDir=/d server.1=a:1:2 group.1=1:2 sslQuorum=true sslQuorum=ture \
+            clientPortAddress=127.0.0.1 ssl.crlFile=/c admin.snapshot.enabled=false";
+        let harmless = "tickTime=1 server.principal=zk group.1=admins sslQuorum=FALSE skipACL=yes \
+            clientPortAddress=0.0.0.0 ssl.trustStore.location=/t secureClientPort= unknown=1";
+        for (lines, expected) in [(essential, true), (harmless, false)] {
+            for (name, value) in lines.split(' ').map(|line| line.split_once('=').unwrap()) {
+                assert_eq!(is_essential(name, value), expected, "{name}={value}");
+            }
+        }
+        for name in PERMISSIVE_KEYS {
+            assert_eq!(crate::keys::find(name).unwrap().name, name);
+        }
+    }
+}

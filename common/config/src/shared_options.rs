@@ -1,0 +1,71 @@
+//! Keeps Java options that are meant for other programs from stopping the server.
+//!
+//! Variables such as `JAVA_TOOL_OPTIONS` are often set for a whole host or pod. The server applies
+//! the options in them that it can use. It skips an unusable option with a warning, unless the option
+//! is essential.
+
+use std::path::Path;
+
+use crate::keys;
+use crate::source::Source;
+use crate::stored_data::StoredData;
+use crate::values::{Origin, Refusal, Values, Warning};
+
+/// Calls `load`, and retries without each shared option that it refuses. Returns one warning for
+/// each skipped option.
+pub fn skip_unusable<T>(
+    source: &Source,
+    load: &impl Fn(&Source) -> Result<T, Refusal>,
+) -> Result<(T, Vec<Warning>), Refusal> {
+    let refusal = match load(source) {
+        Ok(loaded) => return Ok((loaded, Vec::new())),
+        Err(refusal) if refusal.may_pass || refusal.origin != Origin::CommandLine => {
+            return Err(refusal);
+        }
+        Err(refusal) => refusal,
+    };
+    let key = refusal.key().to_owned();
+    let meant = if keys::find(&key).is_some() { None } else { keys::nearest(&key) };
+    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_in(name) == key);
+    let Some(option) = applied.filter(|option| {
+        source.shared_options.contains(option)
+            && !keys::is_essential(meant.as_ref().unwrap_or(&key), &option.1)
+    }) else {
+        return Err(refusal);
+    };
+    let mut reduced = source.clone();
+    reduced.overrides.retain(|other| other != option);
+    match skip_unusable(&reduced, load) {
+        Ok((loaded, mut warnings)) => {
+            let text =
+                format!("has no effect: a Java option from the environment: {}", refusal.reason);
+            warnings.push(Warning { origin: refusal.origin, key, text });
+            Ok((loaded, warnings))
+        }
+        // The skipped option may be the cause, as with a JAAS file and a required login.
+        Err(next) => {
+            let reason =
+                format!("{} (the Java option {key} is unusable: {})", next.reason, refusal.reason);
+            Err(Refusal { reason, ..next })
+        }
+    }
+}
+
+/// Returns whether a shared option for `key` points to `named`, although the data is in `default`.
+/// If so, adds a warning.
+pub fn hides_data(
+    values: &Values,
+    source: &Source,
+    key: &str,
+    named: &Path,
+    default: &Path,
+) -> bool {
+    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_in(name) == key);
+    let hides = values.origin(key) == Origin::CommandLine
+        && applied.is_some_and(|option| source.shared_options.contains(option))
+        && StoredData::of(key, default) > StoredData::of(key, named);
+    if hides {
+        values.warn(key, format!("has no effect: the data is in {}", default.display()));
+    }
+    hides
+}

@@ -1,0 +1,37 @@
+//! Detects whether a directory already holds a server's data.
+//!
+//! Releases differ in which variables and options can name a directory. When two directories are
+//! candidates, the server uses the one with the data, so that an upgrade never starts it empty.
+
+use std::path::Path;
+
+/// What a directory holds, ordered by precedence. zk-agent's files supersede imported ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoredData {
+    None,
+    ZooKeeper,
+    ZkAgent,
+}
+
+impl StoredData {
+    /// Inspects `directory` as a value of `key`, which is `dataDir` or `dataLogDir`.
+    pub fn of(key: &str, directory: &Path) -> StoredData {
+        // A startup that was refused leaves a lock file behind.
+        let is_data = |name: &str| match key {
+            "dataLogDir" => name.starts_with("log-") || name.starts_with("log."),
+            _ => name != "lock",
+        };
+        let has_data = |subdirectory: &str| {
+            let mut entries =
+                directory.join(subdirectory).read_dir().into_iter().flatten().flatten();
+            entries.any(|entry| is_data(&entry.file_name().to_string_lossy()))
+        };
+        if has_data("zk-agent") {
+            StoredData::ZkAgent
+        } else if has_data("version-2") {
+            StoredData::ZooKeeper
+        } else {
+            StoredData::None
+        }
+    }
+}
