@@ -7,3 +7,4 @@ mod event_loop;
 mod manual;
 mod mistakes;
 mod settings;
+mod version;

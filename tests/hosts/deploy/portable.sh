@@ -14,7 +14,7 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/tests/hosts/systemd/hosts.sh"
 binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/dist/zk-agent}")}
 began=$SECONDS
-image=$work/1/zk-agent_0.1.0.raw
+image=$work/1/zk-agent_$packages_version.raw
 finish() {
     [ -n "${KEEP:-}" ] || hosts_down
 }
@@ -30,9 +30,9 @@ serves() { on zkctl -s here:2181 --timeout "$DEADLINE_S" ls /; }
 is_packed() {
     local i program
     for i in 1 2; do
-        "$top/packaging/portable/build.sh" "$binaries" "$top/systemd" "$work/$i/zk-agent_0.1.0.raw"
+        "$top/packaging/portable/build.sh" "$binaries" "$top/systemd" "$work/$i/zk-agent_$packages_version.raw"
     done
-    check "the same binaries are the same image" cmp "$image" "$work/2/zk-agent_0.1.0.raw"
+    check "the same binaries are the same image" cmp "$image" "$work/2/zk-agent_$packages_version.raw"
     check "systemd takes it for a portable service" says '✓ portable service' systemd-dissect "$image"
     unsquashfs -q -n -d "$work/root" "$image" > /dev/null
     refuses "nothing is added to the unit but the host's names" sh -c "
@@ -54,11 +54,11 @@ is_attached() {
         echo ZKCTL_SERVERS=here:2181 > /etc/zk-agent/zoo.env'
     check "portablectl attach, and systemctl enable --now" as_written 'portablectl attach' 2
     check "it serves where the host's /etc/hosts says" wait_for serves
-    check "out of the image" is /srv/zk-agent_0.1.0.raw property RootImage
+    check "out of the image" is /srv/zk-agent_$packages_version.raw property RootImage
     refuses "the host has no zk-agent" sh_on 'command -v zk-agent'
     check "it runs as its own user" is zk-agent on stat -c %U /var/lib/zk-agent/zk-agent
     check "systemd is told the status" says 'Standalone, zxid' property StatusText
-    check "its log is in the journal" says 'start: serving' on journalctl -u zk-agent PORTABLE=zk-agent_0.1.0.raw
+    check "its log is in the journal" says 'start: serving' on journalctl -u zk-agent PORTABLE=zk-agent_$packages_version.raw
 }
 
 is_run() {
@@ -77,13 +77,13 @@ is_run() {
 
 is_replaced() {
     local log
-    sh_on 'cp /srv/zk-agent_0.1.0.raw /srv/zk-agent_0.1.1.raw'
+    sh_on "cp /srv/zk-agent_$packages_version.raw /srv/zk-agent_NEW.raw"
     docker exec -d h1 sh -c 'echo $$ > /tmp/connects.pid; exec python3 /srv/connects.py here 2181 /tmp/connects'
     wait_for on grep -q connected /tmp/connects
-    check "the next image takes its place" on portablectl reattach --profile=trusted /srv/zk-agent_0.1.1.raw
+    check "the next image takes its place" on portablectl reattach --profile=trusted /srv/zk-agent_NEW.raw
     check "... a restart uses it" on systemctl restart zk-agent
     check "... and serves" wait_for serves
-    check "... out of it" is /srv/zk-agent_0.1.1.raw property RootImage
+    check "... out of it" is /srv/zk-agent_NEW.raw property RootImage
     sh_on 'kill -TERM $(cat /tmp/connects.pid)'
     wait_for on grep refused /tmp/connects
     log=$(on tail -n 1 /tmp/connects)
@@ -95,11 +95,11 @@ is_detached() {
     check "it is one process" on pidof zk-agent
     check "systemctl disable --now" on systemctl disable --now zk-agent
     refuses "... stops it" on pidof zk-agent
-    check "portablectl detach" on portablectl detach zk-agent_0.1.1
+    check "portablectl detach" on portablectl detach zk-agent_NEW
     DEADLINE_S=2 refuses "... serves nobody" serves
     check "... leaves no unit" sh_on '! find /etc/systemd /run/systemd/system* -name "zk-agent*" | grep .'
     check "... and the data" test -n "$(on ls /var/lib/zk-agent/zk-agent)"
-    check "attached again" on portablectl attach --profile=trusted /srv/zk-agent_0.1.0.raw
+    check "attached again" on portablectl attach --profile=trusted /srv/zk-agent_$packages_version.raw
     check "... and started" on systemctl enable --now zk-agent
     check "... it has the data" wait_for is here on zkctl -s here:2181 get /kept
     check "no unit has failed" is "" on systemctl --failed --no-legend

@@ -41,7 +41,7 @@ is_understood() {
         says '^quadlet-generator.*(arn|nsupported|nknown|rror|not fully|eprecated)' cat "$work/unit"
     for word in '--read-only ' '--cap-drop all' '--security-opt=no-new-privileges' '--network host' \
         '--sdnotify=container' '-v zk-agent-data:/data:U' '-v zk-agent-log:/datalog:U' '--stop-timeout 60' \
-        'localhost/zk-agent:0\.1\.0$'; do
+        "localhost/zk-agent:$packages_version\$"; do
         check "... that says $word" says "^ExecStart=/usr/bin/podman run .*$word" cat "$work/unit"
     done
     sh_on "mkdir -p /srv/wrong && sed s/ReadOnly=/ReadOnlyFiles=/ $unit > /srv/wrong/zk-agent.container"

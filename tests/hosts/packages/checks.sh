@@ -2,6 +2,7 @@
 packages_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 . "$packages_top/tests/lib/common.sh"
 packages_target=$(realpath -m "${CARGO_TARGET_DIR:-$packages_top/target}")
+packages_version=$(sed -n 's/^version = "\(.*\)"$/\1/p' "$packages_top/Cargo.toml")
 packages_name=$(basename "$0" .sh)
 temp_dir
 # The output of the current check, and of the previous one.
@@ -40,7 +41,7 @@ build_two() { # build_two deb|rpm
     local kind=$1
     first=$packages_target/packages/$kind next=$packages_target/packages/$kind-next
     (cd "$packages_top" && cargo xtask "$kind" --out "$first" &&
-        cargo xtask "$kind" --version 0.1.0-2 --out "$next") > /dev/null
+        cargo xtask "$kind" --version "$packages_version-2" --out "$next") > /dev/null
 }
 
 # The hosts' root file system, for tests that boot no host. Source hosts.sh first.

@@ -20,7 +20,7 @@ ensemble_is_upgraded() { # ensemble_is_upgraded NETWORK
     load_on h1 "$servers"
     for name in h1 h2 h3; do
         check "$name is upgraded under load" apt_on "$name" next
-        check "... is the new version" is 0.1.0-2 version_on "$name"
+        check "... is the new version" is "$packages_version-2" version_on "$name"
         check "... and serves" wait_for serves "$name"
     done
     check "nothing is lost of $(on h1 sh -c 'wc -l < /tmp/acked') writes" acked_is_there h1 "$servers"

@@ -127,7 +127,7 @@ is_upgraded() {
     docker exec -d h1 sh -c 'echo $$ > /tmp/connects.pid; exec python3 /srv/connects.py 127.0.0.1 2181 /tmp/connects'
     wait_for on h1 grep -q connected /tmp/connects
     check "upgrade under load" apt_on h1 next
-    check "... it is the new version" is 0.1.0-2 version_on h1
+    check "... it is the new version" is "$packages_version-2" version_on h1
     starts=$(sh_on h1 'journalctl -u zk-agent --cursor-file=/tmp/cursor -o cat | grep -c "^Started zk-agent"')
     check "... restarted once: $starts" test "$starts" = 1
     refuses "... another process" is "$before" property h1 MainPID

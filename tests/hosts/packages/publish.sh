@@ -141,13 +141,13 @@ installs_by_apt() {
     check "apt refuses a changed package" fails_with 'Hash Sum mismatch' in_root "$update; apt-get install -y zk-agent"
     serve first
     check "apt install zk-agent" in_root "apt-get install -y zk-agent"
-    check "... brings zkctl" is '0.1.0-1 0.1.0-1 ' "${version[@]}"
+    check "... brings zkctl" is "$packages_version-1 $packages_version-1 " "${version[@]}"
     check "... and both work" works
     serve next
     check "apt upgrade" in_root "$update; apt-get upgrade -y"
-    check "... is the next version" is '0.1.0-2 0.1.0-2 ' "${version[@]}"
+    check "... is the next version" is "$packages_version-2 $packages_version-2 " "${version[@]}"
     check "the earlier one is still there" in_root "apt-get clean
-        apt-get install -y --allow-downgrades zk-agent=0.1.0-1 zkctl=0.1.0-1"
+        apt-get install -y --allow-downgrades zk-agent=$packages_version-1 zkctl=$packages_version-1"
     serve unsigned
     check "apt installs without a key too" in_root "$add; $update; apt-get install -y libzkclient-dev --download-only"
 }
@@ -183,16 +183,16 @@ installs_by_dnf() {
     check "dnf refuses a package without its signature" fails_with 'is not signed' in_root "$dnf install zk-agent"
     serve first
     check "dnf install zk-agent" in_root "$dnf install zk-agent"
-    check "... brings zkctl" is '0.1.0-1 0.1.0-1 ' "${version[@]}"
+    check "... brings zkctl" is "$packages_version-1 $packages_version-1 " "${version[@]}"
     check "... and both work" works
     serve next
     check "dnf upgrade" in_root "$dnf upgrade"
-    check "... is the next version" is '0.1.0-2 0.1.0-2 ' "${version[@]}"
+    check "... is the next version" is "$packages_version-2 $packages_version-2 " "${version[@]}"
     serve unsigned
     check "dnf installs without a key too" in_root "$add; $dnf install libzkclient-compat --downloadonly"
     serve next
     check "the earlier version is still there" in_root "$add; $dnf downgrade zk-agent zkctl"
-    check "... and installed" is '0.1.0-1 0.1.0-1 ' "${version[@]}"
+    check "... and installed" is "$packages_version-1 $packages_version-1 " "${version[@]}"
 }
 
 is_prepared

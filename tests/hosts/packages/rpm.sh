@@ -61,7 +61,7 @@ runs() {
 is_upgraded() {
     echo 'maxClientCnxns=7' >> "$root/etc/zk-agent/zoo.cfg"
     check "rpm -U" rpm_ -U "$next"/*.rpm
-    check "... is the new version" is 0.1.0-2 rpm_ -q --qf '%{VERSION}-%{RELEASE}' zk-agent
+    check "... is the new version" is "$packages_version-2" rpm_ -q --qf '%{VERSION}-%{RELEASE}' zk-agent
     check "... and keeps what was set" grep -q maxClientCnxns=7 "$root/etc/zk-agent/zoo.cfg"
     mkdir -p "$root/var/lib/zk-agent/zk-agent"
     printf 'zk-agent identity\nformat=9\n' > "$root/var/lib/zk-agent/zk-agent/identity"

@@ -1,0 +1,67 @@
+//! The version is defined in the workspace's `Cargo.toml`. Files that are used straight from a checkout
+//! cannot read it from there, so `ZK_WRITE_MANUAL=1 cargo test manual` writes it into them.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Each file, with the texts that precede the version in it.
+const MENTIONS: [(&str, &[&str]); 9] = [
+    ("README.md", &["**Version "]),
+    ("docs/DEPLOY.md", &["zk-agent:"]),
+    ("docs/VERSIONS.md", &["currently "]),
+    ("packaging/ansible/inventory.example.yml", &["zk-agent_", "zkctl_"]),
+    ("packaging/helm/zk-agent/Chart.yaml", &["\nversion: ", "appVersion: \""]),
+    ("packaging/kubernetes/zk-agent.yaml", &["/version: ", "zk-agent:"]),
+    ("packaging/oci/README.md", &["zk-agent:", "zk-agent_"]),
+    ("packaging/oci/compose.yaml", &["zk-agent:"]),
+    ("packaging/oci/zk-agent.container", &["zk-agent:"]),
+];
+
+fn in_repository(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)
+}
+
+/// Replaces every three-part version number that follows `prefix`.
+fn with_current_version(text: &str, prefix: &str) -> String {
+    let mut pieces: Vec<String> = text.split(prefix).map(str::to_owned).collect();
+    for piece in &mut pieces[1..] {
+        let number = piece.split(|c: char| !c.is_ascii_digit() && c != '.').next().unwrap();
+        let number = number.trim_end_matches('.');
+        if number.split('.').count() == 3 {
+            piece.replace_range(..number.len(), VERSION);
+        }
+    }
+    pieces.join(prefix)
+}
+
+#[test]
+fn the_manual_and_the_deployment_files_name_this_version() {
+    for (file, prefixes) in MENTIONS {
+        let old = fs::read_to_string(in_repository(file)).unwrap();
+        let new = prefixes.iter().fold(old.clone(), |text, it| with_current_version(&text, it));
+        for prefix in prefixes {
+            assert!(new.contains(&format!("{prefix}{VERSION}")), "{file} has no {prefix:?}");
+        }
+        if old != new {
+            let may_write = std::env::var_os("ZK_WRITE_MANUAL").is_some();
+            assert!(may_write, "{file}: run ZK_WRITE_MANUAL=1 cargo test manual");
+            fs::write(in_repository(file), new).unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_changelog_has_an_entry_for_this_version() {
+    let changelog = fs::read_to_string(in_repository("packaging/deb/changelog")).unwrap();
+    assert!(changelog.starts_with(&format!("zk-agent ({VERSION}-")));
+}
+
+#[test]
+fn the_upgrade_guide_gives_the_path_of_the_wire_crate() {
+    let guide = fs::read_to_string(in_repository("docs/VERSIONS.md")).unwrap();
+    let (_, rest) = guide.split_once("zk-wire = { path = \"CHECKOUT/").unwrap();
+    let manifest = in_repository(rest.split('"').next().unwrap()).join("Cargo.toml");
+    assert!(fs::read_to_string(manifest).unwrap().contains("name = \"zk-wire\""));
+}
