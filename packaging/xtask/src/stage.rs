@@ -74,6 +74,7 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
     stage.manuals(&bin.join("zkctl"))?;
     stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
     stage.put(&root.join("packaging/lib/restart-after-upgrade"), "usr/lib/zk-agent")?;
+    stage.put(&root.join("packaging/lib/clear-pending-restart"), "usr/lib/zk-agent")?;
     stage.documents()
 }
 

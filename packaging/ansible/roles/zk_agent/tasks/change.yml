@@ -55,6 +55,12 @@
     zk_agent_serves: "{{ 'no member that serves' not in zk_agent_asked.stdout }}"
     zk_agent_restarts: "{{ zk_agent_settings is changed or zk_agent_waits.stat.exists | default(false) }}"
 
+# The package also postpones a restart if the new version refuses the configuration.
+- name: Check the configuration before a restart
+  ansible.builtin.command: zk-agent check-config /etc/zk-agent/zoo.cfg
+  changed_when: false
+  when: zk_agent_restarts
+
 - name: Wait until it is safe to stop the server
   ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} safe-to-stop --wait {{ zk_agent_wait }}"
   changed_when: false
