@@ -68,20 +68,39 @@ while read -r values text; do
     grep -qF "$text" "$work/refused" || fail "$values: $(cat "$work/refused")"
 done << 'END'
 tls.secret=zk-tls,tls.quorum=yes neither accept nor dial nor only
-replicaCount=5 replicaCount
+tls.enabled=true tls would stay off
+tls.secret=zk-tls,tls.qourum=only did you mean tls.quorum
 auth.secrets=users secrets
 replicas=three replicas
 tls.quorum=only without tls.secret
 tls.plain=false no port with TLS
-handOver=120 raise terminationGracePeriod
-handOver=2m raise terminationGracePeriod
-maxUnavailable=2 give 1 at most
-maxUnavailable=50%,replicas=5 give 2 at most
 backup.schedule=@daily backup.claim
 restore.path=a without restore.claim
 restore.claim=backups no such claim
-metrics.serviceMonitor=true metrics.enabled
 extraEnv[0].name=ZOO_SERVERS the chart decides
+END
+
+# helm template does not print the notes, so a copy of the chart renders them as a manifest.
+cp -r "$chart" "$work/with-notes"
+echo 'notes: {{ include "zk-agent/templates/NOTES.txt" . | toJson }}' > "$work/with-notes/templates/notes.yaml"
+while IFS='|' read -r values warning; do
+    notes=$("$helm" template zk "$work/with-notes" --show-only templates/notes.yaml --values - <<< "$values") ||
+        fail "$values is refused"
+    if [ -n "$warning" ]; then [[ $notes == *WARNING*"$warning"* ]]; else [[ $notes != *WARNING* ]]; fi ||
+        fail "$values: $notes"
+done << 'END'
+{}|
+metrics: {enabled: "true"}|
+{x-size: &size {memory: 2Gi}, resources: {requests: *size, limits: *size}}|
+replicaCount: 5|replicaCount has no effect
+tls: {enabled: true, secret: zk-tls}|tls.enabled has no effect
+auth: {client: {enabled: false}}|auth.client has no effect
+log: {enabled: "false"}|counts as true
+terminationGracePeriod: 30|raise terminationGracePeriod
+handOver: 2m|raise terminationGracePeriod
+maxUnavailable: 2|give 1 at most
+{maxUnavailable: 50%, replicas: 5}|give 2 at most
+metrics: {serviceMonitor: true}|metrics.enabled
 END
 
 "$venv/bin/python" - "$work" "$plain" "${1-}" << 'END'

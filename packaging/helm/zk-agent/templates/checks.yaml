@@ -1,4 +1,4 @@
-{{- /* Refuses what the schema cannot: values that contradict each other, or the running release. */ -}}
+{{- /* Refuses values that would lose data, split the ensemble or drop a protection. _warnings.tpl has the rest. */ -}}
 {{- $replicas := int .Values.replicas -}}
 
 {{- if and .Values.tls.quorum (not .Values.tls.secret) -}}
@@ -7,8 +7,8 @@
 {{- if and (not .Values.tls.plain) (not (include "zk.secure" .)) -}}
 {{- fail "tls.plain=false: clients have no port with TLS; give tls.secret and tls.port" -}}
 {{- end -}}
-{{- if and (or .Values.metrics.serviceMonitor .Values.metrics.rules) (not .Values.metrics.enabled) -}}
-{{- fail "metrics.serviceMonitor and metrics.rules need the port for metrics; set metrics.enabled=true" -}}
+{{- if and (kindIs "string" .Values.tls.plain) (regexMatch "^(?i:false|no|off|0)$" (toString .Values.tls.plain)) -}}
+{{- fail "tls.plain is a string, so the plaintext port would stay open; write false without quotes" -}}
 {{- end -}}
 {{- if ne (empty (.Values.backup).schedule) (empty (.Values.backup).claim) -}}
 {{- fail "backup: no backup would be made; give both backup.schedule and backup.claim, or neither" -}}
@@ -17,18 +17,25 @@
 {{- fail "restore.path without restore.claim: the ensemble would start empty; name the claim" -}}
 {{- end -}}
 
-{{- $handOver := toString .Values.handOver -}}
-{{- $unit := get (dict "ms" 0.001 "m" 60 "h" 3600) (regexFind "[a-z]+$" $handOver) | default 1 -}}
-{{- if ge (mulf (regexFind "^[0-9.]+" $handOver) $unit) (float64 .Values.terminationGracePeriod) -}}
-{{- fail (printf "handOver=%s: the server would be killed before it stops; raise terminationGracePeriod" $handOver) -}}
+{{- /* An unknown value is refused if it asks for a feature that is off, or resembles a value that restricts access. */ -}}
+{{- $switches := dict "tls" "secret" "auth" "secret" "backup" "schedule" "restore" "claim" -}}
+{{- $restrictions := dict "tls" (list "quorum" "plain") "auth" (list "quorumSecret") "networkPolicy" (list "clients") -}}
+{{- range $section, $keys := omit (include "zk.unknownValues" . | fromJson) "" -}}
+{{- $values := get $.Values $section -}}
+{{- $switch := get $switches $section -}}
+{{- range $key := $keys -}}
+{{- if and $switch (not (get $values $switch)) (regexMatch `(^|[:\[])(true|"[^"])` (toJson (get $values $key))) -}}
+{{- fail (printf "%s.%s: no such value, and %s would stay off; set %s.%s, or remove it" $section $key $section $section $switch) -}}
 {{- end -}}
-
-{{- $given := toString .Values.maxUnavailable -}}
-{{- $down := trimSuffix "%" $given | int64 -}}
-{{- if hasSuffix "%" $given }}{{ $down = div (add (mul $down $replicas) 99) 100 }}{{ end -}}
-{{- $most := max 1 (div (sub $replicas 1) 2) -}}
-{{- if and $replicas (gt $down $most) -}}
-{{- fail (printf "maxUnavailable=%s: a drain would take the quorum of %d servers; give %d at most" $given $replicas $most) -}}
+{{- range $known := get $restrictions $section | default list -}}
+{{- $isAnagram := eq (lower $key | splitList "" | sortAlpha | join "") (lower $known | splitList "" | sortAlpha | join "") -}}
+{{- $isUnrestricted := eq (empty (get $values $known)) (ne $known "plain") -}}
+{{- $restricts := eq (empty (get $values $key)) (eq $known "plain") -}}
+{{- if and $isUnrestricted $restricts (or $isAnagram (hasPrefix (trunc 3 $known) (lower $key))) -}}
+{{- fail (printf "%s.%s: no such value; did you mean %s.%s?" $section $key $section $known) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{- range .Values.extraEnv -}}

@@ -1,5 +1,5 @@
 {{- $labels := merge (dict) (.Values.metrics.labels | default dict) (include "zk.meta" . | fromYaml) }}
-{{- if .Values.metrics.serviceMonitor }}
+{{- if and .Values.metrics.enabled .Values.metrics.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -12,7 +12,7 @@ spec:
   # Only the headless service has this port.
   endpoints: [{port: metrics}]
 {{- end }}
-{{- if .Values.metrics.rules }}
+{{- if and .Values.metrics.enabled .Values.metrics.rules }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
