@@ -138,7 +138,8 @@ securityContext: {}
 assignedUser: false
 
 # Puts the admin socket into an emptyDir at /run/zk-agent, instead of /dev/shm. A drain then needs --delete-emptydir-data.
-runVolume: false
+# Either true or false. With "", an upgrade keeps the location that the pods have, and a new release uses /dev/shm.
+runVolume: ""
 
 # More variables, volumes and mounts for the servers, as in a pod.
 extraEnv: []

@@ -103,6 +103,19 @@ maxUnavailable: 2|give 1 at most
 metrics: {serviceMonitor: true}|metrics.enabled
 END
 
+# An upgrade keeps the admin socket where it is. In a copy of the chart, a file stands in for the cluster.
+cp -r "$chart" "$work/upgraded"
+sed -i 's/(lookup "apps\/v1" "StatefulSet"[^)]*)/(.Files.Get "running.yaml" | fromYaml)/' "$work/upgraded/templates/_helpers.tpl"
+while read -r before after directory; do
+    "$helm" template zk "$chart" --set "$before" --show-only templates/statefulset.yaml > "$work/upgraded/running.yaml"
+    [[ $("$helm" template zk "$work/upgraded" --set "$after") == *"ZKCTL_ADMIN, value: $directory/admin.sock"* ]] ||
+        fail "from $before to $after, the admin socket is not in $directory"
+done << 'END'
+runVolume=true replicas=3 /run/zk-agent
+runVolume=false replicas=3 /dev/shm
+runVolume=true runVolume=false /dev/shm
+END
+
 "$venv/bin/python" - "$work" "$plain" "${1-}" << 'END'
 import re, sys, yaml
 work, plain, mode = sys.argv[1], sys.argv[2], sys.argv[3]

@@ -23,6 +23,18 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- define "zk.running" -}}
 {{- dig "spec" "replicas" "" (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) -}}
 {{- end }}
+{{- /* Whether the admin socket is in /run/zk-agent; empty for no. By default, an upgrade leaves it where it is. */ -}}
+{{- define "zk.runVolume" -}}
+{{- if kindIs "bool" .Values.runVolume -}}
+{{- ternary "yes" "" .Values.runVolume -}}
+{{- else -}}
+{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) -}}
+{{- if has (dict "name" "run" "mountPath" "/run/zk-agent") (.volumeMounts | default list) -}}
+{{- if has (dict "name" "RUNTIME_DIRECTORY" "value" "/run/zk-agent") (.env | default list) }}yes{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
 {{- /* Pod N is server N+1: some old clients do not accept the id 0. */ -}}
 {{- define "zk.servers" -}}
 {{- $lines := list -}}

@@ -1,4 +1,5 @@
-{{- $run := ternary "/dev/shm" "/run/zk-agent" (not .Values.runVolume) -}}
+{{- $hasRunVolume := include "zk.runVolume" . -}}
+{{- $run := ternary "/dev/shm" "/run/zk-agent" (not $hasRunVolume) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -109,7 +110,7 @@ spec:
             {{- if (.Values.auth).secret }}
             - {name: auth, mountPath: /auth, readOnly: true}
             {{- end }}
-            {{- if .Values.runVolume }}
+            {{- if $hasRunVolume }}
             - {name: run, mountPath: {{ $run }}}
             {{- end }}
             {{- range .Values.extraVolumeMounts }}
@@ -125,7 +126,7 @@ spec:
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
         {{- end }}
         {{- end }}
-        {{- if .Values.runVolume }}
+        {{- if $hasRunVolume }}
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         {{- end }}
         {{- range .Values.extraVolumes }}
