@@ -39,6 +39,17 @@ pub fn free_ports(count: u16) -> Range<u16> {
     }
 }
 
+/// Waits for the block that contains `port`, and returns its lock and its ports. This is for fixtures
+/// whose ports cannot be replaced.
+pub fn lock_block_of(port: u16) -> (Flock<File>, Range<u16>) {
+    let first = port - port % BLOCK;
+    let path = format!("{LOCKS}/{first}");
+    create(LOCKS, 0o1777);
+    create(&path, 0o755);
+    let lock = Flock::lock(File::open(path).expect("it was created"), FlockArg::LockExclusive);
+    (lock.expect("a directory can be locked"), first..first + BLOCK)
+}
+
 fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }

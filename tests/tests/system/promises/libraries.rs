@@ -11,6 +11,9 @@ use super::offers::{Names, check, check_with, parse, read, record, released, sou
 #[path = "../../../fixtures/offers/2b9fb30/zkclient.rs"]
 mod of_2b9fb30;
 #[allow(unused_imports)]
+#[path = "../../../fixtures/offers/36ea124/zkclient.rs"]
+mod of_36ea124;
+#[allow(unused_imports)]
 #[path = "../../../fixtures/offers/6a5aeec/zkclient.rs"]
 mod of_6a5aeec;
 

@@ -6,6 +6,8 @@
 mod unpacked;
 mod znodes;
 mod recorded;
+mod checks;
 
 mod of_2b9fb30;
+mod of_36ea124;
 mod of_6a5aeec;

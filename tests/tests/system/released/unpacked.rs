@@ -9,7 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use zk_tests::ports::free_address;
+use nix::fcntl::Flock;
+use zk_tests::ports::{free_address, lock_block_of};
 use zk_tests::process::Process;
 use zk_tests::program::{our_binary, root, zkctl_binary};
 use zk_tests::scratch::Scratch;
@@ -61,6 +62,13 @@ impl Unpacked {
         *self.addresses.borrow_mut().entry(stored).or_insert_with(free_address)
     }
 
+    /// Leaves `port` and the others of its block unchanged. They are reserved while the lock is held.
+    pub fn keep_ports_near(&self, port: u16) -> Flock<fs::File> {
+        let (lock, ports) = lock_block_of(port);
+        self.addresses.borrow_mut().extend(ports.map(|port| (port, ([127, 0, 0, 1], port).into())));
+        lock
+    }
+
     /// Replaces the stored ports in a text.
     pub fn with_ports(&self, text: &str) -> String {
         let is_separator = |c: char| !c.is_ascii_digit();
@@ -105,7 +113,11 @@ impl Unpacked {
             "zkctl" => Command::new(zkctl_binary()),
             _ => Command::new(program),
         };
-        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        // zkctl runs zk-agent to read the history.
+        let path = std::env::var("PATH").unwrap_or_default();
+        command
+            .env_clear()
+            .env("PATH", format!("{}:{path}", our_binary().parent().unwrap().display()));
         command.env("HOME", self.dir.path()).current_dir(self.dir.path());
         if program == "zkctl" {
             command.args(["--timeout", "60"]);
