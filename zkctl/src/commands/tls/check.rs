@@ -11,6 +11,7 @@ use super::probe::{self, Found, verified};
 use super::{configured, refused};
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::stores;
+use crate::output::printer::remark;
 use crate::session::context::Context;
 
 /// The arguments of `tls check`.
@@ -43,6 +44,12 @@ pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
             Ok((info, fault)) => (Some(info), fault),
             Err(failure) => (None, Some(failure.what)),
         };
+        if info.as_ref().is_some_and(|info| info.subject.is_empty()) {
+            remark(&format!(
+                "{what}: the certificate has no subject, so a client that presents it gets no x509 \
+                 identity; add a common name, or set ssl.x509.clientCertIdType=SAN on the servers"
+            ));
+        }
         bad += usize::from(fault.is_some());
         let text = |text: Option<String>| text.map_or(Value::Null, Value::String);
         let fact = |of: fn(&Info) -> String| text(info.as_ref().map(of));
