@@ -216,7 +216,7 @@ fn read_alternative_name(name: der::Element<'_>, info: &mut Info) {
 }
 
 /// Seconds since 1970 of a UTCTime (two digits of the year) or GeneralizedTime (four).
-fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malformed> {
+pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malformed> {
     let malformed = Malformed { field };
     let (year_digits, body) = match element.tag {
         0x17 => (2, element.body),

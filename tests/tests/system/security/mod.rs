@@ -4,6 +4,7 @@
 mod advisories;
 mod check;
 mod expiry;
+mod lifecycle;
 mod metrics;
 mod reconnect;
 mod stores;

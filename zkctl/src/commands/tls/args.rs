@@ -1,4 +1,4 @@
-//! The arguments of `tls init`, `host`, `client`, `renew` and `enable`.
+//! The arguments of `tls init`, `host`, `client`, `renew`, `revoke` and `enable`.
 
 use std::path::PathBuf;
 
@@ -20,6 +20,17 @@ pub struct Init {
     pub days: u32,
 }
 
+/// The arguments of `tls host`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct HostArgs {
+    #[command(flatten)]
+    pub certificates: Init,
+    /// Replace a host's existing certificate, for example after its address has changed. Repeat
+    /// any --also names that you want to keep
+    #[arg(long)]
+    pub replace: bool,
+}
+
 /// Another client.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Client {
@@ -36,7 +47,7 @@ pub struct Client {
 /// New certificates for the same names.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Renew {
-    /// The hosts or clients whose certificates to renew (default: all)
+    /// The hosts or clients whose certificates to renew (default: all that are not revoked)
     pub names: Vec<String>,
     /// The directory that contains the CA
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
@@ -44,6 +55,18 @@ pub struct Renew {
     /// How many days the certificates are valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
     pub days: u32,
+}
+
+/// The arguments of `tls revoke`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct RevokeArgs {
+    /// A host or client whose certificates to revoke, or a file with a single certificate to
+    /// revoke. If you give none, the command only creates the revocation list or signs it again
+    #[arg(value_name = "NAME|FILE")]
+    pub certificates: Vec<String>,
+    /// The directory that contains the CA
+    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
+    pub dir: PathBuf,
 }
 
 /// Switches TLS on.

@@ -1,26 +1,29 @@
 //! A CA in a folder: `ca.pem`, `ca.key`, and a file with certificate and key for each name.
 
-use std::fs;
+use std::fs::{self, File};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use nix::fcntl::{Flock, FlockArg};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
 };
 use zk_secure::certificate::{self, Info};
 use zk_secure::store;
 
+use super::serials;
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{Failure, Result, exit};
+use crate::output::printer::remark;
 
-const DAY: Duration = Duration::from_secs(86_400);
+pub const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
 /// Issued files are readable by their group too, the CA's key only by its owner.
 const ISSUED_MODE: u32 = 0o640;
 const KEY_MODE: u32 = 0o600;
-const PUBLIC_MODE: u32 = 0o644;
+pub const PUBLIC_MODE: u32 = 0o644;
 
 /// The subject of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +40,9 @@ pub struct Subject {
 pub struct Authority {
     dir: PathBuf,
     issuer: Issuer<'static, KeyPair>,
+    info: Info,
+    /// Keeps concurrent commands from overwriting each other's serial numbers and revocations.
+    _lock: Option<Flock<File>>,
 }
 
 impl Authority {
@@ -61,7 +67,7 @@ impl Authority {
         let made = params.self_signed(&key).map_err(|error| failed(dir, error))?;
         write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
         write(&dir.join("ca.pem"), &made.pem(), PUBLIC_MODE, false)?;
-        Ok(Authority { dir: dir.to_owned(), issuer: Issuer::new(params, key) })
+        Authority::open(dir)
     }
 
     /// Opens the CA of a folder.
@@ -69,18 +75,46 @@ impl Authority {
         let (path, key) = (dir.join("ca.pem"), dir.join("ca.key"));
         let info = read(&path)?;
         let text = fs::read_to_string(&key).map_err(|error| failed(&key, error))?;
-        let key = KeyPair::from_pem(&text).map_err(|error| failed(&key, error))?;
+        let key_pair = KeyPair::from_pem(&text).map_err(|error| failed(&key, error))?;
+        if key_pair.subject_public_key_info() != info.key {
+            let reason = "this key does not belong to the first certificate in ca.pem; restore \
+                          both files from the same copy of the directory";
+            return Err(failed(&key, reason));
+        }
         let name = info.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
-        let issuer = Issuer::new(ca_params(&name), key);
-        let authority = Authority { dir: dir.to_owned(), issuer };
+        let issuer = Issuer::new(ca_params(&name), key_pair);
+        let authority = Authority { dir: dir.to_owned(), issuer, info, _lock: lock(dir) };
         // Another program may have encoded the CA's name differently.
         let trial =
             authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
         let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
-        match trial.issuer_der == info.subject_der {
-            true => Ok(authority),
-            false => Err(failed(&path, "zkctl tls init has not made this CA; use its own program")),
+        if !authority.has_issued(&trial) {
+            return Err(failed(&path, "zkctl tls init has not made this CA; use its own program"));
         }
+        Ok(authority)
+    }
+
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// The CA's own certificate.
+    pub fn info(&self) -> &Info {
+        &self.info
+    }
+
+    pub fn issuer(&self) -> &Issuer<'static, KeyPair> {
+        &self.issuer
+    }
+
+    /// Returns whether a certificate names this CA as its issuer.
+    pub fn has_issued(&self, certificate: &Info) -> bool {
+        certificate.issuer_der == self.info.subject_der
+    }
+
+    /// The file with the certificate and key of a host or client.
+    pub fn file_of(&self, name: &str) -> PathBuf {
+        self.dir.join(format!("{name}.pem"))
     }
 
     /// The file with the CA's certificate.
@@ -111,11 +145,46 @@ impl Authority {
 
     /// Issues a certificate and writes it with its key. `again` allows replacing an older one.
     pub fn issue(&self, subject: &Subject, days: u32, again: bool) -> Result<PathBuf> {
+        let path = self.file_of(&subject.name);
+        if path.exists() {
+            if !again {
+                return Err(already_issued(&path, subject));
+            }
+            // An earlier release may have issued this certificate without recording it.
+            self.record(subject, &read(&path)?)?;
+        }
         let (made, key) = self.certificate(subject, days)?;
-        let path = self.dir.join(format!("{}.pem", subject.name));
+        let info = certificate::read(made.der()).map_err(|error| failed(&path, error))?;
+        // Recording comes first, so that an interruption cannot leave an unrecorded certificate.
+        self.record(subject, &info)?;
         write(&path, &(made.pem() + &key.serialize_pem()), ISSUED_MODE, again)?;
         Ok(path)
     }
+
+    fn record(&self, subject: &Subject, certificate: &Info) -> Result<()> {
+        serials::record(&self.dir, &subject.name, certificate)
+            .map_err(|error| failed(&serials::path(&self.dir), error))
+    }
+}
+
+/// Waits for exclusive use of a directory. Only warns on a file system that has no locks.
+fn lock(dir: &Path) -> Option<Flock<File>> {
+    let locked = File::open(dir).and_then(|file| {
+        Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
+    });
+    if let Err(error) = &locked {
+        remark(&format!("cannot lock {} ({error}); run one tls command at a time", dir.display()));
+    }
+    locked.ok()
+}
+
+fn already_issued(path: &Path, subject: &Subject) -> Failure {
+    let remedy = if subject.server {
+        "add --replace to issue it for new addresses, or use zkctl tls renew to keep the old ones"
+    } else {
+        "zkctl tls renew replaces it"
+    };
+    Failure::new(exit::EXISTS, format!("{} exists already; {remedy}", path.display()))
 }
 
 /// The certificates that the folder's CA has issued, with their expiry times.
@@ -174,11 +243,7 @@ fn new_key() -> Result<KeyPair> {
 }
 
 /// Writes a file atomically. Fails if it exists, unless `replace` is set.
-fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
-    if !replace && path.exists() {
-        let what = format!("{} exists already; zkctl tls renew replaces it", path.display());
-        return Err(Failure::new(exit::EXISTS, what));
-    }
+pub fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     let if_exists = if replace { IfExists::Replace } else { IfExists::Fail };
     write_file(path, text.as_bytes(), FileAccess::Mode(mode), if_exists)
         .map_err(|error| failed(path, error))

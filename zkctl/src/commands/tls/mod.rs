@@ -1,11 +1,15 @@
 //! tls: certificates for servers and clients, without a CA program, a daemon or the network.
 //!
-//! A folder holds a CA, its key and everything it has issued; only `renew` overwrites files in it.
+//! A directory holds a CA, its key, its revocation list and everything it has issued. Only `renew`
+//! and `host --replace` overwrite certificates in it.
 //! The files for hosts and clients are copied to them, but the CA's key is not. Only `enable`
 //! changes servers: it copies the files and switches TLS on.
 
 mod args;
+mod serials;
 mod authority;
+mod crl;
+mod revoke;
 mod steps;
 mod probe;
 mod refused;
@@ -17,15 +21,18 @@ mod members;
 mod enable;
 
 use std::net::{IpAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use zk_secure::certificate;
 
 use crate::base::failure::{Failure, Result};
+use crate::output::printer::remark;
 use crate::session::conn::addresses;
 use crate::session::context::Context;
-use args::{Client, Enable, Init, Renew};
+use args::{Client, Enable, HostArgs, Init, Renew, RevokeArgs};
 use authority::{Authority, Subject};
+use crl::RevocationList;
 
 pub use configured::refused_in;
 pub use remote::{Remote, quoted};
@@ -38,11 +45,13 @@ pub enum TlsCommand {
     /// Enable TLS in a running ensemble, both for clients and between servers
     Enable(Enable),
     /// Issue certificates for additional hosts, using the CA created by tls init
-    Host(Init),
+    Host(HostArgs),
     /// Issue a certificate for another client
     Client(Client),
     /// Renew the certificates in a directory, keeping their names
     Renew(Renew),
+    /// Revoke certificates, and write the revocation list for the servers
+    Revoke(RevokeArgs),
     /// Check the certificates in a file, or those used by a zoo.cfg or a running server
     Check(check::Check),
 }
@@ -55,6 +64,7 @@ pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
         TlsCommand::Host(args) => host(ctx, args),
         TlsCommand::Client(args) => client(ctx, args),
         TlsCommand::Renew(args) => renew(ctx, args),
+        TlsCommand::Revoke(args) => revoke::run(ctx, args),
         TlsCommand::Check(args) => check::run(ctx, args),
     }
 }
@@ -79,7 +89,7 @@ fn servers(args: &Init) -> Result<Vec<Subject>> {
 }
 
 /// Makes a CA in a new folder, with `localhost.pem` for servers on loopback and `client.pem`.
-pub fn for_localhost(dir: &std::path::Path) -> Result<()> {
+pub fn for_localhost(dir: &Path) -> Result<()> {
     let authority = Authority::create(dir)?;
     for (name, hosts) in [
         ("localhost", vec!["localhost".to_owned(), "127.0.0.1".to_owned()]),
@@ -122,10 +132,42 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     ))
 }
 
-fn host(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
-    let (subjects, authority) = (servers(args)?, Authority::open(&args.dir)?);
-    let files = subjects.iter().map(|it| Ok(json!(authority.issue(it, args.days, false)?)));
-    ctx.printer.list(files.collect::<Result<_>>()?)
+fn host(ctx: &mut Context<'_>, args: &HostArgs) -> Result<()> {
+    let subjects = servers(&args.certificates)?;
+    let authority = Authority::open(&args.certificates.dir)?;
+    let mut files = Vec::new();
+    for subject in &subjects {
+        let file = if args.replace && authority.file_of(&subject.name).exists() {
+            replace_host(&authority, subject, args.certificates.days)?
+        } else {
+            authority.issue(subject, args.certificates.days, false)?
+        };
+        files.push(json!(file));
+    }
+    ctx.printer.list(files)
+}
+
+/// Replaces a host's certificate, and warns about the names and addresses that it loses.
+fn replace_host(authority: &Authority, subject: &Subject, days: u32) -> Result<PathBuf> {
+    let file = authority.file_of(&subject.name);
+    let previous = authority::read(&file)?;
+    let is_client = previous.dns_names.is_empty() && previous.addresses.is_empty();
+    if is_client || !authority.has_issued(&previous) {
+        let reason = "this is not a host certificate of this CA; move it out of the directory";
+        return Err(authority::failed(&file, reason));
+    }
+    authority.issue(subject, days, true)?;
+    let current = authority::read(&file)?;
+    let mut dropped = certificate::hosts_named(&previous);
+    dropped.retain(|host| !certificate::named(&current, host));
+    if !dropped.is_empty() {
+        remark(&format!(
+            "{} no longer contains {}; use --also to keep a name or address",
+            file.display(),
+            dropped.join(", ")
+        ));
+    }
+    Ok(file)
 }
 
 fn client(ctx: &mut Context<'_>, args: &Client) -> Result<()> {
@@ -145,7 +187,16 @@ fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
     }
     issued.retain(|(subject, _)| args.names.is_empty() || args.names.contains(&subject.name));
     let mut rows = Vec::new();
+    // Renewing everything must not give a revoked client its access back.
+    let revoked = args.names.is_empty().then(|| RevocationList::open(&authority)).transpose()?;
     for (subject, ended) in issued {
+        let name = &subject.name;
+        if let Some(revoked) = &revoked
+            && revoked.contains(&authority::read(&authority.file_of(name))?)
+        {
+            remark(&format!("skipped {name}, which is revoked; to reissue it, renew it by name"));
+            continue;
+        }
         let file = authority.issue(&subject, args.days, true)?;
         let ends = certificate::day(authority::read(&file)?.not_after);
         rows.push(vec![json!(file), json!(certificate::day(ended)), json!(ends)]);

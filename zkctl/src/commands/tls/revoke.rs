@@ -1,0 +1,70 @@
+//! `tls revoke`: adds certificates to the CA's revocation list.
+//!
+//! The command writes one file, once, so a failed or interrupted run revokes all or nothing.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::json;
+
+use super::args::RevokeArgs;
+use super::authority::{self, Authority, failed};
+use super::crl::RevocationList;
+use super::serials::{self, CertificateSerial};
+use crate::base::failure::{Failure, Result};
+use crate::output::printer::remark;
+use crate::session::context::Context;
+
+/// Revokes the certificates, and prints their serial numbers.
+pub fn run(ctx: &mut Context<'_>, args: &RevokeArgs) -> Result<()> {
+    let authority = Authority::open(&args.dir)?;
+    let mut list = RevocationList::open(&authority)?;
+    let mut rows = Vec::new();
+    for target in &args.certificates {
+        for serial in find_serials(&authority, target)? {
+            rows.push(vec![json!(target), json!(serial.to_string())]);
+            list.add(serial);
+        }
+    }
+    let path = list.save(&authority)?;
+    ctx.printer.rows(&["revoked", "serial"], rows)?;
+    remark(&format!(
+        "install {} on every server as ssl.crlFile and ssl.quorum.crlFile; existing connections \
+         stay open until the server restarts",
+        path.display()
+    ));
+    Ok(())
+}
+
+/// Returns every known serial number of a name, or else that of the certificate in a file.
+fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<CertificateSerial>> {
+    let dir = authority.dir();
+    let recorded = serials::issued_to(dir, target);
+    let mut found =
+        BTreeSet::from_iter(recorded.map_err(|error| failed(&serials::path(dir), error))?);
+    let current = authority.file_of(target);
+    if !target.contains('/') && current.exists() {
+        found.insert(serial_in_file(authority, &current)?);
+    }
+    if found.is_empty() {
+        if !Path::new(target).exists() {
+            return Err(Failure::usage(format!(
+                "tls revoke {target}: {} has no certificate with this name, and there is no such file",
+                dir.display()
+            )));
+        }
+        found.insert(serial_in_file(authority, Path::new(target))?);
+    }
+    Ok(found)
+}
+
+fn serial_in_file(authority: &Authority, path: &Path) -> Result<CertificateSerial> {
+    let certificate = authority::read(path)?;
+    if certificate.subject_der == authority.info().subject_der {
+        return Err(failed(path, "a CA cannot revoke itself; rotate the CA instead"));
+    }
+    if !authority.has_issued(&certificate) {
+        return Err(failed(path, "another CA issued this certificate; select that CA with --dir"));
+    }
+    Ok(CertificateSerial::of(&certificate))
+}

@@ -1,0 +1,75 @@
+//! The record of the certificates that a CA has issued, in the file `issued.txt`.
+//!
+//! A certificate stays valid after its file has been replaced or deleted, so revoking a name needs
+//! every serial number that was issued to it. Each line has the form `SERIAL NAME`, with the serial
+//! number in hexadecimal. Directories created by version 0.1.0 have no such file.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use zk_secure::certificate::Info;
+
+use crate::base::durable::{FileAccess, IfExists, write_file};
+
+/// A certificate's serial number, as the content of its DER integer.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CertificateSerial(pub Vec<u8>);
+
+impl CertificateSerial {
+    pub fn of(certificate: &Info) -> CertificateSerial {
+        CertificateSerial::from_hex(&certificate.serial).expect("the parser prints it in hex")
+    }
+
+    fn from_hex(text: &str) -> Option<CertificateSerial> {
+        let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+        (0..text.len()).step_by(2).map(byte).collect::<Option<_>>().map(CertificateSerial)
+    }
+}
+
+impl fmt::Display for CertificateSerial {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(out, "{byte:02x}"))
+    }
+}
+
+/// The path of the record in a CA's directory.
+pub fn path(dir: &Path) -> PathBuf {
+    dir.join("issued.txt")
+}
+
+/// Adds a certificate to the record, unless it is already there.
+pub fn record(dir: &Path, name: &str, certificate: &Info) -> io::Result<()> {
+    let text = read(dir)?;
+    let entry = format!("{} {name}", certificate.serial);
+    let mut lines: Vec<&str> = text.lines().collect();
+    if lines.contains(&entry.as_str()) {
+        return Ok(());
+    }
+    lines.push(&entry);
+    let updated = lines.join("\n") + "\n";
+    write_file(&path(dir), updated.as_bytes(), FileAccess::Mode(0o644), IfExists::Replace)
+}
+
+/// Returns the recorded serial numbers of a name. Fails if any line is damaged.
+pub fn issued_to(dir: &Path, name: &str) -> io::Result<Vec<CertificateSerial>> {
+    let mut serials = Vec::new();
+    for (index, line) in read(dir)?.lines().enumerate() {
+        let damaged = || {
+            io::Error::other(format!("line {} is not SERIAL NAME; correct or delete it", index + 1))
+        };
+        let (serial, holder) = line.trim().split_once(' ').ok_or_else(damaged)?;
+        let serial = CertificateSerial::from_hex(serial).ok_or_else(damaged)?;
+        if holder == name {
+            serials.push(serial);
+        }
+    }
+    Ok(serials)
+}
+
+fn read(dir: &Path) -> io::Result<String> {
+    match std::fs::read_to_string(path(dir)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
+        result => result,
+    }
+}
