@@ -1,8 +1,8 @@
 //! Reloads certificates while the server runs.
 //!
 //! A helper thread checks the files every ten seconds. Invalid files are logged, and the current
-//! certificate stays in use. The log warns some days before a certificate expires, also one of
-//! another server.
+//! certificate stays in use. After a temporary error, the next check reads the files again. The log
+//! warns some days before a certificate expires, also one of another server.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use zk_secure::certificate::{self, Info, printable};
 use zk_secure::tls::{Client, Server, Stats};
 
 use crate::settings::admin::HttpPort;
-use crate::settings::stores::{Stamp, Stores};
+use crate::settings::stores::{Fault, Stamp, Stores};
 use crate::settings::{QuorumTls, SecureSettings, quorum, secure};
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
@@ -64,7 +64,7 @@ pub struct InUse {
 enum Look {
     Same,
     New(Vec<Stamp>, Box<InUse>),
-    Refused(Vec<Stamp>, String),
+    Refused(Vec<Stamp>, Fault),
 }
 
 /// The files of the certificates for clients, or of those for other servers.
@@ -86,12 +86,12 @@ impl InUse {
     ///
     /// # Errors
     /// When they cannot be used.
-    pub fn open(stores: &Stores) -> Result<InUse, String> {
+    pub fn open(stores: &Stores) -> Result<InUse, Fault> {
         let (server, client, opened) = if stores.family == quorum::FAMILY {
-            let (ends, opened) = quorum::open(stores).map_err(|fault| fault.text)?;
+            let (ends, opened) = quorum::open(stores)?;
             (ends.server, Some(ends.client), opened)
         } else {
-            let (server, opened) = secure::open(stores).map_err(|fault| fault.text)?;
+            let (server, opened) = secure::open(stores)?;
             (server, None, opened)
         };
         let expires_s = opened.own.map(|own| own.not_after);
@@ -236,9 +236,11 @@ impl Certificates {
                 self.stamps = stamps;
                 is_taken.then_some(&self.in_use)
             }
-            Look::Refused(stamps, reason) => {
-                self.stamps = stamps;
-                self.refuse(&reason);
+            Look::Refused(stamps, fault) => {
+                if !fault.may_pass {
+                    self.stamps = stamps;
+                }
+                self.refuse(&fault.text);
                 None
             }
         }
@@ -278,7 +280,7 @@ fn look(stores: &Stores, before: &[Stamp]) -> Look {
     }
     match InUse::open(stores) {
         Ok(in_use) => Look::New(stamps, Box::new(in_use)),
-        Err(reason) => Look::Refused(stamps, reason),
+        Err(fault) => Look::Refused(stamps, fault),
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Nothing else of the settings takes effect that way: an edited `zoo.cfg` waits for a reload.
 
+use std::path::Path;
+
 use crate::server::sasl::Sasl;
 use crate::settings::effective::Effective;
 use crate::settings::keys::Part;
@@ -15,8 +17,8 @@ const LOOK_EVERY_MS: i64 = 5000;
 /// The state of the checks, which run on a helper thread.
 pub struct UsersWatch {
     source: Source,
-    helper: Pool<(Stamp, Option<Box<Settings>>)>,
-    /// Of the file as it was last read here.
+    helper: Pool<(Option<Stamp>, Option<Box<Settings>>)>,
+    /// Of the file as it was last read here. `None` makes the next check read it.
     stamp: Option<Stamp>,
     due_ms: i64,
 }
@@ -31,7 +33,7 @@ impl UsersWatch {
             return;
         };
         if let Some((stamp, new)) = self.helper.next_result() {
-            self.stamp = Some(stamp);
+            self.stamp = stamp;
             let Some(new) = new else { return };
             if !in_force.agrees_with(&new.effective, &[Part::Logins, Part::Sasl]) {
                 return log::warn!("settings: needs_reload the settings of SASL were edited");
@@ -40,19 +42,28 @@ impl UsersWatch {
         } else if now_ms >= self.due_ms && self.helper.pending() == 0 {
             self.due_ms = now_ms + LOOK_EVERY_MS;
             let (source, file, before) = (self.source.clone(), file.clone(), self.stamp.clone());
-            let look = move || {
-                let now = stamp(&file);
-                let new = if before.as_ref() == Some(&now) { None } else { read(&source) };
-                (now, new)
-            };
-            if let Err(error) = self.helper.run(look) {
+            if let Err(error) = self.helper.run(move || read_if_changed(&source, &file, before)) {
                 log::error!("settings: users_not_looked_at error=\"{error}\"");
             }
         }
     }
 }
 
-fn read(source: &Source) -> Option<Box<Settings>> {
-    let refused = |why| log::error!("settings: users_refused reason=\"{why}\" (the old ones stay)");
-    settings::load(source).map_err(refused).ok().map(Box::new)
+/// Returns the stamp to compare with at the next check, and the new settings if there are any.
+fn read_if_changed(
+    source: &Source,
+    file: &Path,
+    before: Option<Stamp>,
+) -> (Option<Stamp>, Option<Box<Settings>>) {
+    let current = Some(stamp(file));
+    if current == before {
+        return (current, None);
+    }
+    match settings::load(source) {
+        Ok(settings) => (current, Some(Box::new(settings))),
+        Err(refusal) => {
+            log::error!("settings: users_refused reason=\"{refusal}\" (the old ones stay)");
+            (if refusal.may_pass { None } else { current }, None)
+        }
+    }
 }

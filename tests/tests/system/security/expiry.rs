@@ -9,7 +9,7 @@ use zk_tests::certificates::Wish;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
 use zk_tests::four_letter::{ask, field};
-use zk_tests::program::zkctl_binary;
+use zk_tests::program::{run, zkctl_binary};
 use zk_tests::raw::new_session;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
@@ -181,6 +181,29 @@ fn a_link_that_changes_brings_a_new_certificate() {
     let options = old.secure(Options::new(Kind::Ours)).0.line(&store);
     let server = Server::start(options);
     std::fs::rename(next, link).unwrap();
+    server.wait_line("certificates: renewed");
+    assert_eq!(figure(&ask(server.address(), "mntr"), "zk_tls_certificate_days"), 60);
+}
+
+/// Goal: a changed certificate or users file is loaded after a first attempt has failed with EMFILE.
+#[test]
+fn files_are_read_again_after_a_temporary_error() {
+    let files = files(Some(50));
+    let users = format!("sasl.users={}", files.write("users", "alice:old\n").display());
+    let server = Server::start(files.secure(Options::new(Kind::Ours).line(&users)).0);
+    let limit_open_files = |count: u32| {
+        let arguments = [format!("--pid={}", server.pid()), format!("--nofile={count}:")];
+        run(Command::new("prlimit").args(arguments));
+    };
+    limit_open_files(3);
+    renew(&files, Some(60));
+    files.write("users", "alice:new\n");
+    for event in ["certificates: refused", "settings: users_refused"] {
+        let line = server.wait_line(event);
+        assert!(line.contains("Too many open files"), "{line}");
+    }
+    limit_open_files(1024);
+    server.wait_line("settings: reloaded users");
     server.wait_line("certificates: renewed");
     assert_eq!(figure(&ask(server.address(), "mntr"), "zk_tls_certificate_days"), 60);
 }
