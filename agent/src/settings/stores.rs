@@ -161,6 +161,7 @@ impl Stores {
             protocols: self.protocols,
             ciphers: self.ciphers.clone(),
             clients: self.clients,
+            clients_are_hosts: self.checks_hosts || self.family == "ssl.quorum.",
             names: Names::Unchecked,
             ..Tls::default()
         };
@@ -325,6 +326,19 @@ fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> 
 mod tests {
     use super::*;
     use crate::settings::values::Origin;
+
+    #[test]
+    fn members_and_verified_clients_are_treated_as_hosts() {
+        let are_hosts = |values: &Values, family| {
+            Stores::read(values, family).unwrap().open().unwrap().tls.clients_are_hosts
+        };
+        let mut values = Values::default();
+        values.set("ssl.quorum.clientHostnameVerification", "false", Origin::CommandLine);
+        assert!(are_hosts(&values, "ssl.quorum."));
+        assert!(!are_hosts(&values, "ssl."));
+        values.set("ssl.clientHostnameVerification", "true", Origin::CommandLine);
+        assert!(are_hosts(&values, "ssl."));
+    }
 
     #[test]
     fn credentials_stand_in_for_what_is_not_named() {

@@ -9,6 +9,7 @@
 #[allow(unsafe_code, reason = "the one room for it")]
 mod sys;
 pub mod certificate;
+mod crypto;
 pub mod trust;
 pub mod store;
 pub mod tls;

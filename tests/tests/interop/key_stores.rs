@@ -131,7 +131,7 @@ fn pkcs12_stores_of_openssl_are_read() {
 fn keys_that_cannot_be_used_are_named() {
     for (key, named) in [
         ("-algorithm RSA -pkeyopt rsa_keygen_bits:1024", "an RSA key of 1024 bits"),
-        ("-algorithm EC -pkeyopt ec_paramgen_curve:P-521", "P-521"),
+        ("-algorithm EC -pkeyopt ec_paramgen_curve:secp256k1", "a curve other than"),
         ("-algorithm RSA-PSS -pkeyopt rsa_keygen_bits:2048", "RSASSA-PSS"),
     ] {
         let folder = Folder::new("unusable");
@@ -157,28 +157,52 @@ fn keys_that_cannot_be_used_are_named() {
 }
 
 #[test]
-fn ecdsa_with_sha512_is_checked_on_p256_and_named_on_p384() {
-    let folder = Folder::new("sha512");
-    folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-384");
+fn ecdsa_is_checked_with_every_curve_and_hash() {
+    let folder = Folder::new("ecdsa");
     let read = |name| store::trusted(&folder.read(name), "").unwrap().value.remove(0);
-    let check = |ca, leaf: &[u8]| {
-        let (mut trust, now_s) = (Trust::default(), std::time::UNIX_EPOCH.elapsed().unwrap());
-        trust.add(&read(ca)).unwrap();
-        trust.check(leaf, &[], Role::Client, now_s.as_secs() as i64).map(drop)
-    };
-    let sign = "openssl x509 -req -in leaf.csr -sha512 -out signed.pem";
-    folder.run(&format!("{sign} -CA ca.pem -CAkey ca.key"));
-    let leaf = read("signed.pem");
-    assert_eq!(check("ca.pem", &leaf), Ok(()));
-    for at in (0..leaf.len()).step_by(9) {
-        let mut changed = leaf.to_vec();
-        changed[at] ^= 1 << (at % 8);
-        assert!(check("ca.pem", &changed).is_err(), "byte {at}");
+    for curve in ["P-256", "P-384", "P-521"] {
+        folder.issue(&format!("-algorithm EC -pkeyopt ec_paramgen_curve:{curve}"));
+        folder.run("openssl req -x509 -key key.pem -subj /CN=Root -out root.pem");
+        let mut trust = Trust::default();
+        trust.add(&read("root.pem")).unwrap();
+        for hash in ["sha256", "sha384", "sha512"] {
+            folder.run(&format!(
+                "openssl x509 -req -in leaf.csr -{hash} -CA root.pem -CAkey key.pem -out signed.pem"
+            ));
+            let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
+            let check = |leaf: &[u8]| trust.check(leaf, &[], Role::Client, now_s).map(drop);
+            let leaf = read("signed.pem");
+            assert_eq!(check(&leaf), Ok(()), "{curve} {hash}");
+            for at in (0..leaf.len()).step_by(9) {
+                let mut changed = leaf.to_vec();
+                changed[at] ^= 1 << (at % 8);
+                assert!(check(&changed).is_err(), "{curve} {hash}, byte {at}");
+            }
+        }
     }
-    folder.run("openssl req -x509 -key key.pem -subj /CN=Large -out large.pem");
-    folder.run(&format!("{sign} -CA large.pem -CAkey key.pem"));
-    let refusal = check("large.pem", &read("signed.pem")).unwrap_err().to_string();
-    assert!(refusal.contains("ECDSA on P-384 with SHA-512"), "{refusal}");
+}
+
+#[test]
+fn p521_keys_are_read_and_compared_with_their_certificate() {
+    let folder = Folder::new("p521");
+    folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-521");
+    folder.run("openssl ec -in key.pem -no_public -out sec1.pem");
+    folder.run("openssl ecparam -name secp521r1 -genkey -noout -out other.pem");
+    folder.run("openssl ec -in other.pem -no_public -out bare.pem");
+    let open = |key| store::identity(&[folder.read("leaf.pem"), folder.read(key)].concat(), "");
+    for key in ["key.pem", "sec1.pem"] {
+        open(key).unwrap();
+    }
+    for key in ["other.pem", "bare.pem"] {
+        assert_eq!(open(key).unwrap_err(), KeyError::OfAnother { subject: "CN=zk1".into() }.into());
+    }
+    for store in ["JKS", "PKCS12"] {
+        folder.run(&format!(
+            "keytool -J-XX:TieredStopAtLevel=1 -storepass secret -keypass secret -genkeypair \
+             -keyalg EC -groupname secp521r1 -dname CN=zk1 -storetype {store} -keystore {store}"
+        ));
+        assert_eq!(folder.chain(store).unwrap(), ["CN=zk1"], "{store}");
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod capi;
 mod chains;
 mod client_cpp;
 mod client_sasl;
+mod curves;
 mod differential;
 mod disk_full;
 mod dropin;

@@ -25,7 +25,7 @@ pub enum Problem {
     RsaBits(usize),
     /// A key for RSASSA-PSS only.
     RsaPss,
-    /// An elliptic curve other than P-256 and P-384.
+    /// An elliptic curve other than P-256, P-384 and P-521.
     Curve(&'static str),
     /// A key that is neither RSA nor ECDSA nor Ed25519.
     KeyKind,
@@ -84,9 +84,8 @@ fn of_key(key: &[u8]) -> Result<Option<Problem>, Malformed> {
         }
         oid::EC => match algorithm.any(FIELD)? {
             curve if curve.tag != der::OID => Some(Problem::Curve("with parameters of its own")),
-            curve if curve.body == oid::P521 => Some(Problem::Curve("on the curve P-521")),
-            curve if curve.body != oid::P256 && curve.body != oid::P384 => {
-                Some(Problem::Curve("on a curve other than P-256 and P-384"))
+            curve if ![oid::P256, oid::P384, oid::P521].contains(&curve.body) => {
+                Some(Problem::Curve("on a curve other than P-256, P-384 and P-521"))
             }
             _ if bits.first() != Some(&4) => Some(Problem::Curve("in compressed form")),
             _ => None,

@@ -3,12 +3,12 @@
 //! Java writes keys on elliptic curves without their public half, and ring refuses those; openssl
 //! writes three forms. So each key is parsed and rewritten as the PKCS#8 that ring accepts.
 
-use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::{KeyError, StoreError};
 use crate::certificate::der::{self, Reader};
 use crate::certificate::{Info, Malformed, oid};
+use crate::crypto::signing_key;
 
 const FIELD: &str = "private key";
 
@@ -22,7 +22,7 @@ pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'sta
     let of_another = || KeyError::OfAnother { subject: leaf.subject.clone() };
     let Rewritten { kind, pkcs8 } = rewritten(key, &public)?.ok_or_else(of_another)?;
     let written = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pkcs8));
-    let signer = match any_supported_type(&written) {
+    let signer = match signing_key(&written) {
         Ok(signer) => signer,
         // The private and public half of an EC key do not match. The public half may be the
         // certificate's.
@@ -134,8 +134,8 @@ fn elliptic(
     let size: usize = match curve {
         oid::P256 => 32,
         oid::P384 => 48,
-        oid::P521 => return Err(unsupported("is on the curve P-521")),
-        _ => return Err(unsupported("is on a curve other than P-256 and P-384")),
+        oid::P521 => 66,
+        _ => return Err(unsupported("is on a curve other than P-256, P-384 and P-521")),
     };
     if curve != public.curve {
         return Ok(None);

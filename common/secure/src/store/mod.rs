@@ -24,6 +24,7 @@ use rustls::pki_types::{
 };
 
 use crate::certificate::{self, Info, Problem, der, printable};
+use crate::crypto::is_p521;
 use crate::trust::Trust;
 use cipher::Budget;
 pub use error::{KeyError, StoreError};
@@ -188,23 +189,43 @@ fn identity_within(
     }
 }
 
-/// The first key that can be used and whose certificate is valid now. Without one, the first that can be
-/// used, or the error of the very first.
+/// How suitable a key of a key store is, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum KeyRank {
+    Valid,
+    /// Members and clients of version 0.1.0 cannot verify such a key.
+    ValidP521,
+    OutsideValidity,
+    Unusable,
+}
+
+impl KeyRank {
+    fn of(identity: &Identity) -> KeyRank {
+        let now_s = UnixTime::now().as_secs() as i64;
+        match certificate::read(&identity.chain[0]) {
+            Ok(leaf) if !(leaf.not_before..=leaf.not_after).contains(&now_s) => {
+                KeyRank::OutsideValidity
+            }
+            Ok(leaf) if is_p521(&leaf.key) => KeyRank::ValidP521,
+            Ok(_) => KeyRank::Valid,
+            Err(_) => KeyRank::Unusable,
+        }
+    }
+}
+
+/// Returns the first key of the best rank. If no key is usable, returns the first key's error.
 fn choose<Key>(
     keys: &[Key],
     open: impl FnMut(&Key) -> Result<Loaded<Identity>, StoreError>,
 ) -> Result<Loaded<Identity>, StoreError> {
-    let now_s = UnixTime::now().as_secs() as i64;
-    let is_valid = |it: Info| (it.not_before..=it.not_after).contains(&now_s);
-    let mut best = None;
+    let mut fallbacks = Vec::new();
     for opened in keys.iter().take(KEYS_MAX).map(open) {
-        match opened {
-            Ok(it) if certificate::read(&it.value.chain[0]).is_ok_and(is_valid) => return Ok(it),
-            Ok(_) if matches!(best, Some(Err(_))) => best = Some(opened),
-            _ => _ = best.get_or_insert(opened),
+        match opened.as_ref().map_or(KeyRank::Unusable, |loaded| KeyRank::of(&loaded.value)) {
+            KeyRank::Valid => return opened,
+            rank => fallbacks.push((rank, opened)),
         }
     }
-    best.unwrap_or(Err(StoreError::NoKey))
+    fallbacks.into_iter().min_by_key(|(rank, _)| *rank).ok_or(StoreError::NoKey)?.1
 }
 
 fn several(keys: usize, name: &str) -> Vec<String> {

@@ -15,6 +15,7 @@ use rustls::{ClientConfig, Error as Cause, ServerConfig, SupportedProtocolVersio
 use sha2::{Digest, Sha256};
 
 use crate::certificate;
+use crate::crypto::{P521Group, signature_algorithms, signing_key};
 use crate::trust::{List, Trust};
 
 use super::engine::Engine;
@@ -114,7 +115,7 @@ impl Server {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(verifier),
         };
-        let mut config = builder.with_cert_resolver(own(&settings.chain, key, &provider)?);
+        let mut config = builder.with_cert_resolver(own(&settings.chain, key)?);
         config.ticketer = Ticketer::new().map_err(other)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         // Each costs the server an encryption and 1 KB on the wire, and clients use one.
@@ -177,7 +178,7 @@ impl Client {
             .with_custom_certificate_verifier(verifier.clone());
         let mut config = match &settings.key {
             Some(key) if !settings.chain.is_empty() => {
-                builder.with_client_cert_resolver(own(&settings.chain, key, &provider)?)
+                builder.with_client_cert_resolver(own(&settings.chain, key)?)
             }
             _ => builder.with_no_client_auth(),
         };
@@ -211,12 +212,14 @@ impl Client {
 #[allow(deprecated, reason = "a key exchange against quantum computers would need another library")]
 fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
+    provider.signature_verification_algorithms = signature_algorithms();
     provider.cipher_suites = settings.ciphers.suites.clone();
     // A server that knows secp384r1 prefers it, and asks clients to retry with it, which costs each
     // handshake a round trip and a millisecond.
     provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     if is_client {
-        provider.kx_groups.push(kx_group::SECP384R1);
+        // In TLS 1.2, Java and OpenSSL use a certificate only if the client lists its curve here.
+        provider.kx_groups.extend([kx_group::SECP384R1, &P521Group]);
     }
     Arc::new(provider)
 }
@@ -247,6 +250,9 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
             info.map_err(|it| Refusal::Trusted { subject: subject(trusted), cause: cause(it) })?;
         hints.push(info.subject_der.clone());
     }
+    if settings.clients_are_hosts {
+        trust.treat_clients_as_hosts();
+    }
     for list in &settings.revoked {
         trust.revoke(List::read(list).map_err(|cause| Refusal::Revoked { cause })?);
     }
@@ -266,12 +272,11 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
 fn own(
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
-    provider: &CryptoProvider,
 ) -> Result<Arc<SingleCertAndKey>, Refusal> {
     let refuse = |cause: String| Refusal::Certificate { subject: subject(&chain[0]), cause };
     let info = certificate::read(&chain[0]).map_err(|damage| refuse(damage.to_string()))?;
     info.problem.map_or(Ok(()), |problem| Err(refuse(problem.to_string())))?;
-    let key = provider.key_provider.load_private_key(key.clone_key()).map_err(|cause| {
+    let key = signing_key(key).map_err(|cause| {
         refuse(format!("the private key is not accepted ({cause}); create one on the curve P-256"))
     })?;
     if key.public_key().is_some_and(|public| *public != *info.key) {

@@ -61,7 +61,8 @@ impl Error {
             }
             Cause::AlertReceived(alert) => alert_text(*alert),
             Cause::NoCertificatesPresented => "the client shows no certificate, and this server \
-                requires one; give the client a key store, or set clientAuth to want"
+                requires one; give the client a key store, or check with zkctl tls check that \
+                its key is supported and its issuer is trusted"
                 .to_owned(),
             Cause::PeerIncompatible(reason) => incompatible_text(reason),
             Cause::InvalidMessage(_) | Cause::InappropriateMessage { .. } => format!(

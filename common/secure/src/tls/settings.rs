@@ -22,6 +22,8 @@ pub struct Settings {
     pub ciphers: Ciphers,
     /// Whether a server asks its clients for certificates.
     pub clients: ClientCertificates,
+    /// Whether a server takes host names from its clients' certificates, as it does for members.
+    pub clients_are_hosts: bool,
     /// Whether a client compares the server's certificate with the name that it dialled.
     pub names: Names,
 }

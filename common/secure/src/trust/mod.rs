@@ -39,6 +39,7 @@ pub enum Role {
 pub struct Trust {
     by_subject: HashMap<names::Name, Vec<Parsed>>,
     lists: Vec<List>,
+    clients_are_hosts: bool,
 }
 
 impl Trust {
@@ -56,6 +57,11 @@ impl Trust {
     /// Refuses the certificates of a list from now on.
     pub fn revoke(&mut self, list: List) {
         self.lists.push(list);
+    }
+
+    /// Applies name constraints to a client's common name as they apply to a server's.
+    pub fn treat_clients_as_hosts(&mut self) {
+        self.clients_are_hosts = true;
     }
 
     /// Checks the other side's certificate and those that it has sent with it, at a time in seconds since

@@ -59,6 +59,13 @@ impl Name {
     }
 }
 
+/// How name constraints treat a common name without a dot, such as `kafka`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum SingleLabel {
+    HostName,
+    Unconstrained,
+}
+
 /// A GeneralName: its tag and its body.
 #[derive(Clone, Debug)]
 pub struct General(u8, Vec<u8>);
@@ -70,21 +77,26 @@ impl General {
 
     /// All names of a certificate that constraints apply to. The subject's common name and e-mail address
     /// count where alternative names are missing.
-    pub fn all(subject: &[u8], alternatives: &[General]) -> Result<Vec<General>, Malformed> {
+    pub fn all(
+        subject: &[u8],
+        alternatives: &[General],
+        single_label: SingleLabel,
+    ) -> Result<Vec<General>, Malformed> {
         let (mut all, parts) = (alternatives.to_vec(), parts(subject)?);
         let values = |wanted| parts.iter().flatten().filter(move |(oid, _)| *oid == wanted);
         if alternatives.is_empty() {
             all.extend(values(EMAIL_ADDRESS).map(|(_, value)| General(EMAIL, value.body.to_vec())));
         }
         let common = values(COMMON_NAME).next_back();
-        let host =
-            common.and_then(|(_, value)| General::of_host(std::str::from_utf8(value.body).ok()?));
+        let host = common.and_then(|(_, value)| {
+            General::of_host(std::str::from_utf8(value.body).ok()?, single_label)
+        });
         all.extend(host.filter(|host| alternatives.iter().all(|name| name.0 != host.0)));
         all.extend((!parts.is_empty()).then(|| General(DIRECTORY, subject.to_vec())));
         Ok(all)
     }
 
-    fn of_host(text: &str) -> Option<General> {
+    fn of_host(text: &str, single_label: SingleLabel) -> Option<General> {
         let is_label = |label: &str| {
             label.starts_with(|first: char| first.is_ascii_alphanumeric())
                 && label.chars().all(|it| it.is_ascii_alphanumeric() || it == '-')
@@ -92,6 +104,7 @@ impl General {
         match text.parse() {
             Ok(IpAddr::V4(address)) => Some(General(ADDRESS, address.octets().into())),
             Ok(IpAddr::V6(address)) => Some(General(ADDRESS, address.octets().into())),
+            Err(_) if single_label == SingleLabel::Unconstrained && !text.contains('.') => None,
             Err(_) => text.split('.').all(is_label).then(|| General(DNS, text.into())),
         }
     }

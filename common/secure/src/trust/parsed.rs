@@ -142,15 +142,12 @@ impl Extensions {
                     length.map(|it| Reader::new(it.whole).number(FIELD)).transpose()?;
             }
             [85, 29, 30] => self.constraints = Some(Constraints::read(value)?),
-            [85, 29, 32] => {
-                for policy in list()? {
-                    let mut parts = Reader::new(policy.body);
-                    let oid = parts.body(der::OID, FIELD)?;
-                    self.policies.push(oid.into());
-                    // Qualifiers are notices, which nobody reads here.
-                    is_understood &= parts.is_empty() || oid == ANY_POLICY;
-                }
-            }
+            [85, 29, 32] => match read_policies(value) {
+                Ok(policies) => (self.policies, is_understood) = policies,
+                Err(damage) if extension.is_critical => return Err(damage),
+                // As in Java, the certificate then has no policies, which grants it nothing.
+                Err(_) => {}
+            },
             [85, 29, 33] => {
                 self.maps_policies = true;
                 if extension.value.windows(ANY_POLICY.len()).any(|it| it == ANY_POLICY) {
@@ -170,4 +167,19 @@ impl Extensions {
         }
         Ok(())
     }
+}
+
+/// Returns the identifiers of the certificate policies, and whether all of them are understood.
+fn read_policies(mut value: Reader<'_>) -> Result<(Vec<Vec<u8>>, bool), Malformed> {
+    const FIELD: &str = "list of policies";
+    let mut policies = Vec::new();
+    let mut is_understood = true;
+    for policy in value.inside(der::SEQUENCE, FIELD)?.all(FIELD)? {
+        let mut parts = Reader::new(policy.body);
+        let oid = parts.body(der::OID, FIELD)?;
+        policies.push(oid.into());
+        // Qualifiers are notices, which nobody reads here.
+        is_understood &= parts.is_empty() || oid == ANY_POLICY;
+    }
+    Ok((policies, is_understood))
 }

@@ -5,7 +5,7 @@
 use std::fmt::Display;
 
 use super::fault::{Fault, Kind};
-use super::names::General;
+use super::names::{General, SingleLabel};
 use super::parsed::{ANY_POLICY, Parsed};
 use super::{Role, Trust};
 use crate::certificate::{Problem, day, printable};
@@ -39,7 +39,7 @@ impl<'a> Search<'a> {
         }
         self.check_dates(&[leaf])?;
         if self.is_trusted(leaf) {
-            return self.check_lists(&[leaf], None);
+            return self.check_lists(&[leaf]);
         }
         match self.in_order(leaf) {
             Some(path) => {
@@ -125,9 +125,12 @@ impl<'a> Search<'a> {
             let whole = [path, &[root]].concat();
             let verdict = self.check_issuer(path, root, true).and_then(|()| {
                 if is_in_order || path.len() == 1 { Ok(()) } else { self.check_dates(&whole) }?;
-                self.check_lists(&whole, None)?;
+                self.check_lists(&whole)?;
                 // Only now, because the constraints of an untrusted certificate could take long.
-                (1..whole.len()).try_for_each(|at| check_names(&whole[..at], whole[at]))?;
+                for at in 1..path.len() {
+                    check_names(&path[..at], path[at], SingleLabel::HostName)?;
+                }
+                check_names(path, root, self.single_label_for_root(path[0]))?;
                 check_policies(path)
             });
             let Err(fault) = verdict else { return Ok(()) };
@@ -137,6 +140,17 @@ impl<'a> Search<'a> {
             }
         }
         Err(best.unwrap_or_else(|| self.unknown_issuer(path)))
+    }
+
+    /// Java ignores the name constraints of a trusted CA, so they apply to a common name without a
+    /// dot only where that name would identify a host.
+    fn single_label_for_root(&self, leaf: &Parsed) -> SingleLabel {
+        let is_host = self.role == Role::Server || self.trust.clients_are_hosts;
+        if is_host && leaf.info.dns_names.is_empty() && leaf.info.addresses.is_empty() {
+            SingleLabel::HostName
+        } else {
+            SingleLabel::Unconstrained
+        }
     }
 
     fn unknown_issuer(&self, path: &[&Parsed]) -> Fault {
@@ -179,7 +193,7 @@ impl<'a> Search<'a> {
         if let Some(problem) = issuer.info.problem.filter(|problem| problem.is_of_key()) {
             return refuse(&longer, &format_args!("is refused: {problem}"));
         }
-        if let Some(name) = top.signed.unsupported(&issuer.info.key) {
+        if let Some(name) = top.signed.unsupported() {
             let remedy = "issue it again with SHA-256 (openssl x509 -req -sha256)";
             return refuse(
                 path,
@@ -205,7 +219,7 @@ impl<'a> Search<'a> {
                 "may not sign others, for it lacks CA:true or keyCertSign; have a CA issue it";
             return refuse(&longer, &text);
         }
-        self.check_lists(path, Some(issuer))
+        self.check_lists(path)
     }
 
     /// Checks the path's last certificate.
@@ -224,9 +238,9 @@ impl<'a> Search<'a> {
     }
 
     /// Checks the path's last certificate.
-    fn check_lists(&self, path: &[&Parsed], issuer: Option<&Parsed>) -> Verdict {
+    fn check_lists(&self, path: &[&Parsed]) -> Verdict {
         let (top, namesakes) = (last(path), self.trust.named(&last(path).issuer));
-        match self.trust.lists.iter().any(|list| list.revokes(top, issuer, namesakes)) {
+        match self.trust.lists.iter().any(|list| list.revokes(top, namesakes)) {
             true => Err(fault(path, Kind::Untrusted, "was revoked by its issuer; replace it")),
             false => Ok(()),
         }
@@ -249,10 +263,10 @@ fn fault(path: &[&Parsed], kind: Kind, what: impl Display) -> Fault {
     }
 }
 
-fn check_names(path: &[&Parsed], issuer: &Parsed) -> Verdict {
+fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> Verdict {
     let Some(constraints) = &issuer.more.constraints else { return Ok(()) };
     for (at, it) in path.iter().enumerate().filter(|(at, it)| *at == 0 || !it.is_self_issued()) {
-        let names = General::all(&it.info.subject_der, &it.more.alternatives)?;
+        let names = General::all(&it.info.subject_der, &it.more.alternatives, single_label)?;
         if names.len() > NAMES_MAX || !names.iter().all(|name| constraints.allow(name)) {
             let issuer = printable(&issuer.info.subject);
             let text =

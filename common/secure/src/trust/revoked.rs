@@ -1,19 +1,23 @@
 //! A list of revoked certificates, of version 1 or 2.
 //!
 //! The operator has supplied it, so it is believed: also when it is out of date, and whatever
-//! distribution point it names. Its signature only tells two CAs of the same name apart.
+//! distribution point it names. It covers all keys of the CA that it names (RFC 5280, 6.3.3). Its
+//! signature only serves to distinguish two root CAs with the same name.
 
 use std::collections::HashSet;
+use std::sync::Once;
 
 use super::names::Name;
 use super::parsed::{AuthorityId, Parsed};
 use super::signature::Signed;
 use crate::certificate::der::{self, Reader};
-use crate::certificate::{Malformed, extensions};
+use crate::certificate::{Malformed, extensions, printable};
 
 const FIELD: &str = "list of revoked certificates";
 const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
 const AUTHORITY_ID: &[u8] = &[85, 29, 35];
+/// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
+const COUNTER_BYTES_MAX: usize = 3;
 
 /// A list of one CA.
 #[derive(Debug)]
@@ -22,6 +26,7 @@ pub struct List {
     issuer: Name,
     authority: AuthorityId,
     serials: HashSet<Vec<u8>>,
+    ambiguity_warning: Once,
 }
 
 impl List {
@@ -70,25 +75,41 @@ impl List {
         if !fields.is_empty() {
             return Err(Malformed { field: FIELD });
         }
-        Ok((List { signed, issuer, authority, serials }, is_understood))
+        Ok((
+            List { signed, issuer, authority, serials, ambiguity_warning: Once::new() },
+            is_understood,
+        ))
     }
 
     /// Whether it revokes a certificate. `namesakes`: the trusted certificates with its issuer's name.
-    pub(super) fn revokes(
-        &self,
-        it: &Parsed,
-        issuer: Option<&Parsed>,
-        namesakes: &[Parsed],
-    ) -> bool {
-        if !self.serials.contains(&it.serial) || self.issuer != it.issuer {
+    pub(super) fn revokes(&self, certificate: &Parsed, namesakes: &[Parsed]) -> bool {
+        if !self.serials.contains(&certificate.serial) || self.issuer != certificate.issuer {
             return false;
         }
-        if issuer.is_some_and(|issuer| self.signed.is_by(&issuer.info.key)) {
-            return true;
+        let may_be_coincidence = certificate.serial.len() <= COUNTER_BYTES_MAX
+            && self.is_from_another_root(certificate, namesakes);
+        if may_be_coincidence {
+            self.ambiguity_warning.call_once(|| {
+                log::warn!(
+                    "certificates: crl_not_applied certificate={:?} issuer={:?} (a list from another \
+                     root CA with this name has its serial number; to revoke it, add a list signed by \
+                     the key that issued it)",
+                    printable(&certificate.info.subject),
+                    printable(&certificate.info.issuer),
+                );
+            });
         }
-        let ids = self.authority.key.as_ref().zip(it.more.authority.key.as_ref());
-        let is_another =
-            |ca: &Parsed| self.signed.is_by(&ca.info.key) && !it.signed.is_by(&ca.info.key);
-        ids.is_none_or(|(own, named)| own == named) && !namesakes.iter().any(is_another)
+        !may_be_coincidence
+    }
+
+    /// Whether a trusted root issued the certificate, and a different key signed this list. Nothing
+    /// shows whether the two keys belong to the same CA.
+    fn is_from_another_root(&self, certificate: &Parsed, namesakes: &[Parsed]) -> bool {
+        let signed_list = |ca: &Parsed| self.signed.is_by(&ca.info.key);
+        let key_ids = self.authority.key.as_ref().zip(certificate.more.authority.key.as_ref());
+        let mut roots = namesakes.iter().filter(|ca| ca.is_self_issued());
+        roots.any(|root| certificate.signed.is_by(&root.info.key) && !signed_list(root))
+            && (key_ids.is_some_and(|(own, named)| own != named)
+                || namesakes.iter().any(signed_list))
     }
 }

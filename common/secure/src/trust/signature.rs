@@ -1,51 +1,13 @@
-//! Signatures of certificates, lists and handshakes. ring checks them, through rustls; one kind
-//! that it lacks is left to the crate `ecdsa`.
+//! Signatures of certificates, lists and handshakes.
 
-use std::sync::LazyLock;
-
-use ecdsa::hazmat::{bits2field, verify_prehashed};
-use p256::{NistP256, PublicKey};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring};
-use rustls::pki_types::{
-    AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, alg_id,
-};
+use rustls::pki_types::SignatureVerificationAlgorithm;
 
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
+use crate::crypto::signature_algorithms;
 
 /// Ways to check a signature.
 pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
-
-#[allow(deprecated, reason = "signatures against quantum computers would need another library")]
-static SUPPORTED: LazyLock<WebPkiSupportedAlgorithms> =
-    LazyLock::new(|| ring::default_provider().signature_verification_algorithms);
-
-/// ECDSA on the curve P-256 with SHA-512.
-#[derive(Debug)]
-struct P256Sha512;
-
-impl SignatureVerificationAlgorithm for P256Sha512 {
-    fn verify_signature(
-        &self,
-        key: &[u8],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), InvalidSignature> {
-        let key = PublicKey::from_sec1_bytes(key).map_err(|_| InvalidSignature)?.to_projective();
-        let hash = ::ring::digest::digest(&::ring::digest::SHA512, message);
-        let hash = bits2field::<NistP256>(hash.as_ref()).expect("longer than a scalar");
-        let signature = ecdsa::Signature::<NistP256>::from_der(signature);
-        signature.and_then(|it| verify_prehashed(&key, &hash, &it)).map_err(|_| InvalidSignature)
-    }
-
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        alg_id::ECDSA_P256
-    }
-
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        alg_id::ECDSA_SHA512
-    }
-}
 
 /// Whether a signature is valid for a SubjectPublicKeyInfo, by the algorithm that fits that key.
 pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
@@ -83,7 +45,7 @@ impl Signed {
     }
 
     fn algorithms(&self) -> Vec<&'static dyn SignatureVerificationAlgorithm> {
-        let all = SUPPORTED.all.iter().copied().chain([&P256Sha512 as _]);
+        let all = signature_algorithms().all.iter().copied();
         all.filter(|it| it.signature_alg_id().as_ref() == self.algorithm).collect()
     }
 
@@ -91,12 +53,8 @@ impl Signed {
         is_signed(&self.algorithms(), key, &self.content, &self.signature)
     }
 
-    /// The name of its algorithm, if that is not supported for the issuer's key.
-    pub fn unsupported(&self, key: &[u8]) -> Option<String> {
-        if self.algorithm == *alg_id::ECDSA_SHA512 {
-            let is_p384 = key_parts(key).is_ok_and(|(kind, _)| *kind == *alg_id::ECDSA_P384);
-            return is_p384.then(|| "ECDSA on P-384 with SHA-512".to_owned());
-        }
+    /// The name of its algorithm, if that is not supported.
+    pub fn unsupported(&self) -> Option<String> {
         if !self.algorithms().is_empty() {
             return None;
         }

@@ -12,7 +12,18 @@ struct Made {
 }
 
 fn issue(name: &str, serial: u64, is_ca: bool, by: Option<&Made>) -> Made {
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    issue_from(CertificateParams::default(), name, serial, is_ca, by)
+}
+
+fn issue_from(
+    mut params: CertificateParams,
+    name: &str,
+    serial: u64,
+    is_ca: bool,
+    by: Option<&Made>,
+) -> Made {
+    let key = KeyPair::generate().unwrap();
+    params.use_authority_key_identifier_extension = true;
     params.distinguished_name.push(DnType::CommonName, name);
     params.serial_number = Some(serial.into());
     params.is_ca = if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::NoCa };
@@ -91,6 +102,70 @@ fn each_of_two_cas_with_one_name_revokes_only_its_own() {
     let [alice, eve] = [&old, &new].map(|by| issue("client", 7, false, Some(by)));
     assert_eq!(check(&[&old, &new], vec![list(&new, 7)], &[&alice]), Ok(()));
     assert!(check(&[&old, &new], vec![list(&old, 8), list(&new, 7)], &[&eve]).is_err());
+}
+
+#[test]
+fn a_list_covers_both_keys_of_an_intermediate_ca() {
+    let root = issue("root", 1, true, None);
+    let [old, new] = [2, 3].map(|serial| issue("ca", serial, true, Some(&root)));
+    let eve = issue("eve", 7, false, Some(&old));
+    for trusted in [&[&root][..], &[&old], &[&old, &new], &[&root, &new], &[&eve]] {
+        assert_eq!(check(trusted, vec![list(&new, 8)], &[&eve, &old]), Ok(()));
+        let verdict = check(trusted, vec![list(&old, 8), list(&new, 7)], &[&eve, &old]);
+        assert!(verdict.unwrap_err().contains("was revoked"));
+    }
+}
+
+#[test]
+fn a_list_covers_both_keys_of_a_root_ca_with_random_serial_numbers() {
+    const SERIAL: u64 = 0x5c1e_93a7;
+    let [old, new] = [1, 2].map(|serial| issue("ca", serial, true, None));
+    let eve = issue("eve", SERIAL, false, Some(&old));
+    for trusted in [&[&old][..], &[&old, &new]] {
+        assert_eq!(check(trusted, vec![list(&new, SERIAL + 1)], &[&eve]), Ok(()));
+        let verdict = check(trusted, vec![list(&new, SERIAL)], &[&eve]);
+        assert!(verdict.unwrap_err().contains("was revoked"));
+    }
+}
+
+#[test]
+fn a_trusted_ca_constrains_a_single_word_only_as_a_host_name() {
+    let mut params = CertificateParams::default();
+    params.name_constraints = Some(rcgen::NameConstraints {
+        permitted_subtrees: vec![rcgen::GeneralSubtree::DnsName("corp.example".into())],
+        excluded_subtrees: Vec::new(),
+    });
+    let ca = issue_from(params, "ca", 1, true, None);
+    // The verdicts are for a client, a connecting member and a server.
+    for (common_name, dns_name, expected) in [
+        ("kafka", None, [true, false, false]),
+        ("kafka", Some("kafka.corp.example"), [true; 3]),
+        ("kafka", Some("kafka"), [false; 3]),
+        ("kafka.other.example", None, [false; 3]),
+    ] {
+        let params = CertificateParams::new(Vec::from_iter(dns_name.map(String::from))).unwrap();
+        let leaf = issue_from(params, common_name, 2, false, Some(&ca));
+        let uses = [(Role::Client, false), (Role::Client, true), (Role::Server, false)];
+        let verdicts = uses.map(|(role, clients_are_hosts)| {
+            let mut trust = Trust { clients_are_hosts, ..Trust::default() };
+            trust.add(&ca.der).unwrap();
+            trust.check(&leaf.der, &[], role, NOW_S).is_ok()
+        });
+        assert_eq!(verdicts, expected, "{common_name} {dns_name:?}");
+    }
+}
+
+#[test]
+fn a_damaged_policy_list_is_ignored_unless_it_is_critical() {
+    let ca = issue("ca", 1, true, None);
+    for is_critical in [false, true] {
+        let mut policies = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 32], vec![5, 0]);
+        policies.set_criticality(is_critical);
+        let mut params = CertificateParams::default();
+        params.custom_extensions.push(policies);
+        let leaf = issue_from(params, "leaf", 2, false, Some(&ca));
+        assert_eq!(check(&[&ca], vec![], &[&leaf]).is_err(), is_critical);
+    }
 }
 
 #[test]

@@ -1,14 +1,12 @@
 //! Makes a trust store, a chain and lists of revoked certificates from a seed. Most parts are usual, and each may be odd.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use rcgen::{KeyPair, PublicKeyData, SigningKey};
 use zk_secure::certificate::der::{self, SEQUENCE, write};
 use zk_secure::trust::Role;
-use zk_tests::program;
 use zk_tests::rng::Rng;
-use zk_tests::tools::tool;
+
+use super::keys::Keys;
 
 const TRUE: &[u8] = &[der::BOOLEAN, 1, 0xff];
 const NETSCAPE_TYPE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 1, 1];
@@ -36,37 +34,6 @@ const NAMES: [(u8, Bodies, Bodies); 4] = [
     ),
 ];
 
-/// A key for each certificate of a case, with the algorithm of its signatures.
-pub struct Keys(Vec<(KeyPair, Vec<u8>)>);
-
-impl Keys {
-    pub fn new() -> Keys {
-        let oid = |body: &[u8]| write(der::OID, &[body]);
-        let ecdsa = |hash| oid(&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, hash]);
-        let made = |kind| KeyPair::generate_for(kind).unwrap();
-        let rsa =
-            program::run(Command::new(tool("openssl")).args(["genpkey", "-algorithm", "RSA"]));
-        let with_sha256 =
-            [oid(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 11]), vec![der::NULL, 0]];
-        let mut all = vec![
-            (KeyPair::from_pem(&rsa).unwrap(), with_sha256.concat()),
-            (made(&rcgen::PKCS_ECDSA_P384_SHA384), ecdsa(3)),
-            (made(&rcgen::PKCS_ED25519), oid(&[0x2b, 0x65, 0x70])),
-        ];
-        all.extend((0..7).map(|_| (made(&rcgen::PKCS_ECDSA_P256_SHA256), ecdsa(2))));
-        Keys(all)
-    }
-
-    /// A certificate or a list. `content` is given the algorithm.
-    fn sign(&self, key: usize, content: impl Fn(Vec<u8>) -> Vec<u8>) -> Vec<u8> {
-        let (signer, algorithm) = &self.0[key % self.0.len()];
-        let algorithm = write(SEQUENCE, &[algorithm]);
-        let content = content(algorithm.clone());
-        let signature = write(der::BITS, &[&[0], &signer.sign(&content).unwrap()]);
-        sequence(&[content, algorithm, signature])
-    }
-}
-
 /// What one side trusts, and what the other sends.
 pub struct Case {
     pub seed: u64,
@@ -76,6 +43,8 @@ pub struct Case {
     /// The private key of the chain's first certificate.
     pub key: Vec<u8>,
     pub lists: Vec<Revocations>,
+    /// Whether a list must cause a refusal, even if Java cannot use that list.
+    pub is_revoked: bool,
     /// Words of the refusals that common/secure/README.md lists, as far as the case has their causes.
     pub stricter: Vec<&'static str>,
     /// Words of the faults that `openssl verify` may find although Java does not.
@@ -93,6 +62,8 @@ pub struct Revocations {
     pub emptied: Vec<u8>,
     /// Whether it has the serial number of a certificate of the case.
     pub names_one: bool,
+    /// Whether it names a certificate, and cannot be mistaken for the list of another root CA.
+    is_binding: bool,
 }
 
 /// A certificate, and what those below it and the case need to know of it.
@@ -103,6 +74,7 @@ struct Made {
     key: usize,
     serial: u8,
     issuer: Vec<u8>,
+    is_root: bool,
     is_old: bool,
     is_valid: bool,
     has_constraints: bool,
@@ -202,7 +174,9 @@ impl Case {
             role: *rng.pick(&[Role::Client, Role::Server]),
             trusted: ders(trusted),
             chain: ders(chain),
-            key: keys.0[path[issuers].key].0.serialize_der(),
+            key: keys.0[path[issuers].key].private.clone(),
+            is_revoked: !story.contains("its issuer's name")
+                && lists[anchor..issuers].iter().flatten().any(|it| it.is_binding),
             lists: lists.into_iter().flatten().collect(),
             stricter: stricter.iter().filter(|it| it.0).map(|it| it.1).collect(),
             openssl_alone,
@@ -259,6 +233,7 @@ impl Maker<'_> {
         }
         let is_old = self.rarely(if is_ca { 15 } else { 6 }, "version 1");
         let mut made = Made { name, key, serial, is_old, is_valid: true, ..Made::default() };
+        made.is_root = by.is_none();
         let by = by.unwrap_or(&made).clone();
         made.issuer = match () {
             () if self.rarely(20, "issuer in capitals") => distinguished(
@@ -281,17 +256,25 @@ impl Maker<'_> {
         let der = self.keys.sign(signer, |algorithm| {
             sequence(&[
                 if is_old { Vec::new() } else { version.clone() },
-                vec![der::INTEGER, 1, serial],
+                self.serial_number(der::INTEGER, serial),
                 algorithm,
                 made.issuer.clone(),
                 sequence(&years.map(new_year)),
                 distinguished(&made.name, 0x0c),
-                self.keys.0[key].0.subject_public_key_info(),
+                self.keys.0[key].public.clone(),
                 extensions.clone(),
             ])
         });
         self.story.push('\n');
         Made { der, story: self.story[story_from..].to_owned(), ..made }
+    }
+
+    fn has_long_serials(&self) -> bool {
+        self.seed % 2 == 1
+    }
+
+    fn serial_number(&self, tag: u8, serial: u8) -> Vec<u8> {
+        write(tag, &[&vec![serial; if self.has_long_serials() { 8 } else { 1 }]])
     }
 
     fn list_file(&self, of: &Made) -> Option<PathBuf> {
@@ -308,16 +291,22 @@ impl Maker<'_> {
         let has_reason = !is_old && self.rarely(2, &format!("reason {reason}"));
         let entry = |serial| {
             let why = has_reason.then(|| sequence(&[uncritical(21, &[0x0a, 1, reason])]));
-            sequence(&[vec![der::INTEGER, 1, serial], new_year("2002"), why.unwrap_or_default()])
+            sequence(&[
+                self.serial_number(der::INTEGER, serial),
+                new_year("2002"),
+                why.unwrap_or_default(),
+            ])
         };
         let entries = sequence(&[entry(100), entry(if names_one { below.serial } else { 101 })]);
         let issuer =
             distinguished(&by.name, if self.rarely(10, "printable") { 0x13 } else { 0x0c });
         let until = if self.rarely(15, "out of date") { "2004" } else { "2099" };
-        let signer = by.key + usize::from(self.rarely(20, "forged")) * 7;
+        let key = by.key + usize::from(self.rarely(if names_one { 2 } else { 20 }, "new key")) * 6;
+        let signer = key + usize::from(self.rarely(20, "forged")) * 7;
+        let is_binding = names_one && (signer == by.key || !by.is_root || self.has_long_serials());
         let mut own = vec![uncritical(20, &[der::INTEGER, 1, 1])];
         if self.rarely(2, "key id") {
-            own.push(uncritical(35, &sequence(&[vec![0x80, 1, by.key as u8]])));
+            own.push(uncritical(35, &sequence(&[vec![0x80, 1, key as u8]])));
         }
         let newer = |bytes| if is_old { Vec::new() } else { bytes };
         let [der, emptied] = [entries, Vec::new()].map(|entries| {
@@ -334,7 +323,7 @@ impl Maker<'_> {
             })
         });
         self.story.push('\n');
-        Some(Revocations { file, der, emptied, names_one })
+        Some(Revocations { file, der, emptied, names_one, is_binding })
     }
 
     fn extensions(&mut self, is_ca: bool, made: &mut Made, by: &Made) -> Vec<u8> {
@@ -346,7 +335,8 @@ impl Maker<'_> {
             if self.rarely(4, "issuer's serial") {
                 let issuer = if by.issuer.is_empty() { &made.issuer } else { &by.issuer };
                 parts.push(write(der::context(1), &[&write(0xa4, &[issuer])]));
-                parts.push(vec![0x82, 1, by.serial + u8::from(self.rarely(6, "wrong serial"))]);
+                let serial = by.serial + u8::from(self.rarely(6, "wrong serial"));
+                parts.push(self.serial_number(0x82, serial));
             }
             all.extend([(14, vec![der::OCTETS, 1, made.key as u8]), (35, sequence(&parts))]);
         }
@@ -425,6 +415,8 @@ impl Maker<'_> {
             let notice = [write(der::OID, &[&[43, 6, 1, 5, 5, 7, 2, 1]]), write(0x16, &[b"x"])];
             let notice = self.rarely(8, "qualifier").then(|| sequence(&[sequence(&notice)]));
             all.push((32, sequence(&[sequence(&[oid(at), notice.unwrap_or_default()])])));
+        } else if self.rarely(15, "damaged policies") {
+            all.push((32, sequence(&[sequence(&[oid(at)]), vec![der::NULL, 0]])));
         }
         if is_ca && self.rarely(20, "requires a policy") {
             self.requires_policy = true;

@@ -1,5 +1,6 @@
 //! Our verdicts on random chains of certificates, beside those of Apache's trust manager and of `openssl verify`.
 
+mod keys;
 mod generate;
 
 use std::net::{SocketAddr, TcpStream};
@@ -20,10 +21,11 @@ use zk_tests::wait;
 
 use crate::beside::{Counts, java, seeds};
 use crate::foreign_tls::session;
-use generate::{Case, Keys};
+use generate::Case;
+use keys::Keys;
 
 /// Cases for one run of Java, which has a deadline.
-const BATCH_MAX: usize = 2000;
+const BATCH_MAX: usize = 300;
 /// Cases for one server. It names all that it trusts in one message, for which Java allows 32 KiB.
 const SERVED_MAX: usize = 150;
 
@@ -108,6 +110,7 @@ fn openssls(folder: &Path, case: &Case) -> Vec<String> {
 fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Option<&'static str> {
     let is_named = case.lists.iter().any(|it| it.names_one);
     match (ours, theirs.0 == "yes") {
+        (Ok(()), _) if case.is_revoked => None,
         (Ok(()), true) => Some("both admit"),
         (Ok(()), false) => None,
         (Err(why), false) if why.contains("was revoked") => Some("both refuse, we by a list"),

@@ -401,9 +401,10 @@ fn weak_and_unsupported_certificates_are_found() {
         ))
     };
     let (ca, own) = (host.path("ca.pem"), host.path("own.pem"));
-    for (key, cause) in
-        [("rsa:1024", "1024 bits"), ("ec -pkeyopt ec_paramgen_curve:P-521", "P-521")]
-    {
+    for (key, cause) in [
+        ("rsa:1024", "1024 bits"),
+        ("ec -pkeyopt ec_paramgen_curve:secp256k1", "a curve other than"),
+    ] {
         root(key);
         finds(files.server.to_str().unwrap(), &ca, Some(cause));
     }
