@@ -1,19 +1,31 @@
 #!/usr/bin/env bash
-# jobs.sh - runs the procedures of the manual's how-to pages as they are written.
+# jobs.sh [defaults|secured] - runs the procedures of the manual's how-to pages as they are written.
 #
 # Goal: each procedure works with the packaged configuration and units, and leaves the data that its page promises.
 # Method: five hosts run systemd as PID 1. In a `console` block, a prompt such as "zk1# " names the host of a command.
 # The test fails if a section has such a block and is not run here. Commands run on a terminal, so this script's output
 # is the source of the sample output on the pages. The samples are not compared, because IDs, times and roles vary.
+# Without an argument, the procedures run twice:
+#   defaults  with the packaged configuration
+#   secured   with TLS only and required logins, which the security guide sets up first. Where a page gives other steps
+#             for a secured ensemble, this run follows them. As in the guide, only zk1 has a zkctl context.
 #   DEBS    folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
 # Needs root and tests/setup.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 # shellcheck source=tests/lib/common.sh
 . "$top/tests/lib/common.sh"
+run=${1:-}
+case $run in
+    defaults | secured) ;;
+    '') "$0" defaults; exec "$0" secured ;;
+    *) fail "usage: jobs.sh [defaults|secured]" ;;
+esac
 debs=${DEBS:-${CARGO_TARGET_DIR:-$top/target}/deb}
-# An exit code of zkctl.
+# Exit codes of zkctl.
 ACCESS_DENIED=6
+CHECK_FAILED=10
+three='zk1 zk2 zk3'
 temp_dir
 export HOSTS_DIR=$work/docker HOSTS_ROOT=ssh
 # shellcheck source=/dev/null
@@ -24,7 +36,11 @@ on_failure() {
     for n in 1 2 3 4 5; do host_exec "zk$n" journalctl -n 20 --no-pager -u zk-agent < /dev/null || true; done
 }
 
-try() { host_exec "$1" bash -c "cd /srv && $2" < /dev/null; } # try HOST LINE
+is_secured() { [ "$run" = secured ]; }
+
+as_reader() { host_exec "$1" bash -c "cd /srv && $2" < /dev/null; } # as_reader HOST LINE
+# The test's own commands have separate contexts, so that its credentials cannot make a procedure succeed.
+try() { as_reader "$1" "[ ! -d test ] || export ZKCTL_CONFIG=/srv/test/contexts; $2"; } # try HOST LINE
 on() { # on HOSTS LINE
     local host
     for host in $1; do
@@ -40,6 +56,7 @@ awk -v work="$work" '
     { sub(/^ +/, "") }
     /^```/ { fenced = !fenced }
     fenced && /^```(console|sh)?$/ { printf "" > (work "/commands/" heading) }
+    fenced && /^```(console|sh)?$/ && (FILENAME ~ /SECURITY/ || heading ~ /with TLS/) { print heading > (work "/secured") }
     fenced && /^zk[0-9]# / { print > (work "/commands/" heading) }
     !fenced && sub(/^#+ /, "") { heading = $0 }
     /^\*\*To verify/, /^$/ {
@@ -55,16 +72,25 @@ on_terminal() { # on_terminal HOST LINE
         bash -c "stty rows 50 cols 160 -onlcr && cd /srv && $2" < /dev/null || fail "$1: $2"
 }
 
-job() { # job HEADING [CODE]: runs the section's commands, then its checks on zk1, which must exit with CODE (0)
+steps() { # steps HEADING [EDIT]: runs the section's commands, after applying the sed script EDIT to them
     local prompt line
     say "$1"
     [ -s "$work/commands/$1" ] || fail "the section \"$1\" has no commands"
-    while read -r prompt line; do on_terminal "${prompt%#}" "$line"; done < "$work/commands/$1"
+    while read -r prompt line; do on_terminal "${prompt%#}" "$line"; done < <(sed "${2:-}" "$work/commands/$1")
+}
+
+verify() { # verify HEADING [CODE]: runs the section's checks on zk1, which must exit with CODE (0)
+    local line
     touch "$work/run/$1" "$work/checks/$1"
     say "verifying"
     while read -r line; do
-        wait_for try zk1 "$line; [ \$? = ${2:-0} ]" || fail "$line: $(try zk1 "$line" 2>&1)"
+        wait_for as_reader zk1 "$line; [ \$? = ${2:-0} ]" || fail "$line: $(as_reader zk1 "$line" 2>&1)"
     done < "$work/checks/$1"
+}
+
+job() { # job HEADING [CODE]
+    steps "$1"
+    verify "$@"
 }
 
 # holds HOSTS IDS ZNODES: these are the members, in force and in the files, and each has these znodes.
@@ -75,6 +101,7 @@ holds() {
         prints "$host" 'zkctl members | cut -f 1' "$2"
         prints "$host" "grep -Po '^server[.]\K[0-9]+' /etc/zk-agent/zoo.cfg" "$2"
         prints "$host" 'zkctl ls /' "${3:+$3 }zookeeper"
+        if is_secured; then stays_secured "$host"; fi
     done
 }
 prints() { # prints HOST LINE WORDS
@@ -82,211 +109,309 @@ prints() { # prints HOST LINE WORDS
     said=$(try "$1" "$2" | xargs) || true
     [ "$said" = "$3" ] || fail "$1: $2: \"$said\" instead of \"$3\""
 }
-reinstall() { on "$1" '(ZK_AGENT_PURGE_DATA=1 apt purge zk-agent && apt install ./*.deb) > /dev/null 2>&1'; }
+reinstall() { on "$1" 'rm -rf test && (ZK_AGENT_PURGE_DATA=1 apt purge zk-agent && apt install ./*.deb) > /dev/null 2>&1'; }
 
-hosts_up
-net=$(host_network zk)
-for n in 1 2 3 4 5; do HOSTS_OPTIONS+=(--add-host "zk$n:$net.1$n"); done
-HOSTS_OPTIONS+=(--add-host "zk3.example.net:$net.23")
-for n in 1 2 3 4 5; do
-    host_start "zk$n" zk "$net.1$n"
-    host_copy "$debs"/zk-agent_*.deb "$debs"/zkctl_*.deb "zk$n:/srv"
-    try "zk$n" "echo 'APT::Get::Assume-Yes true; Quiet 2;' > /etc/apt/apt.conf.d/test
-        echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/test"
-done
-three='zk1 zk2 zk3'
+stays_secured() { # stays_secured HOST: no procedure may reopen the plaintext port or stop requiring a login
+    prints "$1" "ss -Hltn sport = 2181
+        zkctl -s $1:2281 --ca test/ca.pem --cert test/client.pem ls / 2> /dev/null; echo \$?" "$ACCESS_DENIED"
+}
 
-job Install
-on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
-# A restore begins a new history, which would not reach as far back as the page asks.
-on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
-job 'Who changed a znode'
-prints zk1 'runuser -u nobody -- zkctl history /app 2>&1 | grep -c sudo' 1
-job Undelete
-prints zk1 'zkctl get /app/config' old
-sleep 4
-job 'Read a past state'
-prints zk1 'zk-agent snapshot --export --path /app backups/past-* | cmp - app.jsonl && wc -l < app.jsonl' 2
-on zk1 'zkctl rm -R /app'
-
-on zk1 'zkctl create /a'
-job 'Back up'
-on zk1 'zkctl create /later'
-job 'Restore a standalone server'
-prints zk1 'zkctl ls /' 'a zookeeper'
-
-on 'zk2 zk3 zk4' 'zkctl ls /'
-job 'From one server to three'
-holds "$three" '1 2 3' a
-on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "no address of this host"'
-job 'Add members'
-holds "$three zk4 zk5" '1 2 3 4 5' a
-job 'Remove members'
-holds "$three" '1 2 3' a
-job 'Move the leader'
-on zk2 'zkctl srvr | grep "Mode: leader"'
-job 'Rolling restart'
-job 'Rolling upgrade'
-job 'Move the transaction log'
-job 'Move the data directory'
-holds "$three" '1 2 3' a
-job 'First steps'
-job 'Respond to an alert'
-on zk1 'zkctl set -p /app/config new && zkctl get /app/config > /dev/null && zkctl rm -R /app'
-job 'Finding causes'
+log_in() { # log_in HOSTS: gives the test's own commands the administrator's credentials
+    local host
+    for host in $1; do
+        try zk1 'tar -c admin.pw -C zk-tls ca.pem client.pem' | host_exec "$host" tar -x -C /srv --one-top-level=test
+        on "$host" "zkctl context set test --servers localhost:2281 --any-name --ca test/ca.pem --cert test/client.pem \
+            --user admin --password-file test/admin.pw --admin /run/zk-agent/admin.sock && zkctl context use test"
+    done
+}
 
 hold_lock() { # hold_lock HOST: and put the holder's session into the block that frees the lock
-    on "$1" 'systemd-run --setenv HOME=/root zkctl lock /jobs/nightly -- sleep 600'
+    # shellcheck disable=SC2016 # The host's shell expands the variable.
+    on "$1" 'systemd-run --setenv HOME=/root ${ZKCTL_CONFIG:+--setenv ZKCTL_CONFIG} zkctl lock /jobs/nightly -- sleep 600'
     on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
     holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
     sed -i "s/0x[0-9a-f]*/$holder/" "$work/commands/Free a lock"
 }
-hold_lock zk2
-on zk2 'zkctl sessions --all | grep ^0x'
-job 'Free a lock'
-on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
 
-on zk1 'zkctl set -p /app/key value'
-job 'Back up'
-on zk1 'zkctl rm -R /app'
-job 'Get a subtree from a backup'
-prints zk2 'zkctl sync / && zkctl get /app/key && zkctl rm -R /app' value
+install_hosts() {
+    hosts_up
+    net=$(host_network zk)
+    for n in 1 2 3 4 5; do HOSTS_OPTIONS+=(--add-host "zk$n:$net.1$n"); done
+    HOSTS_OPTIONS+=(--add-host "zk3.example.net:$net.23")
+    for n in 1 2 3 4 5; do
+        host_start "zk$n" zk "$net.1$n"
+        host_copy "$debs"/zk-agent_*.deb "$debs"/zkctl_*.deb "zk$n:/srv"
+        try "zk$n" "echo 'APT::Get::Assume-Yes true; Quiet 2;' > /etc/apt/apt.conf.d/test
+            echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/test"
+    done
+    on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
+    on 'zk2 zk3 zk4 zk5' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 
-on zk1 'zkctl create /b'
-job 'Back up'
-on zk1 'zkctl create /later'
-job 'Restore an ensemble'
-holds "$three" '1 2 3' 'a b'
+    job Install
+    on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
+}
 
-job 'Replace the data of a member'
-holds "$three" '1 2 3' 'a b'
-on zk3 'systemctl stop zk-agent'
-reinstall 'zk4 zk5'
-job 'Replace a member'
-holds 'zk1 zk2 zk4' '1 2 4' 'a b'
+secure_the_ensemble() {
+    steps 'From one server to three'
+    job 'Enable TLS'
+    job 'Renew certificates'
+    own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
+    on zk1 "cp $own /etc/zk-agent/closed.pem && chmod 600 /etc/zk-agent/closed.pem"
+    on zk1 "sed 's|$own|/etc/zk-agent/closed.pem|' /etc/zk-agent/zoo.cfg > /etc/zk-agent/closed.cfg"
+    on zk1 'zkctl tls check /etc/zk-agent/closed.cfg 2>&1 | grep "may not read it: chgrp zk-agent"'
+    on zk1 'runuser -u zk-agent -- zk-agent check-config /etc/zk-agent/closed.cfg 2>&1 | grep "chgrp zk-agent"'
+    on zk1 'rm /etc/zk-agent/closed.*'
+    on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
+    job Users
+    job ACLs "$ACCESS_DENIED"
+    job 'The administrator'
+    on zk1 '! zkctl --auth digest:bob:b get /private'
+    job 'Require a login' "$ACCESS_DENIED"
+    job 'Close the plaintext port'
+    prints zk1 'ss -Hltn sport = 2181' ''
+    on zk1 'zkctl health 2>&1 | grep "serves only TLS"'
+    prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
+    host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
+    code_blocks docs/SECURITY.md python | host_exec zk1 tee /srv/example.py > /dev/null
+    prints zk1 'python3 example.py' secret
 
-# The lost members have a write that the survivor lacks, and return after the recovery.
-on zk1 'systemctl stop zk-agent'
-on zk2 'zkctl --timeout 60 create /lost'
-on 'zk2 zk4' 'systemctl stop zk-agent'
-on zk1 'systemctl start zk-agent'
-on zk1 '! zkctl cluster status > said 2>&1 && grep "1 of 3 members run, and 2 voters are needed$" said'
-reinstall zk4
-job 'Recover from a lost quorum'
-on 'zk2 zk3' 'systemctl start zk-agent'
-on zk1 'zkctl create /c'
-holds 'zk1 zk4 zk5' '1 2 3' 'a b c'
-job 'Bring back former members'
-holds "$three zk4 zk5" '1 2 3 4 5' 'a b c'
+    # The package's own check before a restart needs neither a login nor the plain port.
+    on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
+}
 
-on 'zk4 zk5' 'systemctl stop zk-agent'
-job 'Start over'
-holds "$three" '1 2 3' ''
+set_up_contexts() {
+    log_in "$three"
+    # These procedures need no context.
+    on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
+    steps 'Who changed a znode'
+    steps 'First steps'
+    steps 'Respond to an alert'
+    steps 'Finding causes'
+    on zk1 '! zkctl debug bundle 2>&1 | grep "not reached"'
 
-on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
-on 'zk2 zk3 zk4 zk5' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
+    job 'Use zkctl on a secured ensemble'
+    # A context of several servers names no socket.
+    on zk1 'zkctl context set all --servers zk2:2281,zk1:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
+    hold_lock zk1
+    on zk1 "zkctl --context all sessions --end $holder"
+    on zk1 'zkctl --context all top hosts 2>&1 | grep -e "give --admin /run/zk-agent/admin.sock"'
 
-on zk1 'zkctl set -p /app/config production'
-reinstall zk4
-job 'Clone production into staging'
-prints zk4 'zkctl get /app/config' production
-on zk4 'zkctl create /staging && zkctl srvr | grep "Mode: standalone"'
-holds "$three" '1 2 3' app
+    # The remaining procedures begin with empty standalone servers.
+    steps 'Start over' '/cluster init/d'
+    # A reset restricts the TLS port to loopback, where the reader's context cannot reach it.
+    on zk1 'sed -i /^secureClientPortAddress/d /etc/zk-agent/zoo.cfg && systemctl restart zk-agent'
+    stays_secured zk1
+}
 
-on zk3 "ip address add $net.23/24 dev eth0"
-job "Change a server's address"
-holds "$three" '1 2 3' app
-# The others can follow server 3 only if they use its new address.
-on zk1 'zkctl cluster move-leader 3'
-holds "$three" '1 2 3' app
-on 'zk1 zk2' "ss -Htn dst $net.23:2888 | grep ESTAB"
-job 'Start over'
-holds "$three" '1 2 3' ''
+standalone_procedures() {
+    # A restore begins a new history, which would not reach as far back as the page asks.
+    on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
+    job 'Who changed a znode'
+    prints zk1 'runuser -u nobody -- env -u ZKCTL_CONFIG zkctl history /app 2>&1 | grep -c sudo' 1
+    job Undelete
+    prints zk1 'zkctl get /app/config' old
+    sleep 4
+    job 'Read a past state'
+    prints zk1 'zk-agent snapshot --export --path /app backups/past-* | cmp - app.jsonl && wc -l < app.jsonl' 2
+    on zk1 'zkctl rm -R /app'
 
-job 'Enable TLS'
-job 'Renew certificates'
-own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
-on zk1 "cp $own /etc/zk-agent/closed.pem && chmod 600 /etc/zk-agent/closed.pem"
-on zk1 "sed 's|$own|/etc/zk-agent/closed.pem|' /etc/zk-agent/zoo.cfg > /etc/zk-agent/closed.cfg"
-on zk1 'zkctl tls check /etc/zk-agent/closed.cfg 2>&1 | grep "may not read it: chgrp zk-agent"'
-on zk1 'runuser -u zk-agent -- zk-agent check-config /etc/zk-agent/closed.cfg 2>&1 | grep "chgrp zk-agent"'
-on zk1 'rm /etc/zk-agent/closed.*'
-on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
-job Users
-job ACLs "$ACCESS_DENIED"
-job 'The administrator'
-on zk1 '! zkctl --auth digest:bob:b get /private'
-job 'Require a login' "$ACCESS_DENIED"
-job 'Close the plaintext port'
-prints zk1 'ss -Hltn sport = 2181' ''
-on zk1 'zkctl health 2>&1 | grep "serves only TLS"'
-prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
-host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
-code_blocks docs/SECURITY.md python | host_exec zk1 tee /srv/example.py > /dev/null
-prints zk1 'python3 example.py' secret
+    on zk1 'zkctl create /a'
+    job 'Back up'
+    on zk1 'zkctl create /later'
+    job 'Restore a standalone server'
+    prints zk1 'zkctl ls /' 'a zookeeper'
 
-# The package's own check before a restart needs neither a login nor the plain port.
-job 'Rolling restart'
-job 'Rolling upgrade'
-on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
+    if is_secured; then stays_secured zk1; fi
+}
 
-job 'Use zkctl on a secured ensemble'
-job 'First steps'
-job 'Finding causes'
-hold_lock zk1
-job 'Free a lock'
-# A context of several servers names no socket.
-on zk1 'zkctl context set all --servers zk2:2281,zk1:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
-hold_lock zk1
-on zk1 "zkctl --context all sessions --end $holder"
-on zk1 'zkctl --context all top hosts 2>&1 | grep -e "give --admin /run/zk-agent/admin.sock"'
-
-reinstall zk4
-job 'Add a member with TLS and users'
-on zk4 'zkctl cluster status'
-prints zk4 'zkctl members | grep -c participant' 4
-for host in $three zk4; do prints "$host" "grep -c '^server[.]' /etc/zk-agent/zoo.cfg" 4; done
-
-on 'zk2 zk3 zk4' 'systemctl stop zk-agent'
-wait_for try zk1 '! zkctl health' || fail "zk1 serves without a quorum"
-reinstall 'zk4 zk5'
-on zk1 'rm zk-tls/zk4.pem'
-job 'Recover with TLS and authentication'
-for host in zk1 zk4 zk5; do
-    client="zkctl -s $host:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem"
-    prints zk1 "$client --user alice --password-file alice.pw get /private" secret
-    prints "$host" 'ss -Hltn sport = 2181' ''
-done
-
-say 'Drop-in examples'
-# All of them are applied to one standalone server. The first line of each names its file.
-reinstall zk2
-while IFS= read -r line; do
-    if [[ $line == '# /etc/systemd/'* ]]; then
-        drop_in=$work/${line#'# /etc/systemd/'}
-        mkdir -p "$(dirname "$drop_in")"
+membership_procedures() {
+    on 'zk2 zk3 zk4' 'zkctl ls /'
+    job 'From one server to three'
+    holds "$three" '1 2 3' a
+    if is_secured; then
+        job 'Add a member with TLS and users'
+        steps 'Add a member with TLS and users' s/zk4/zk5/g
+        on_terminal zk4 'zkctl cluster save-list'
+        log_in 'zk4 zk5'
+    else
+        on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "no address of this host"'
+        steps 'Add members'
     fi
-    echo "$line" >> "$drop_in"
-done < <(code_blocks docs/SYSTEMD.md ini)
-# systemd needs a shared mount to pass credentials, and Docker's mounts are private.
-on zk2 'mount --make-shared /run'
-host_copy "$work/system" zk2:/etc/systemd
-on zk2 'install -d -o zk-agent /srv/zk-log /srv/zk-backup && install -d -m 700 /etc/credstore'
-on zk1 'scp -r zk-tls zk2:/srv'
-on zk2 'cp zk-tls/zk2.pem /etc/credstore/zk1.pem && cp zk-tls/ca.pem /etc/credstore'
-on zk2 'zkctl digest super --password-file admin.pw > /etc/credstore/superdigest'
-on zk2 'printf "[Service]\nType=oneshot\nExecStart=zkctl create /myapp --acl world:anyone:a\n" > /etc/systemd/system/myapp.service'
-on zk2 'systemctl daemon-reload && systemctl stop zk-agent'
-prints zk2 'systemd-analyze verify --man=no zk-agent.{service,socket} zk-agent-backup.service myapp.service 2>&1' ''
-on zk2 'printf "dataLogDir=/srv/zk-log\nsecureClientPort=2281\n" >> /etc/zk-agent/zoo.cfg'
-on zk2 'zk-agent move-data --config /etc/zk-agent/zoo.cfg'
-on zk2 'systemctl enable --now zk-agent.socket && systemctl start zk-agent myapp'
-prints zk2 'systemctl is-active zk-agent-quorum.target' active
-prints zk2 'systemctl show -P MemoryMax zk-agent && systemctl show -P PrivateUsers zk-agent' "$((8 << 30)) no"
-on zk3 'zkctl -s zk2 --auth digest:super:c get /myapp'
-on zk2 'zkctl tls check zk2:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
-on zk2 'systemctl start zk-agent-backup && zk-agent verify /srv/zk-backup/*'
-on zk2 'systemctl stop zk-agent.socket zk-agent && test -d /run/zk-agent'
+    verify 'Add members'
+    prints zk4 'zkctl members | grep -c participant' 5
+    holds "$three zk4 zk5" '1 2 3 4 5' a
+    job 'Remove members'
+    holds "$three" '1 2 3' a
+}
+
+routine_procedures() {
+    job 'Move the leader'
+    on zk2 'zkctl srvr | grep "Mode: leader"'
+    job 'Rolling restart'
+    job 'Rolling upgrade'
+    job 'Move the transaction log'
+    job 'Move the data directory'
+    holds "$three" '1 2 3' a
+    job 'First steps'
+    job 'Respond to an alert'
+    on zk1 'zkctl set -p /app/config new && zkctl get /app/config > /dev/null && zkctl rm -R /app'
+    job 'Finding causes'
+
+    hold_lock zk2
+    on zk2 'zkctl sessions --all | grep ^0x'
+    job 'Free a lock'
+    on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
+}
+
+restore_procedures() {
+    on zk1 'zkctl set -p /app/key value'
+    job 'Back up'
+    on zk1 'zkctl rm -R /app'
+    job 'Get a subtree from a backup'
+    prints zk2 'zkctl sync / && zkctl get /app/key && zkctl rm -R /app' value
+
+    on zk1 'zkctl create /b'
+    job 'Back up'
+    on zk1 'zkctl create /later'
+    job 'Restore an ensemble'
+    holds "$three" '1 2 3' 'a b'
+
+    job 'Replace the data of a member'
+    holds "$three" '1 2 3' 'a b'
+    on zk3 'systemctl stop zk-agent'
+    reinstall 'zk4 zk5'
+    if is_secured; then
+        steps 'Add a member with TLS and users' 's/tls host/& --replace/; s/cluster join/cluster replace 3/; /^zk3#/d'
+        log_in zk4
+    else
+        steps 'Replace a member'
+    fi
+    verify 'Replace a member'
+    holds 'zk1 zk2 zk4' '1 2 4' 'a b'
+}
+
+lost_quorum_procedures() {
+    # The lost members have a write that the survivor lacks, and return after the recovery.
+    on zk1 'systemctl stop zk-agent'
+    on zk2 'zkctl --timeout 60 create /lost'
+    on 'zk2 zk4' 'systemctl stop zk-agent'
+    on zk1 'systemctl start zk-agent'
+    on zk1 '! zkctl cluster status > said 2>&1 && grep "1 of 3 members run, and 2 voters are needed$" said'
+    reinstall zk4
+    if is_secured; then
+        steps 'Recover with TLS and authentication' 's/tls host/& --replace/'
+        verify 'Recover with TLS and authentication'
+        log_in 'zk4 zk5'
+    else
+        steps 'Recover from a lost quorum'
+    fi
+    verify 'Recover from a lost quorum'
+    on 'zk2 zk3' 'systemctl start zk-agent'
+    on zk1 'zkctl create /c'
+    holds 'zk1 zk4 zk5' '1 2 3' 'a b c'
+    if is_secured; then
+        steps 'Bring back former members' '/systemctl stop/!d'
+        job 'Bring back a member with TLS and users'
+        steps 'Bring back a member with TLS and users' s/zk2/zk3/g
+        steps 'Bring back former members' '/save-list/!d'
+    else
+        steps 'Bring back former members'
+    fi
+    verify 'Bring back former members'
+    holds "$three zk4 zk5" '1 2 3 4 5' 'a b c'
+
+    on 'zk4 zk5' 'systemctl stop zk-agent'
+    job 'Start over'
+    holds "$three" '1 2 3' ''
+}
+
+relocation_procedures() {
+    on zk1 'zkctl set -p /app/config production'
+    reinstall zk4
+    job 'Clone production into staging'
+    prints zk4 'zkctl get /app/config' production
+    on zk4 'zkctl create /staging && zkctl srvr | grep "Mode: standalone"'
+    holds "$three" '1 2 3' app
+
+    on zk3 "ip address add $net.23/24 dev eth0"
+    if is_secured; then job 'Reissue a certificate for a new address'; fi
+    job "Change a server's address"
+    holds "$three" '1 2 3' app
+    # The others can follow server 3 only if they use its new address.
+    on zk1 'zkctl cluster move-leader 3'
+    holds "$three" '1 2 3' app
+    on 'zk1 zk2' "ss -Htn dst $net.23:2888 | grep ESTAB"
+    job 'Start over'
+    holds "$three" '1 2 3' ''
+}
+
+certificate_procedures() {
+    local host
+    on zk1 'zkctl tls client bob && zkctl tls check zk{1,2,3}:2281 --cert zk-tls/bob.pem'
+    job 'Revoke a certificate' "$CHECK_FAILED"
+    on "$three" 'journalctl -u zk-agent | grep "was revoked"'
+    holds "$three" '1 2 3' ''
+
+    # A client must keep its lock throughout the rotation.
+    hold_lock zk2
+    job 'Rotate the CA'
+    log_in "$three"
+    prints zk1 'zkctl lock /jobs/nightly --who | cut -f 2' "$holder"
+    for host in $three; do on zk1 "! zkctl tls check $host:2281 --cert zk-tls-old/client.pem"; done
+    on zk1 'zkctl rm -R /jobs'
+    steps 'Rolling restart'
+    holds "$three" '1 2 3' ''
+}
+
+drop_in_examples() {
+    say 'Drop-in examples'
+    # All of them are applied to one standalone server. The first line of each names its file.
+    reinstall zk2
+    while IFS= read -r line; do
+        if [[ $line == '# /etc/systemd/'* ]]; then
+            drop_in=$work/${line#'# /etc/systemd/'}
+            mkdir -p "$(dirname "$drop_in")"
+        fi
+        echo "$line" >> "$drop_in"
+    done < <(code_blocks docs/SYSTEMD.md ini)
+    # systemd needs a shared mount to pass credentials, and Docker's mounts are private.
+    on zk2 'mount --make-shared /run'
+    host_copy "$work/system" zk2:/etc/systemd
+    on zk2 'install -d -o zk-agent /srv/zk-log /srv/zk-backup && install -d -m 700 /etc/credstore'
+    on zk1 'scp -r zk-tls zk2:/srv'
+    on zk2 'cp zk-tls/zk2.pem /etc/credstore/zk1.pem && cp zk-tls/ca.pem /etc/credstore'
+    on zk2 'zkctl digest super --password-file admin.pw > /etc/credstore/superdigest'
+    on zk2 'printf "[Service]\nType=oneshot\nExecStart=zkctl create /myapp --acl world:anyone:a\n" > /etc/systemd/system/myapp.service'
+    on zk2 'systemctl daemon-reload && systemctl stop zk-agent'
+    prints zk2 'systemd-analyze verify --man=no zk-agent.{service,socket} zk-agent-backup.service myapp.service 2>&1' ''
+    on zk2 'printf "dataLogDir=/srv/zk-log\nsecureClientPort=2281\n" >> /etc/zk-agent/zoo.cfg'
+    on zk2 'zk-agent move-data --config /etc/zk-agent/zoo.cfg'
+    on zk2 'systemctl enable --now zk-agent.socket && systemctl start zk-agent myapp'
+    prints zk2 'systemctl is-active zk-agent-quorum.target' active
+    prints zk2 'systemctl show -P MemoryMax zk-agent && systemctl show -P PrivateUsers zk-agent' "$((8 << 30)) no"
+    on zk3 'zkctl -s zk2 --auth digest:super:c get /myapp'
+    on zk2 'zkctl tls check zk2:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
+    on zk2 'systemctl start zk-agent-backup && zk-agent verify /srv/zk-backup/*'
+    on zk2 'systemctl stop zk-agent.socket zk-agent && test -d /run/zk-agent'
+}
+
+install_hosts
+if is_secured; then
+    secure_the_ensemble
+    set_up_contexts
+fi
+standalone_procedures
+membership_procedures
+routine_procedures
+restore_procedures
+lost_quorum_procedures
+relocation_procedures
+if is_secured; then
+    certificate_procedures
+    drop_in_examples
+else
+    while read -r heading; do rm -f "$work/commands/$heading"; done < "$work/secured"
+fi
 
 diff <(ls "$work/commands") <(ls "$work/run") || fail "the pages have sections that were not run"
-say "all jobs are done after $SECONDS s"
+say "all jobs of the $run run are done after $SECONDS s"
