@@ -230,7 +230,8 @@ membership_procedures() {
     holds "$three" '1 2 3' a
     if is_secured; then
         job 'Add a member with TLS and users'
-        steps 'Add a member with TLS and users' s/zk4/zk5/g
+        # Without TLS options, zkctl takes the port and the certificates from zoo.cfg.
+        steps 'Add a member with TLS and users' 's/zk4/zk5/g; s/:2281 .* --user/ --user/'
         on_terminal zk4 'zkctl cluster save-list'
         log_in 'zk4 zk5'
     else
