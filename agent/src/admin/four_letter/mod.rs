@@ -74,12 +74,7 @@ pub fn answer(
     }
     let role = core.role();
     if role == ServerRole::Looking && !WITHOUT_QUORUM.contains(&word) {
-        return match word {
-            Word::Isro => "null".to_owned(),
-            Word::Hash => NOT_SERVING.trim_end().to_owned(),
-            Word::Srvr => srvr(core, ServerStatus { is_not_serving: true, ..Default::default() }),
-            _ => NOT_SERVING.to_owned(),
-        };
+        return not_serving(word, core);
     }
     if let Some(refusal) = budget::refusal(word, core, clients) {
         return refusal;
@@ -131,6 +126,15 @@ pub fn answer(
             member_status(core, info, unreachable, asked.checksums).to_string()
         }
         Word::Telnet => String::new(),
+    }
+}
+
+fn not_serving(word: Word, core: &Replica) -> String {
+    match word {
+        Word::Isro => "null".to_owned(),
+        Word::Hash => NOT_SERVING.trim_end().to_owned(),
+        Word::Srvr => srvr(core, ServerStatus { is_not_serving: true, ..Default::default() }),
+        _ => NOT_SERVING.to_owned(),
     }
 }
 
