@@ -142,11 +142,12 @@ impl Ensemble {
         }
     }
 
-    /// The epoch whose history this server has.
+    /// Whether this server is receiving the transactions that it has missed.
     pub fn is_catching_up(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.is_catching_up())
     }
 
+    /// The epoch whose history this server has.
     pub fn current_epoch(&self) -> i64 {
         self.peers.epochs.saved.current
     }
