@@ -64,8 +64,8 @@ export const currentUser = () => login?.user;
 export async function logIn(user, password) {
   // fetch() sends each character of a header as one byte, and the server expects UTF-8.
   const header = String.fromCharCode(...new TextEncoder().encode(`digest ${user}:${password}`));
-  const { known } = await request('whoami', {}, { as: { header } });
-  if (known === false) throw new Error(t('wrongLogin'));
+  const { known, hint } = await request('whoami', {}, { as: { header } });
+  if (known === false) throw new Error(hint ?? t('wrongLogin'));
   login = { user, header };
 }
 

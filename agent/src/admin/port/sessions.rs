@@ -9,6 +9,7 @@ use zk_wire::tool_output::NO_SESSION;
 
 use super::access::Caller;
 use super::lists::{self, ITEMS_PER_PIECE};
+use super::login::admits_sasl_user;
 use super::shared::{Outcome, Shared};
 use super::tree::limit;
 use crate::admin::http::{Request, Response};
@@ -139,7 +140,13 @@ pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
         };
         shared.queries.in_pieces(0, piece, |is_named| *is_known |= is_named)?;
     }
+    let is_restricted = shared.config.sasl.is_some() && !admits_sasl_user(shared, ids);
+    let hint = (is_restricted && is_known == Some(false)).then_some(
+        "The password is wrong or is not enough. On this server, a SASL user must also \
+         present a client certificate or connect as a trusted local user, such as root.",
+    );
     let ids = ids.iter().filter(|id| id.scheme() != "super");
     let ids = ids.map(|id| object! { "scheme": id.scheme(), "name": user_of(id) });
-    Ok(object! { "ids": Json::list(ids), "super": caller.rights.is_super(), "known": is_known })
+    let is_super = caller.rights.is_super();
+    Ok(object! { "ids": Json::list(ids), "super": is_super, "known": is_known, "hint": hint })
 }

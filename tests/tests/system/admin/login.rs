@@ -107,6 +107,20 @@ fn a_remote_administrator_needs_tls_and_any_certificate_that_clients_need() {
 }
 
 #[test]
+fn the_console_learns_why_a_correct_password_is_not_enough() {
+    let files = Files::new();
+    let needs_x509 = "enforce.auth.enabled=true\nenforce.auth.schemes=x509";
+    let lines = [needs_x509, "admin.portUnification=true", "admin.console.enabled=true"];
+    let (_server, plain) = start(&files, &lines);
+    let tunnel = Tunnel::new(plain.0, &tunnel::settings(&files.ca, None));
+    let secure = Admin(tunnel.address());
+    let whoami = |login: &str| secure.call("GET /api/whoami", &[login, REMOTE], b"").json();
+    assert!(whoami(AS_ADMIN)["hint"].as_str().unwrap().contains("trusted local user"));
+    assert_eq!(whoami(AS_ADMIN), whoami(WRONG_PASSWORD));
+    assert!(plain.call("GET /api/whoami", &[AS_ADMIN], b"").json()["hint"].is_null());
+}
+
+#[test]
 fn ending_a_session_is_audited() {
     let files = Files::new();
     let (server, admin) = start(&files, &["audit.enable=true"]);
