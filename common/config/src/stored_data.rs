@@ -22,9 +22,10 @@ impl StoredData {
             _ => name != "lock",
         };
         let has_data = |subdirectory: &str| {
-            let mut entries =
-                directory.join(subdirectory).read_dir().into_iter().flatten().flatten();
-            entries.any(|entry| is_data(&entry.file_name().to_string_lossy()))
+            let path = directory.join(subdirectory);
+            // A volume of another image may be readable only by that image's user.
+            let Ok(entries) = path.read_dir() else { return path.exists() };
+            entries.flatten().any(|entry| is_data(&entry.file_name().to_string_lossy()))
         };
         if has_data("zk-agent") {
             StoredData::ZkAgent

@@ -229,6 +229,15 @@ fn confluents_port_with_tls_stays_the_only_one() {
 }
 
 #[test]
+fn a_database_that_cannot_be_listed_is_not_taken_for_empty() {
+    let own = Volume::new();
+    let other = Volume::new();
+    // Unlike missing permissions, a regular file makes the listing fail for root too.
+    other.store("version-2");
+    assert!(directories::check_other_volumes(own.0.path(), &[other.0.path()]).is_err());
+}
+
+#[test]
 fn data_on_another_images_volume_is_not_left_behind() {
     let (own, other) = (Volume::new(), Volume::new());
     let check = || directories::check_other_volumes(own.0.path(), &[other.0.path()]);
