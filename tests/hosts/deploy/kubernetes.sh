@@ -71,6 +71,9 @@ tls.secret=zk-tls,tls.quorum=yes neither accept nor dial nor only
 tls.enabled=true tls would stay off
 tls.secret=zk-tls,tls.qourum=only did you mean tls.quorum
 auth.secrets=users secrets
+tsl.secret=zk-tls did you mean tls.secret
+authentication.secret=users did you mean auth.secret
+networkpolicy.clients.app=kafka did you mean networkPolicy.clients
 replicas=three replicas
 tls.quorum=only without tls.secret
 tls.plain=false no port with TLS

@@ -38,6 +38,19 @@
 {{- end -}}
 {{- end -}}
 
+{{- /* The same applies to a misspelled section that contains the value that would turn its feature on. */ -}}
+{{- range $key := get (include "zk.unknownValues" . | fromJson) "" -}}
+{{- $given := get $.Values $key -}}
+{{- range $section, $switch := merge (dict "networkPolicy" "clients") $switches -}}
+{{- $isAnagram := eq (lower $key | splitList "" | sortAlpha | join "") (lower $section | splitList "" | sortAlpha | join "") -}}
+{{- if and (kindIs "map" $given) (or $isAnagram (hasPrefix (trunc 4 $section) (lower $key))) -}}
+{{- if and (get $given $switch) (not (get (get $.Values $section | default dict) $switch)) -}}
+{{- fail (printf "%s.%s: no such value; did you mean %s.%s?" $key $switch $section $switch) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{- range .Values.extraEnv -}}
 {{- if has .name (list "ZOO_SERVERS" "ZOO_MY_ID" "ZOO_SERVER_ID" "ZOO_CFG_EXTRA" "ZOO_DATA_DIR" "ZOO_DATA_LOG_DIR") -}}
 {{- fail (printf "extraEnv: the chart decides %s; use replicas, config or log" .name) -}}
