@@ -73,8 +73,9 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
     stage.completions(&bin.join("zkctl"))?;
     stage.manuals(&bin.join("zkctl"))?;
     stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
-    stage.put(&root.join("packaging/lib/restart-after-upgrade"), "usr/lib/zk-agent")?;
-    stage.put(&root.join("packaging/lib/clear-pending-restart"), "usr/lib/zk-agent")?;
+    for script in ["restart-after-upgrade", "check-unit-config", "clear-pending-restart"] {
+        stage.put(&root.join("packaging/lib").join(script), "usr/lib/zk-agent")?;
+    }
     stage.documents()
 }
 

@@ -57,7 +57,12 @@
 
 # The package also postpones a restart if the new version refuses the configuration.
 - name: Check the configuration before a restart
-  ansible.builtin.command: zk-agent check-config /etc/zk-agent/zoo.cfg
+  ansible.builtin.command:
+    cmd: /usr/lib/zk-agent/check-unit-config zk-agent.service
+    # Packages before 0.1.1 lack the script.
+    removes: /usr/lib/zk-agent/check-unit-config
+  register: zk_agent_checked
+  failed_when: zk_agent_checked.rc == 78
   changed_when: false
   when: zk_agent_restarts
 
