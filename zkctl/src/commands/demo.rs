@@ -14,6 +14,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
 use crate::commands::tls::{self, quoted};
 use crate::ensemble::demo_server::HEADING;
+use crate::output::printer::remark;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask_plain};
 
@@ -233,18 +234,20 @@ fn settings(count: usize, port: u16, has_tls: bool, top: &Path) -> Result<Vec<St
     Ok(each.collect())
 }
 
-/// Writes the files of a new demo, or refuses options that the existing one does not have.
+/// Writes the files of a new demo, or compares the options with the existing one.
 fn prepare(args: &Up, top: &Path) -> Result<()> {
     let nodes = args.dir.nodes()?;
     if let Some(first) = nodes.first() {
-        if args.servers.is_some_and(|count| usize::from(count) != nodes.len())
-            || (args.tls && first.secure.is_none())
-        {
-            let tls = if first.secure.is_some() { "with" } else { "without" };
-            return Err(Failure::usage(format!(
-                "demo: there is one already, of {} servers {tls} TLS; remove it with zkctl demo down --purge, or give another --dir",
-                nodes.len()
-            )));
+        let tls = if first.secure.is_some() { "with" } else { "without" };
+        let mismatch = format!(
+            "demo: there is one already, of {} servers {tls} TLS; remove it with zkctl demo down --purge, or give another --dir",
+            nodes.len()
+        );
+        if args.tls && first.secure.is_none() {
+            return Err(Failure::usage(mismatch));
+        }
+        if args.servers.is_some_and(|count| usize::from(count) != nodes.len()) {
+            remark(&mismatch);
         }
         return Ok(());
     }

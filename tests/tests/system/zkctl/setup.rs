@@ -76,7 +76,8 @@ fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
     let demo = Demo(scratch.path().join("it's $(a demo)"));
     let ran = demo.call(&["up", "--tls", "--port", "0"]);
     assert!(ran.exit == 0 && ran.error.contains("/console/"), "{ran:?}");
-    assert!(demo.call(&["up", "--servers", "5"]).error.contains("of 3 servers with TLS"));
+    let ran = demo.call(&["up", "--servers", "5"]);
+    assert!(ran.exit == 0 && ran.error.contains("of 3 servers with TLS"), "{ran:?}");
     let shell = |line: &str| {
         let script = format!("set -e; eval \"$(\"$0\" demo env --dir \"$1\")\"; \"$0\" {line}");
         zk_tests::program::run(Command::new("sh").args(["-c", &script]).arg(binary()).arg(&demo.0))
