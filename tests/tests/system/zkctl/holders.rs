@@ -35,6 +35,23 @@ fn a_holder_is_found_and_its_session_is_ended() {
     assert!(bad(here, 1, &["sessions", "--end", "0", "--admin", &socket]).contains("id=0x0"));
 }
 
+/// Goal: a client that reconnects at once cannot keep its session. That is a race, so it is tried often.
+#[test]
+fn the_session_of_a_live_client_is_always_ended() {
+    let scratch = Scratch::new("holders");
+    let (ensemble, socket) = ensemble(&scratch, &[]);
+    for attempt in 0..20 {
+        let path = format!("/lock{attempt}");
+        let holder =
+            spawn(&ensemble.address(0).to_string(), &["lock", &path, "--", "sleep", "600"]);
+        let who = || zkctl(ensemble.address(0), &["lock", &path, "--who"]).out;
+        let session = wait::value("it is held", || who().split('\t').nth(1).map(str::to_owned));
+        good(&ensemble.servers[0], &["sessions", "--end", &session, "--admin", &socket]);
+        assert_eq!(who(), "");
+        ended(holder);
+    }
+}
+
 #[test]
 fn the_data_of_a_contender_stays_in_its_field() {
     let server = super::server(Kind::Ours);
