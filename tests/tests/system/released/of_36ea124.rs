@@ -69,13 +69,11 @@ fn a_server_that_was_killed_is_opened() {
     recorded.check_writes(&server);
 }
 
-/// Method: the history is read from a copy, because a server purges it when disk space is low.
 #[test]
 fn the_history_gives_authors_past_states_and_deleted_znodes() {
     let files = unpack(&["standalone"]);
-    files.run("cp", "-r standalone copy");
-    files.relocate("copy/zoo.cfg", "copy");
-    let history = |words: &str| files.run("zkctl", &format!("history {words} --conf copy/zoo.cfg"));
+    files.relocate("standalone/zoo.cfg", "standalone");
+    let history = |words: &str| files.run("zkctl", &format!("history {words} {CONF}"));
     let changes = history("-R / -n 100000 -o json");
     assert_rows(&files, "history.changes", &changes);
     let changes: Vec<Value> = serde_json::from_str(&changes).unwrap();
@@ -89,7 +87,7 @@ fn the_history_gives_authors_past_states_and_deleted_znodes() {
         &history(&format!("/early/queue --before {moment} --export")),
     );
     let server = files.start("standalone", CLIENT_PORT);
-    zkctl_as_super(&files, &server, "undelete /early/queue --yes --conf copy/zoo.cfg");
+    zkctl_as_super(&files, &server, &format!("undelete /early/queue --yes {CONF}"));
     assert_rows(&files, "history.past", &zkctl_as_super(&files, &server, "export /early/queue"));
 }
 
