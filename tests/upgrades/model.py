@@ -1,0 +1,37 @@
+"""The types that the comparison shares with its subjects."""
+
+import random
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Protocol
+
+TOP = Path(__file__).resolve().parents[2]
+# From oldest to newest.
+RELEASES = ("6a5aeec", "2b9fb30", "36ea124")
+CURRENT = "current"
+
+
+@dataclass(frozen=True)
+class Case:
+    """A working setup, and generated additions to it. Each entry is a line, a variable or a chart value."""
+
+    base: tuple[str, ...]
+    additions: tuple[str, ...]
+
+
+@dataclass
+class Outcome:
+    """What a release made of a case: either its meaning as a flat map, or the reason for refusing it."""
+
+    meaning: dict[str, str] = field(default_factory=dict)
+    refusal: str | None = None
+
+
+class Subject(Protocol):
+    def generate(self, rng: random.Random) -> Case: ...
+
+    def install(self, release: str, case: Case) -> Outcome:
+        """Gives the case to a release, without any existing data."""
+
+    def upgrade(self, case: Case) -> Outcome:
+        """Gives the case to this build, with the data that the last `install` left."""
