@@ -1,7 +1,7 @@
 //! The listening socket: how it is made, and the limits at accept.
 
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use mio::Registry;
@@ -16,6 +16,15 @@ use nix::sys::socket::{
 pub const ACCEPT_PAUSE_MS: i64 = 10;
 /// Consecutive transient failures of `accept` that are retried at once.
 const ATTEMPTS_MAX: u32 = 16;
+
+/// What the address `0.0.0.0` means. The address `::` means both IPv4 and IPv6 on every port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ipv4Wildcard {
+    /// For the client ports, which operators may have protected with only an IPv4 firewall.
+    Ipv4Only,
+    /// For the HTTP ports, as in Java. IPv6 is left out if another program has the port there.
+    AlsoIpv6,
+}
 
 /// A socket that clients connect to.
 #[derive(Debug)]
@@ -34,14 +43,33 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds and listens. The unspecified IPv6 address takes IPv4 too, and falls back to IPv4
-    /// alone where the kernel has no IPv6. `backlog`: `None` for the kernel's largest.
+    /// Calls [`Listener::open`] with [`Ipv4Wildcard::Ipv4Only`].
     pub fn bind(address: SocketAddr, backlog: Option<i32>) -> io::Result<Listener> {
-        let fallback = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), address.port());
-        let everywhere = address.is_ipv6() && address.ip().is_unspecified();
+        Listener::open(address, Ipv4Wildcard::Ipv4Only, backlog)
+    }
+
+    /// Opens a TCP port of the server. A wildcard address falls back to IPv4 where the kernel has no
+    /// IPv6. Without a `backlog`, the accept queue has the kernel's maximum length.
+    pub fn open(
+        mut address: SocketAddr,
+        wildcard: Ipv4Wildcard,
+        backlog: Option<i32>,
+    ) -> io::Result<Listener> {
+        address.set_ip(address.ip().to_canonical());
+        let all_ipv4 = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), address.port());
+        let adds_ipv6 = address == all_ipv4 && wildcard == Ipv4Wildcard::AlsoIpv6;
+        if adds_ipv6 {
+            address.set_ip(Ipv6Addr::UNSPECIFIED.into());
+        }
+        let everywhere = address.ip() == Ipv6Addr::UNSPECIFIED;
         let fd = match open(address, backlog) {
             Err(nix::Error::EAFNOSUPPORT | nix::Error::EADDRNOTAVAIL) if everywhere => {
-                open(fallback, backlog)?
+                open(all_ipv4, backlog)?
+            }
+            Err(error) if adds_ipv6 => {
+                let fd = open(all_ipv4, backlog)?;
+                log::warn!("sockets: ipv4_only address={all_ipv4} ipv6_error=\"{}\"", error.desc());
+                fd
             }
             other => other?,
         };
@@ -185,6 +213,11 @@ impl Listener {
             }
         }
     }
+}
+
+/// Whether this process can bind the IPv6 wildcard address.
+pub fn has_ipv6() -> bool {
+    std::net::UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok()
 }
 
 /// Whether an error of `accept` is transient.

@@ -16,7 +16,7 @@ use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt};
 use zk_core::Port;
 
 use crate::log_events::SOCKET_DIFFERS;
-use crate::net::Listener;
+use crate::net::listen::{Listener, has_ipv6};
 use crate::sys;
 
 /// The name under which a socket unit passes the client port.
@@ -173,7 +173,7 @@ impl PassedSockets {
     ) -> std::io::Result<Listener> {
         let fits = |(other, fd): &(String, OwnedFd)| {
             other.strip_prefix(KEPT) == Some(name)
-                && address_of(fd).is_some_and(|address| same(address, wanted))
+                && address_of(fd).is_some_and(|address| can_reuse(address, wanted))
         };
         if let Some(at) = self.sockets.iter().position(fits) {
             return Listener::passed(self.sockets.remove(at).1, Some(backlog));
@@ -216,6 +216,12 @@ fn address_of(fd: &OwnedFd) -> Option<SocketAddr> {
     let address: SockaddrStorage = getsockname(fd.as_raw_fd()).ok()?;
     let v4 = address.as_sockaddr_in().map(|a| SocketAddr::V4((*a).into()));
     v4.or_else(|| address.as_sockaddr_in6().map(|a| SocketAddr::V6((*a).into())))
+}
+
+/// Whether a kept socket accepts the same clients as a new socket for `wanted` would.
+fn can_reuse(kept: SocketAddr, wanted: SocketAddr) -> bool {
+    let changes_family = wanted.ip().is_unspecified() && kept.is_ipv6() != wanted.is_ipv6();
+    same(kept, wanted) && !(changes_family && has_ipv6())
 }
 
 /// Whether two addresses are the same; 0.0.0.0 and [::] count as equal.
@@ -261,6 +267,19 @@ mod tests {
         let _client = std::net::TcpStream::connect(address).unwrap();
         assert!(listener.accept(0).unwrap().is_some(), "nobody else takes it");
         drop(held);
+    }
+
+    #[test]
+    fn a_restart_applies_a_change_between_the_wildcard_addresses() {
+        for addresses in [["0.0.0.0", "::"], ["::", "0.0.0.0"]] {
+            let (_reserved, free) = reserve_port();
+            let [old, new] = addresses.map(|ip| SocketAddr::new(ip.parse().unwrap(), free.port()));
+            let held = Listener::bind(old, None).unwrap();
+            let fd = held.own_fd().unwrap().try_clone_to_owned().unwrap();
+            let mut passed = PassedSockets::new(vec![("kept-client".to_owned(), fd)]).unwrap();
+            let listener = passed.client(new, None).unwrap();
+            assert_eq!(listener.address().is_ipv6(), new.is_ipv6() && has_ipv6(), "{old} to {new}");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use zk_secure::tls::{ClientCertificates, Server};
 use crate::settings::source::Source;
 use crate::settings::stores::Stores;
 use crate::settings::values::{Refusal, Scope, Values};
-use crate::settings::{PortKind, hosts, quorum, secure};
+use crate::settings::{PortKind, hosts, keys, quorum, secure};
 
 const INT_MAX: i64 = i32::MAX as i64;
 /// The prefix of the keys for TLS on the port for Prometheus.
@@ -271,7 +271,10 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
 }
 
 fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpPort, Refusal> {
-    if host.is_empty() || hosts::odd_character(host).is_some() {
+    // As for the client ports, an empty value means the default.
+    let default = keys::find(key).and_then(|row| row.default_value()).unwrap_or_default();
+    let host = if host.is_empty() { default } else { host };
+    if hosts::odd_character(host).is_some() {
         return Err(unknown(values, key, "a host name or an address, such as 127.0.0.1"));
     }
     let address = hosts::look_up(host, port).first().copied().unwrap_or_else(|| {

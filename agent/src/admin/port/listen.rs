@@ -1,7 +1,7 @@
 //! The listeners of the admin port, the thread that accepts, and the thread of each connection.
 
 use std::io::{self, ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -25,6 +25,7 @@ use crate::metrics::table::Metric;
 use crate::metrics::tls::Secured;
 use crate::net::Listener;
 use crate::net::certificates::{Certificates, InUse};
+use crate::net::listen::Ipv4Wildcard;
 use crate::net::log_limit::LogLimit;
 use crate::net::stream::Stream;
 use crate::service::reload_result;
@@ -175,12 +176,7 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
 }
 
 fn bind(port: &HttpPort, offer: Offer) -> io::Result<Listener> {
-    let mut address = port.address;
-    // As for a socket of Java, 0.0.0.0 means both families.
-    if address.ip().is_unspecified() {
-        address.set_ip(Ipv6Addr::UNSPECIFIED.into());
-    }
-    let listener = Listener::bind(address, None)?;
+    let listener = Listener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
     let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
     let page = if offer == Offer::Metrics { "metrics" } else { "console/" };
     log::info!("admin: listening url={scheme}://{}/{page}", listener.address());

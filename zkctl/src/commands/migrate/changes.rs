@@ -1,5 +1,7 @@
 //! Keys whose default or meaning differs between Apache's server and zk-agent.
 
+use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
+
 use super::found::InForce;
 
 /// Each such key that matters with these settings of Apache's server: what changes, and the way back.
@@ -12,7 +14,11 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
     let clients_tls = has("secureClientPort") || is("client.portUnification", "true");
     let servers_tls = is("sslQuorum", "true") || is("portUnification", "true");
     let versions = "TLS 1.2 is accepted beside 1.3; set it to TLSv1.3 to refuse 1.2";
+    let ipv4_only =
+        "0.0.0.0 no longer accepts IPv6 clients; set it to :: to accept both IPv4 and IPv6";
     let all = [
+        (is(CLIENT_PORT_ADDRESS, "0.0.0.0"), CLIENT_PORT_ADDRESS, ipv4_only),
+        (is(SECURE_CLIENT_PORT_ADDRESS, "0.0.0.0"), SECURE_CLIENT_PORT_ADDRESS, ipv4_only),
         (
             had_admin && !keeps_admin,
             "admin.enableServer",
@@ -48,4 +54,21 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
         ),
     ];
     all.into_iter().filter(|(matters, ..)| *matters).map(|(_, key, what)| (key, what)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ipv4_wildcard_is_reported_for_both_client_ports() {
+        for key in [CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS] {
+            for (address, is_reported) in [("0.0.0.0", true), ("::", false), ("127.0.0.1", false)] {
+                let changes = of(&[(key.to_owned(), address.to_owned())].into());
+                let names_remedy =
+                    changes.iter().any(|(name, text)| *name == key && text.contains("::"));
+                assert_eq!(names_remedy, is_reported, "{key}={address}");
+            }
+        }
+    }
 }
