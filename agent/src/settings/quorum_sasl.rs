@@ -252,13 +252,12 @@ fn kerberos(
         let remedy = "write zkquorum/_HOST, where _HOST stands for the server that is dialled";
         return Err(values.refuse(SERVICE, "it names no host", remedy.to_owned()));
     }
-    let (Some(keytab), Some(principal)) = (others.option("keyTab"), others.option("principal"))
-    else {
+    let (Some(keytab), Some(principal)) = (others.keytab(), others.option("principal")) else {
         let reason = format!("its section {} lacks keyTab or principal", others.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zkquorum/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
-    let (own_keytab, own_principal) = (own.option("keyTab"), own.option("principal"));
+    let (own_keytab, own_principal) = (own.keytab(), own.option("principal"));
     let keytabs = [keytab, own_keytab.unwrap_or(keytab)];
     Ok(sasl::with_kerberos(values, &keytabs, |library| {
         let acceptor = Acceptor::quorum(library, keytab, principal);

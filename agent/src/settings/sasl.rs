@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nix::unistd::{User, geteuid};
+use zk_config::names;
 use zk_core::{Config, SaslConfig};
 use zk_secure::sasl::digest::Users;
 use zk_secure::sasl::gssapi::{Acceptor, Library};
@@ -24,9 +25,9 @@ use crate::settings::values::{Origin, Refusal, Scope, Values};
 use crate::sys::process::set_variable;
 
 /// The key that names the JAAS file.
-pub const JAAS: &str = "java.security.auth.login.config";
+pub const JAAS: &str = names::JAAS_FILE;
 const SECTION: &str = "sasl.serverconfig";
-const USERS: &str = "sasl.users";
+const USERS: &str = names::SASL_USERS;
 const SUPER_PASSWORD: &str = "SASLAuthenticationProvider.superPassword";
 const SUPER_USER: &str = "superUser";
 const ANYONE: &str = "letAnySaslUserDoX";
@@ -34,9 +35,9 @@ const ADMITS_FAILED: &str = "allowSaslFailedClients";
 const REMOVE_HOST: &str = "kerberos.removeHostFromPrincipal";
 const REMOVE_REALM: &str = "kerberos.removeRealmFromPrincipal";
 const RULES: &str = "security.auth_to_local";
-const KRB5_CONF: &str = "java.security.krb5.conf";
-const REQUIRED: &str = "sessionRequireClientSASLAuth";
-const ENFORCED: &str = "enforce.auth.enabled";
+const KRB5_CONF: &str = names::KRB5_CONF;
+const REQUIRED: &str = names::REQUIRE_SASL;
+const ENFORCED: &str = names::ENFORCE_AUTH;
 const SCHEMES: &str = "enforce.auth.schemes";
 /// The key that forbids MD5.
 pub const FIPS: &str = "fips-mode";
@@ -136,7 +137,7 @@ pub fn read(
 fn kerberos_hash(verifier: &Verifier, naming: &Naming) -> Option<u64> {
     let Verifier::Gssapi(acceptor) = verifier else { return None };
     let (keytab, principal) = acceptor.names();
-    let keys = std::fs::read(keytab.strip_prefix("FILE:").unwrap_or(keytab)).unwrap_or_default();
+    let keys = std::fs::read(keytab).unwrap_or_default();
     let parts = [principal.as_bytes(), naming.rules.default_realm().as_bytes(), &keys];
     Some(parts.into_iter().fold(0, zk_core::hash::hash))
 }
@@ -206,15 +207,7 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
 
 /// The JAAS file, if one is given.
 pub fn jaas_file(values: &Values) -> Option<PathBuf> {
-    text(values, JAAS).map(|text| jaas_path(&text))
-}
-
-/// The path in a value as Java reads it: it may be a `file:` URL, and may begin with a second `=`,
-/// which means that no other file counts.
-fn jaas_path(value: &str) -> PathBuf {
-    let path = value.strip_prefix('=').unwrap_or(value);
-    let path = path.strip_prefix("file:").unwrap_or(path);
-    PathBuf::from(path.strip_prefix("//").unwrap_or(path))
+    text(values, JAAS).map(|text| jaas::config_path(&text).into())
 }
 
 /// The text of a file: UTF-8, or else ISO-8859-1. `None` if it cannot be read; that refusal is
@@ -308,8 +301,7 @@ fn find_section(
 
 /// Tries the keytab, so that its faults are known before the first client comes.
 fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
-    let (Some(keytab), Some(principal)) = (section.option("keyTab"), section.option("principal"))
-    else {
+    let (Some(keytab), Some(principal)) = (section.keytab(), section.option("principal")) else {
         let reason = format!("its section {} lacks keyTab or principal", section.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zookeeper/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
@@ -553,10 +545,5 @@ mod tests {
         let warned = warned.join("\n");
         assert!(warned.contains("its sections are: Client"), "{warned}");
         assert!(warned.contains("superUser: has no effect"), "{warned}");
-        for (value, path) in
-            [("/a", "/a"), ("=/a", "/a"), ("file:/a", "/a"), ("=file:///a", "/a"), ("a/b", "a/b")]
-        {
-            assert_eq!(jaas_path(value), PathBuf::from(path), "{value}");
-        }
     }
 }

@@ -9,6 +9,9 @@ use std::process::Command;
 
 use nix::unistd;
 use serde_json::json;
+use zk_config::ServerConfig;
+use zk_config::names::SASL_USERS as USERS;
+use zk_secure::sasl::digest::user_lines;
 use zk_wire::properties::Document;
 
 use crate::base::durable::{FileAccess, IfExists, write_file};
@@ -18,8 +21,6 @@ use crate::base::password::{Password, user_name};
 use crate::base::zoo_cfg;
 use crate::output::printer::remark;
 use crate::session::context::Context;
-
-const USERS: &str = "sasl.users";
 
 /// Changes the users of this host's server.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -105,7 +106,7 @@ impl Files {
                 path.display()
             ));
         }
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::to_owned).collect();
+        let lines = user_lines(text.trim_start_matches('\u{feff}')).map(str::to_owned).collect();
         Ok(Files { conf, settings, path, lines })
     }
 
@@ -152,7 +153,8 @@ impl Files {
     /// The group of the data directory's owner, unless that is the caller. The package's unit creates
     /// the directory only at its first start.
     fn servers_group(&self) -> std::io::Result<Option<u32>> {
-        let data = self.settings.path("dataDir").and_then(|it| std::fs::metadata(it).ok());
+        let data = ServerConfig::of_document(&self.conf, &self.settings).data_dir();
+        let data = data.ok().flatten().and_then(|it| std::fs::metadata(it).ok());
         let group = |user: unistd::User| user.gid.as_raw();
         Ok(match data {
             Some(data) if data.uid() == unistd::geteuid().as_raw() => None,

@@ -90,7 +90,7 @@ impl Properties {
         let Some(path) = self.0.path(JAAS).filter(|_| !self.is("sasl.client", "false")) else {
             return Ok(None);
         };
-        let path = Path::new(path.trim_start_matches('=').trim_start_matches("file:"));
+        let path = Path::new(jaas::config_path(&path));
         let wrong = |why: String| Failure::usage(format!("{JAAS}={}: {why}", path.display()));
         let text = std::fs::read(path)
             .map_err(|it| Failure::usage(format!("{JAAS}={}", host::of_file(path, &it))))?;
@@ -121,7 +121,7 @@ impl Properties {
             let service = self.get("server.principal").or_else(|| self.get("sasl.client.username"));
             let has_keytab = option("useKeyTab").is_some_and(|it| it.eq_ignore_ascii_case("true"));
             let service = service.unwrap_or_else(|| "zookeeper".to_owned());
-            let keytab = if has_keytab { section.option("keyTab") } else { None };
+            let keytab = if has_keytab { section.keytab() } else { None };
             let library = Library::load().map_err(wrong)?;
             let initiator = Initiator::new(library, &service, keytab, section.option("principal"));
             initiator.check().map_err(wrong)?;

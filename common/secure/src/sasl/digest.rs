@@ -96,7 +96,7 @@ impl Users {
     /// blanks. The error names the line but shows nothing of it, and no user has been added then.
     pub fn add_lines(&mut self, text: &str) -> Result<(), String> {
         let mut added = BTreeMap::new();
-        for (at, line) in text.lines().enumerate() {
+        for (at, line) in user_lines(text).enumerate() {
             if line.trim().is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -118,6 +118,18 @@ impl Users {
     pub fn is_empty(&self) -> bool {
         self.passwords.is_empty()
     }
+}
+
+/// Splits a users file into lines, which can end in LF, CRLF or CR.
+///
+/// A CR is part of a password if the text after it could not be a line.
+pub fn user_lines(text: &str) -> impl Iterator<Item = &str> {
+    let is_line =
+        |part: &str| part.trim().is_empty() || part.starts_with('#') || part.contains(':');
+    text.lines().flat_map(move |line| {
+        let separator = if line.split('\r').all(is_line) { '\r' } else { '\n' };
+        line.trim_end_matches('\r').split(separator)
+    })
 }
 
 enum State {

@@ -62,6 +62,33 @@ impl Section {
     pub fn option(&self, key: &str) -> Option<&str> {
         self.modules.iter().find_map(|module| module.option(key))
     }
+
+    /// The `keyTab` option, with a `file:` URL converted to its path.
+    pub fn keytab(&self) -> Option<&str> {
+        self.option("keyTab").map(without_file_scheme)
+    }
+}
+
+/// Returns the path in a value of `java.security.auth.login.config`. Java accepts a `file:` URL,
+/// and a leading `=`, which means that no other file applies.
+pub fn config_path(value: &str) -> &str {
+    let value = value.strip_prefix('=').unwrap_or(value);
+    value.strip_prefix("file://").unwrap_or(without_file_scheme(value))
+}
+
+fn without_file_scheme(value: &str) -> &str {
+    match value.split_once(':') {
+        Some((scheme, path)) if scheme.eq_ignore_ascii_case("file") => {
+            path.strip_prefix("//").filter(|rest| rest.starts_with('/')).unwrap_or(path)
+        }
+        _ => value,
+    }
+}
+
+/// Whether a character looks like a space or like nothing, although Java treats it as a letter.
+fn is_invisible(char: char) -> bool {
+    let has_no_width = matches!(char, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+    has_no_width || (char.is_whitespace() && !char.is_ascii())
 }
 
 /// One login module of a section. Its `Debug` leaves out the values of its options.
@@ -402,10 +429,26 @@ impl Parser<'_> {
                 self.skip_line();
             } else if self.rest.starts_with(|char| char <= ' ') {
                 self.bump();
+            } else if let Some(char) = self.rest.chars().next().filter(|char| is_invisible(*char))
+                && self.reading == Reading::Intended
+                && wanted != Wanted::Value
+            {
+                self.warn_of_invisible(start, char);
+                self.bump_to(self.rest.find(|char| !is_invisible(char)).unwrap_or(self.rest.len()));
             } else {
                 return Ok(());
             }
         }
+    }
+
+    fn warn_of_invisible(&mut self, at: Position, char: char) {
+        let name = if char == '\u{a0}' { "no-break space" } else { "invisible character" };
+        let what = format!(
+            "Java reads the {name} U+{:04X} as a letter, which can hide a user or an option; \
+             replace it with an ordinary space",
+            u32::from(char)
+        );
+        self.warn(at, what);
     }
 
     fn skip_line(&mut self) {
@@ -426,7 +469,9 @@ impl Parser<'_> {
         }
         let is_java =
             |char: char| char >= '\u{a0}' || char.is_alphanumeric() || "._-$*".contains(char);
-        if word.contains(['“', '”', '„', '‘', '’', '«', '»']) {
+        if let Some(char) = word.chars().find(|char| is_invisible(*char)) {
+            self.warn_of_invisible(start, char);
+        } else if word.contains(['“', '”', '„', '‘', '’', '«', '»']) {
             self.warn(start, "typographic quotes are a part of the word, as in Java; type \"");
         } else if !word.chars().all(is_java) {
             self.warn(start, "Java accepts this only in double quotes; add them");

@@ -39,8 +39,7 @@ pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
         }
     }
     let section = section(&plan.file, found).filter(|it| it.mechanism() == Some(Mechanism::Gssapi));
-    if let Some(keytab) = section.as_ref().and_then(|section| section.option("keyTab")) {
-        let path = keytab.strip_prefix("FILE:").or(keytab.strip_prefix("file:")).unwrap_or(keytab);
+    if let Some(path) = section.as_ref().and_then(Section::keytab) {
         let why = reader.trouble(Path::new(path))?;
         plan.rows.extend(why.map(|why| Row::new("keyTab", path, Disposition::Unreadable, why)));
     }

@@ -310,3 +310,13 @@ fn users_come_from_sections_lines_and_the_super_password() {
     }
     assert!(!users.passwords.contains_key("eve"), "a file with a fault adds no user");
 }
+
+#[test]
+fn a_users_file_can_have_any_line_endings() {
+    for text in ["#\na:1\n\nb:2\n", "#\r\na:1\r\nb:2\r\n", "#\ra:1\r\rb:2\r", "#\ra:1\r\nb:2"] {
+        let mut users = Users::default();
+        users.add_lines(text).unwrap();
+        assert_eq!(Vec::from_iter(users.iter()), [("a", "1"), ("b", "2")], "{text:?}");
+    }
+    assert_eq!(Vec::from_iter(user_lines("a:x\ry\n")), ["a:x\ry"]);
+}

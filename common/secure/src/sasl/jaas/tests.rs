@@ -187,3 +187,33 @@ fn any_text_ends_in_a_file_or_a_fault() {
         }
     }
 }
+
+#[test]
+fn invisible_indentation_is_named() {
+    for (char, code) in [('\u{a0}', "U+00A0"), ('\u{3000}', "U+3000"), ('\u{200b}', "U+200B")] {
+        // Java accepts the first line without its user, and refuses the others.
+        for line in ["~~user_a=x;", "~ ~ user_a=x;", "user_a=x;~"] {
+            let (_, warnings) = options(&line.replace('~', &char.to_string())).unwrap();
+            assert!(warnings[0].contains(code), "{line}: {warnings:?}");
+        }
+        let quoted = options(&format!("user_a=\"{char}\";"));
+        assert_eq!(quoted, Ok((format!("user_a={char}"), Vec::new())));
+    }
+}
+
+#[test]
+fn a_keytab_and_the_file_itself_can_be_named_by_url() {
+    for (value, path) in [
+        ("/a", "/a"),
+        ("file:/a", "/a"),
+        ("file:///a", "/a"),
+        ("FILE:/a", "/a"),
+        ("a/b", "a/b"),
+        ("MEMORY:a", "MEMORY:a"),
+    ] {
+        let file = parse(&format!("S {{ a.B required keyTab=\"{value}\"; }};"), &property).unwrap();
+        assert_eq!(file.sections[0].keytab(), Some(path));
+        assert_eq!(config_path(value), path);
+        assert_eq!(config_path(&format!("={value}")), path);
+    }
+}
