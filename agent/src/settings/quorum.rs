@@ -4,12 +4,14 @@
 //! `sslQuorum` and `portUnification` are switched on one after the other on all servers, so that an
 //! ensemble gets TLS without downtime, and off in the reverse order.
 
+use zk_config::names::QUORUM_MEMBERS;
+use zk_config::stores::{MemberNameCheck, member_name_check};
 use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{hosts_named, printable};
 use zk_secure::tls::{Client, ClientCertificates, Server, trial};
 use zk_wire::tool_output::CERTIFICATE_REFUSED;
 
-use crate::settings::stores::{Fault, Opened, Stores, is_off, serve_admin};
+use crate::settings::stores::{Fault, Opened, Stores, serve_admin};
 use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{EnsembleSettings, PortKind, ensemble, secure};
 
@@ -17,7 +19,6 @@ use crate::settings::{EnsembleSettings, PortKind, ensemble, secure};
 pub const FAMILY: &str = "ssl.quorum.";
 const DIALS: &str = "sslQuorum";
 const TAKES_BOTH: &str = "portUnification";
-const MEMBERS: &str = "ssl.quorum.members";
 
 /// The settings of TLS between servers.
 #[derive(Clone, Debug)]
@@ -78,7 +79,7 @@ pub fn read(
     }
     check_stores(values, &stores, members != PeerNames::Ignored && !has_logins)?;
     stores.settle(values);
-    values.settle(MEMBERS, word(members));
+    values.settle(QUORUM_MEMBERS, word(members));
     let accepts = if takes_both { PortKind::Either } else { PortKind::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (ends, opened) = match open(&tls.stores) {
@@ -126,34 +127,11 @@ fn word(members: PeerNames) -> &'static str {
 }
 
 fn members(values: &Values) -> Result<PeerNames, Refusal> {
-    const NAMES: &str = "ssl.quorum.hostnameVerification";
-    const ALL: &str =
-        "every certificate of a trusted issuer is accepted as a member, including those of clients";
-    let given = values.text(MEMBERS).map(|text| text.trim().to_ascii_lowercase());
-    match given.as_deref() {
-        None | Some("") if is_off(values, NAMES) => {
-            values.warn(NAMES, format!("{ALL}; remove it, or set ssl.quorum.members=true"));
-            Ok(PeerNames::Ignored)
-        }
-        None | Some("" | "true") => {
-            let names = "ssl.quorum.clientHostnameVerification";
-            if is_off(values, names) {
-                let text = "has no effect: certificates are compared with the server list; set \
-                            ssl.quorum.members=warn if they don't name the hosts there";
-                values.warn(names, text);
-            }
-            Ok(PeerNames::Required)
-        }
-        Some("warn") => Ok(PeerNames::Warned),
-        Some("false") => {
-            values.warn(MEMBERS, ALL);
-            Ok(PeerNames::Ignored)
-        }
-        Some(_) => {
-            let remedy = "give true, warn or false".to_owned();
-            Err(values.refuse(MEMBERS, "not understood", remedy))
-        }
-    }
+    Ok(match member_name_check(values)? {
+        MemberNameCheck::Required => PeerNames::Required,
+        MemberNameCheck::Warned => PeerNames::Warned,
+        MemberNameCheck::Ignored => PeerNames::Ignored,
+    })
 }
 
 /// `names_members`: only its certificate shows that a server that connects is a member.

@@ -19,5 +19,6 @@ pub mod membership;
 pub mod stores;
 pub mod client;
 mod server_config;
+pub mod zookeeper;
 
 pub use server_config::ServerConfig;

@@ -17,6 +17,7 @@ pub const REQUIRE_SASL: &str = declared("sessionRequireClientSASLAuth");
 pub const ENFORCE_AUTH: &str = declared("enforce.auth.enabled");
 pub const JAAS_FILE: &str = declared("java.security.auth.login.config");
 pub const KRB5_CONF: &str = declared("java.security.krb5.conf");
+pub const QUORUM_MEMBERS: &str = declared("ssl.quorum.members");
 pub const SASL_USERS: &str = declared("sasl.users");
 
 const fn declared(name: &'static str) -> &'static str {

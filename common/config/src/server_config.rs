@@ -123,8 +123,8 @@ impl ServerConfig {
         membership::server_list(&self.values, self.source.file.as_deref(), search)
     }
 
-    /// Returns the client ports of the member `id`. If there is no such member, the first line with
-    /// a plaintext port provides that port.
+    /// Returns the client ports of the member `id`, or of a standalone server. A host that is not
+    /// listed yet gets the plaintext port number of the listed members.
     ///
     /// # Errors
     /// If a port number is invalid.
@@ -133,8 +133,19 @@ impl ServerConfig {
         members: &ServerList,
         id: Option<i64>,
     ) -> Result<ClientEndpoints, Refusal> {
-        let own = id.and_then(|id| members.servers.get(&id));
-        client::endpoints(&self.values, &self.source, members, own)
+        let endpoints =
+            |members: &ServerList, own| client::endpoints(&self.values, &self.source, members, own);
+        if membership::is_ensemble(&self.values, members) == Ok(false) {
+            return endpoints(members, None);
+        }
+        if let Some(own) = id.and_then(|id| members.servers.get(&id)) {
+            return endpoints(members, Some(own));
+        }
+        let mut without_hosts = members.clone();
+        for (host, _) in without_hosts.servers.values_mut().flat_map(|line| &mut line.client) {
+            host.clear();
+        }
+        endpoints(&without_hosts, None)
     }
 
     /// Whether every client must authenticate.

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use crate::names::QUORUM_MEMBERS;
 use crate::paths;
-use crate::values::Values;
+use crate::values::{Refusal, Values};
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreFile {
@@ -45,4 +46,47 @@ pub fn serve_admin(values: &Values) -> bool {
 /// Whether a key of a family is set to `false`.
 pub fn is_off(values: &Values, key: &str) -> bool {
     values.text(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
+}
+
+/// Whether a member's certificate must name the host in its server line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberNameCheck {
+    Required,
+    Warned,
+    Ignored,
+}
+
+/// Reads `ssl.quorum.members`, whose default depends on `ssl.quorum.hostnameVerification`.
+///
+/// # Errors
+/// If the value is invalid.
+pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
+    const NAMES: &str = "ssl.quorum.hostnameVerification";
+    const ALL: &str =
+        "every certificate of a trusted issuer is accepted as a member, including those of clients";
+    let given = values.text(QUORUM_MEMBERS).map(|text| text.trim().to_ascii_lowercase());
+    match given.as_deref() {
+        None | Some("") if is_off(values, NAMES) => {
+            values.warn(NAMES, format!("{ALL}; remove it, or set ssl.quorum.members=true"));
+            Ok(MemberNameCheck::Ignored)
+        }
+        None | Some("" | "true") => {
+            let names = "ssl.quorum.clientHostnameVerification";
+            if is_off(values, names) {
+                let text = "has no effect: certificates are compared with the server list; set \
+                            ssl.quorum.members=warn if they don't name the hosts there";
+                values.warn(names, text);
+            }
+            Ok(MemberNameCheck::Required)
+        }
+        Some("warn") => Ok(MemberNameCheck::Warned),
+        Some("false") => {
+            values.warn(QUORUM_MEMBERS, ALL);
+            Ok(MemberNameCheck::Ignored)
+        }
+        Some(_) => {
+            let remedy = "give true, warn or false".to_owned();
+            Err(values.refuse(QUORUM_MEMBERS, "not understood", remedy))
+        }
+    }
 }

@@ -74,17 +74,6 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Finds the dynamic file. Apache's server resolves a relative path against its working directory,
-/// which is usually the parent of the settings' directory.
-pub fn dynamic_file(path: &Path, folder: &Path) -> Result<Option<PathBuf>> {
-    let folder = std::path::absolute(folder).map_err(|error| of_file(folder, &error))?;
-    let above = folder.parent().unwrap_or(&folder);
-    let beside = path.file_name().map(|name| folder.join(name));
-    // `join` leaves an absolute path unchanged.
-    let places = [Some(folder.join(path)), Some(above.join(path)), beside];
-    Ok(places.into_iter().flatten().find(|place| place.is_file()))
-}
-
 /// Creates a directory and its parents.
 pub fn folder(path: &Path) -> Result<()> {
     create_dirs(path, 0o777).map_err(|error| of_file(path, &error))

@@ -46,6 +46,14 @@ pub fn load(path: &Path) -> Result<ServerConfig> {
     Ok(ServerConfig::of_document(path, &read(path)?))
 }
 
+/// Interprets the effective settings that a running server reports, in which keys name its ports.
+pub fn reported(settings: &str) -> Option<(ServerConfig, ClientEndpoints)> {
+    let document = Document::parse(settings.as_bytes()).ok()?;
+    let config = ServerConfig::of_document(Path::new("zoo.cfg"), &document);
+    let endpoints = config.client_endpoints(&ServerList::default(), None).ok()?;
+    Some((config, endpoints))
+}
+
 /// The members that stand in the settings themselves.
 pub fn listed(settings: &Document) -> Result<Option<Ensemble>> {
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), settings);
@@ -117,5 +125,11 @@ mod tests {
         assert_eq!(ids("clientPort=5\n#server.1=a:1:2\n"), None);
         std::fs::write(folder.path().join("list"), "server.7=c:1:2;3\nserver.8=d:1:2").unwrap();
         assert_eq!(ids("dynamicConfigFile=list\n"), Some(vec![7, 8]));
+    }
+
+    #[test]
+    fn without_myid_the_member_is_found_by_address_as_the_server_does() {
+        let (config, _) = reported("server.1=203.0.113.1:1:2\nserver.2=localhost:1:2").unwrap();
+        assert_eq!(member_id(None, &server_lines(&config).unwrap()), Some(2));
     }
 }

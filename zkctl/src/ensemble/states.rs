@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, Server};
-use zk_wire::properties::Document;
 
 use crate::base::failure::{Failure, Result, exit};
+use crate::base::zoo_cfg;
 use crate::ensemble::admin::{Client, Report};
 use crate::ensemble::client_addresses::{joined, plain};
 use crate::ensemble::stores;
@@ -54,13 +54,11 @@ pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Surve
     let as_member = || {
         let (client, report) = own.filter(|_| ctx.target.tls.is_none())?;
         // The list may name a plain port that the server has closed.
-        let settings = Document::parse(client.settings().ok()?.as_bytes()).ok()?;
-        let port = settings
-            .value("secureClientPort")
-            .filter(|_| settings.value("clientPort").is_none())?;
+        let (config, endpoints) = zoo_cfg::reported(&client.settings().ok()?)?;
+        let port = endpoints.tls_only()?.port.to_string();
         let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;
-        let survey = Survey::new(ctx).ok()?.with_tls(stores::as_client(&settings).ok()??).ok()?;
-        Some(survey.near(&[joined(host, port)]))
+        let survey = Survey::new(ctx).ok()?.with_tls(stores::client_tls(&config).ok()??).ok()?;
+        Some(survey.near(&[joined(host, &port)]))
     };
     as_member().map_or_else(|| Survey::new(ctx), Ok)
 }

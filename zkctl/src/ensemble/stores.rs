@@ -6,7 +6,6 @@ use zk_config::ServerConfig;
 use zk_config::password::{PasswordExtent, PasswordFile};
 use zk_config::stores::{self, Password, StoreFile};
 use zk_secure::store;
-use zk_wire::properties::Document;
 use zkclient::Tls;
 
 use crate::base::failure::{Failure, Result, exit};
@@ -47,26 +46,6 @@ pub fn configured(
             .store_password(opens),
     };
     Ok(Some((path, password)))
-}
-
-/// The file and the password of the store `name`, such as `keyStore`, in a family such as `ssl.`.
-pub fn named<'a>(
-    settings: &'a Document,
-    family: &str,
-    name: &str,
-) -> Result<Option<(&'a Path, String)>> {
-    let value = |suffix| settings.value(&format!("{family}{name}.{suffix}"));
-    let password = match value("passwordPath") {
-        Some(path) => password(Path::new(path))?,
-        None => value("password").unwrap_or_default().to_owned(),
-    };
-    Ok(value("location").map(|path| (Path::new(path), password)))
-}
-
-/// The server's own stores, for asking the client ports of other members; `None` if the settings
-/// do not name them.
-pub fn as_client(settings: &Document) -> Result<Option<Tls>> {
-    client_tls(&ServerConfig::of_document(Path::new("zoo.cfg"), settings))
 }
 
 /// Returns the server's own stores, with which a command can connect to the members' TLS ports.

@@ -17,11 +17,6 @@ use crate::session::four_letter::connect;
 /// Time limit for the answer of an election port.
 const ANSWER: Duration = Duration::from_secs(2);
 
-fn requires_login(local: &Local<'_>) -> bool {
-    let keys = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
-    keys.iter().any(|key| local.settings.is_on(key))
-}
-
 fn lacks(local: &Local<'_>, what: &str) -> Failure {
     let conf = local.args.conf.display();
     let what =
@@ -38,7 +33,7 @@ pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool)
         code.is_some_and(|failure| failure.code == Some(Code::SESSION_CLOSED_REQUIRE_SASL_AUTH))
     };
     let has_tls = local.secure_port().is_some() || local.settings.is_on("client.portUnification");
-    if !requires_login(local) && members_require_login() {
+    if !local.config.requires_login() && members_require_login() {
         return Err(lacks(local, "a login"));
     }
     if !has_tls && is_tls_only { Err(lacks(local, "TLS")) } else { Ok(()) }
@@ -66,7 +61,7 @@ pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>>
     let mut warnings = Vec::new();
     for Other { host, info, is_silent, .. } in others {
         let why = match info {
-            Some(info) if !info.requires_login || requires_login(local) => continue,
+            Some(info) if !info.requires_login || local.config.requires_login() => continue,
             Some(info) if is_just_recovered(info.last_txn) => {
                 return Err(lacks(local, "a login"));
             }

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use zk_config::keys::is_server_list_key;
+use zk_config::names;
 use zk_wire::ensemble::{Ensemble, HostPort, Server};
 use zk_wire::properties::Document;
 use zk_wire::tool_output::{aside_directory, certificate_refusal};
@@ -22,7 +23,6 @@ use crate::output::printer::remark;
 use crate::session::context::Context;
 
 pub const RECONFIG: &str = "reconfigEnabled";
-const SECURE_ADDRESS: &str = "secureClientPortAddress";
 const CLOSED: &str = "# zkctl cluster reset: until this server is a member again";
 pub const LOOPBACK: &str = "127.0.0.1";
 
@@ -67,8 +67,15 @@ pub fn shell(command: &str) -> Result<()> {
 fn without_list(local: &Local<'_>) -> Document {
     let mut settings = local.settings.clone();
     settings.remove(|key| is_server_list_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
-    if settings.value("dataDir").is_none() {
-        settings.set("dataDir", &local.data.to_string_lossy());
+    if settings.value(names::DATA_DIR).is_none() {
+        settings.set(names::DATA_DIR, &local.data.to_string_lossy());
+    }
+    // The TLS port may have been only in this server's line.
+    if let Some(HostPort { host, port }) = &local.endpoints.secure
+        && settings.value(names::SECURE_CLIENT_PORT).is_none()
+    {
+        settings.set(names::SECURE_CLIENT_PORT, &port.to_string());
+        settings.set(names::SECURE_CLIENT_PORT_ADDRESS, host);
     }
     settings
 }
@@ -97,7 +104,7 @@ pub fn with_list(local: &Local<'_>, in_force: &Ensemble) -> Document {
     }
     let mut settings = without_list(local);
     if list.voters().count() == 1 {
-        settings.set("standaloneEnabled", "false");
+        settings.set(names::STANDALONE_ENABLED, "false");
     }
     add_list(&mut settings, &list);
     settings
@@ -107,10 +114,12 @@ impl Change {
     /// The server becomes the member `id` of a list. Its other settings stay.
     pub fn member(local: &Local<'_>, list: &Ensemble, id: i64, data: Data) -> Change {
         let mut settings = without_list(local);
-        settings.remove(|key| ["clientPort", "clientPortAddress"].contains(&key));
-        if settings.has_comment(CLOSED) && settings.value(SECURE_ADDRESS) == Some(LOOPBACK) {
+        settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
+        if settings.has_comment(CLOSED)
+            && settings.value(names::SECURE_CLIENT_PORT_ADDRESS) == Some(LOOPBACK)
+        {
             settings.remove_comment(CLOSED);
-            settings.remove(|key| key == SECURE_ADDRESS);
+            settings.remove(|key| key == names::SECURE_CLIENT_PORT_ADDRESS);
         }
         for (key, value) in [("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")] {
             if settings.value(key).is_none() {
@@ -124,19 +133,20 @@ impl Change {
     /// The server becomes standalone, or stays so. A member keeps its client port, on `host` if given.
     pub fn standalone(local: &Local<'_>, host: Option<&str>, data: Data) -> Change {
         let mut settings = without_list(local);
-        settings.remove(|key| [RECONFIG, "standaloneEnabled"].contains(&key));
-        let has_port = local.list.is_none() && settings.value("clientPort").is_some();
+        settings.remove(|key| [RECONFIG, names::STANDALONE_ENABLED].contains(&key));
+        let has_port = local.list.is_none() && settings.value(names::CLIENT_PORT).is_some();
         if !has_port && local.is_plain() {
             let usual = HostPort { host: LOOPBACK.to_owned(), port: 2181 };
             let place = local.plain_port().unwrap_or(usual);
             let host = host.filter(|_| !is_loopback(&place.host));
-            settings.set("clientPort", &place.port.to_string());
-            settings.set("clientPortAddress", host.unwrap_or(&place.host));
+            settings.set(names::CLIENT_PORT, &place.port.to_string());
+            settings.set(names::CLIENT_PORT_ADDRESS, host.unwrap_or(&place.host));
         }
-        let is_open = local.secure_port().is_some() && settings.value(SECURE_ADDRESS).is_none();
+        let is_open = local.secure_port().is_some()
+            && local.settings.value(names::SECURE_CLIENT_PORT_ADDRESS).is_none();
         if let Some(host) = host.filter(|_| local.list.is_some() && is_open) {
             settings.add_comment(CLOSED);
-            settings.set(SECURE_ADDRESS, host);
+            settings.set(names::SECURE_CLIENT_PORT_ADDRESS, host);
         }
         Change { settings, id: None, data }
     }
@@ -168,7 +178,7 @@ impl Change {
         let trial = tempfile::NamedTempFile::new_in(folder).map_err(|e| of_file(folder, &e))?;
         let data = tempfile::tempdir_in(folder).map_err(|error| of_file(folder, &error))?;
         let mut settings = self.settings.clone();
-        settings.set("dataDir", &data.path().to_string_lossy());
+        settings.set(names::DATA_DIR, &data.path().to_string_lossy());
         host::write(&data.path().join("myid"), &self.id.unwrap_or(1).to_string())?;
         std::fs::write(&trial, settings.bytes()).map_err(|error| of_file(folder, &error))?;
         let verified =
@@ -184,7 +194,7 @@ impl Change {
     fn check_certificate(&self, report: &str) -> Result<()> {
         let is_warned = |it: &str| it.eq_ignore_ascii_case("warn");
         let is_checked = self.settings.is_on("sslQuorum")
-            && !self.settings.value("ssl.quorum.members").is_some_and(is_warned);
+            && !self.settings.value(names::QUORUM_MEMBERS).is_some_and(is_warned);
         match certificate_refusal(report) {
             Some(what) if is_checked => Err(Failure::new(exit::NO, what)),
             _ => Ok(()),

@@ -6,6 +6,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
+use zk_config::client::ClientEndpoints;
+pub use zk_config::hosts::is_wildcard;
+use zk_config::servers::ServerList;
+use zk_config::stores::{MemberNameCheck, member_name_check};
+use zk_config::{ServerConfig, membership, names};
 use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, HostPort};
 use zk_wire::properties::Document;
@@ -28,7 +33,11 @@ const ANSWER: Duration = Duration::from_secs(3);
 /// This host's server.
 pub struct Local<'a> {
     pub args: &'a LocalServer,
+    /// The file, for editing.
     pub settings: Document,
+    /// The file as the server interprets it.
+    pub config: ServerConfig,
+    pub endpoints: ClientEndpoints,
     pub data: PathBuf,
     /// The members in its file; `None` if it is standalone.
     pub list: Option<Ensemble>,
@@ -88,11 +97,6 @@ pub fn patience(ctx: &Context<'_>) -> Duration {
     ctx.limit.unwrap_or(Duration::from_secs(60))
 }
 
-/// Whether the host of a server line is `0.0.0.0` or `::`.
-pub fn is_wildcard(host: &str) -> bool {
-    host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
-}
-
 pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
@@ -103,78 +107,67 @@ impl<'a> Local<'a> {
         let conf = &args.conf;
         let exists = conf.try_exists().map_err(|error| host::of_file(conf, &error))?;
         let settings = if exists { zoo_cfg::read(conf)? } else { Document::default() };
-        let list = match settings.path(zoo_cfg::DYNAMIC) {
-            // Settings that were copied from a member name a file of that host.
-            Some(path) if host::dynamic_file(path.as_ref(), host::parent(conf))?.is_none() => None,
-            _ if exists => zoo_cfg::members(conf)?,
-            _ => None,
+        let config = ServerConfig::of_document(conf, &settings);
+        // Settings that were copied from a member name a file of that host.
+        let lacks_dynamic_file =
+            settings.value(zoo_cfg::DYNAMIC).is_some() && zoo_cfg::dynamic_file(&config).is_none();
+        let lines = if lacks_dynamic_file {
+            ServerList::default()
+        } else {
+            zoo_cfg::server_lines(&config)?
         };
-        let is_always_member =
-            settings.value("standaloneEnabled").is_some_and(|it| it.eq_ignore_ascii_case("false"));
-        let list = list.filter(|list| list.servers.len() > 1 || is_always_member);
-        let data = data_dir(&settings, args)?;
-        let id = zoo_cfg::my_id(&data).or_else(|| {
-            let servers = list.as_ref()?.servers.iter();
-            let mut here = servers.filter(|(_, server)| host::is_here(&server.addresses[0].host));
-            here.next().filter(|_| here.next().is_none()).map(|(id, _)| *id)
-        });
-        Ok(Local { args, socket: socket(ctx, &settings, conf), settings, data, list, id })
+        let data = data_dir(&config, args)?;
+        // A job can correct a membership that the server refuses.
+        let (list, id) = if membership::is_ensemble(config.values(), &lines).unwrap_or(true) {
+            (zoo_cfg::completed(lines.clone())?, zoo_cfg::member_id(Some(&data), &lines))
+        } else {
+            (None, zoo_cfg::my_id(&data))
+        };
+        let endpoints = config.client_endpoints(&lines, id)?;
+        let socket = socket(ctx, &settings, conf);
+        Ok(Local { args, settings, config, endpoints, data, list, id, socket })
     }
 
     /// The port for clients without TLS.
     pub fn plain_port(&self) -> Option<HostPort> {
-        // Copied settings have no line for this host yet; the others show what is meant.
-        let list = self.list.clone().or_else(|| zoo_cfg::listed(&self.settings).ok()?);
-        let servers = list.unwrap_or_default().servers;
-        let own = self.id.and_then(|id| servers.get(&id));
-        own.and_then(|own| own.client.clone()).or_else(|| {
-            let host = self.settings.value("clientPortAddress").unwrap_or("0.0.0.0");
-            let usual =
-                || Some(servers.values().next()?.client.as_ref()?.port).filter(|_| own.is_none());
-            let port = self.settings.value("clientPort").and_then(|port| port.parse().ok());
-            Some(HostPort {
-                host: host.trim_matches(['[', ']']).to_owned(),
-                port: port.or_else(usual)?,
-            })
-        })
+        self.endpoints.plain.clone()
     }
 
     /// The port for clients with TLS.
-    pub fn secure_port(&self) -> Option<&str> {
-        self.settings.value("secureClientPort").filter(|port| *port != "0")
+    pub fn secure_port(&self) -> Option<u16> {
+        self.endpoints.secure.as_ref().map(|place| place.port)
     }
 
     /// False if clients must use TLS. No job opens a plain port then.
     pub fn is_plain(&self) -> bool {
-        self.secure_port().is_none() || self.plain_port().is_some()
+        self.endpoints.tls_only().is_none()
     }
 
     /// Whether members with these settings accept only the hosts of their list.
     pub fn checks_names(&self) -> bool {
         let settings = &self.settings;
-        let switch = settings
-            .value("ssl.quorum.members")
-            .or(settings.value("ssl.quorum.hostnameVerification"));
+        let requires_name =
+            member_name_check(self.config.values()) == Ok(MemberNameCheck::Required);
         let principal = settings.value("quorum.auth.kerberos.servicePrincipal").unwrap_or_default();
-        (settings.is_on("sslQuorum") && switch.is_none_or(|it| it.eq_ignore_ascii_case("true")))
+        (settings.is_on("sslQuorum") && requires_name)
             || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
     }
 
     /// The way to the other members of a list, which have the ports and the CA of this server.
     pub fn survey(&self, ctx: &Context<'_>, list: &Ensemble) -> Result<Survey> {
         let mut survey = Survey::new(ctx)?;
-        let mut port = self.plain_port().map(|place| place.port.to_string());
+        let mut port = self.plain_port().map(|place| place.port);
         if !self.is_plain() || ctx.target.tls.is_some() {
-            port = self.secure_port().map(str::to_owned).or(port);
+            port = self.secure_port().or(port);
             if ctx.target.tls.is_none()
-                && let Some(tls) = stores::as_client(&self.settings)?
+                && let Some(tls) = stores::client_tls(&self.config)?
             {
                 survey = survey.with_tls(tls)?;
             }
         }
         Ok(match (port, list.servers.values().next()) {
             (Some(port), Some(first)) if ctx.target.servers == crate::session::conn::SERVERS => {
-                survey.near(&[joined(&first.addresses[0].host, &port)])
+                survey.near(&[joined(&first.addresses[0].host, &port.to_string())])
             }
             _ => survey,
         })
@@ -244,7 +237,7 @@ impl<'a> Local<'a> {
         if self.args.conf.exists() {
             command.arg("--config").arg(&self.args.conf);
         }
-        if self.settings.value("dataDir").is_none() {
+        if self.settings.value(names::DATA_DIR).is_none() {
             command.arg(format!("-DdataDir={}", self.data.display()));
         }
         let ran = host::run(&mut command)?;
@@ -277,16 +270,13 @@ impl<'a> Local<'a> {
     }
 }
 
-fn data_dir(settings: &Document, args: &LocalServer) -> Result<PathBuf> {
-    let (Some(by_java), Some(meant)) = (settings.value("dataDir"), settings.path("dataDir")) else {
+fn data_dir(config: &ServerConfig, args: &LocalServer) -> Result<PathBuf> {
+    let Some(data) = config.data_dir()? else {
         return std::path::absolute(&args.data_dir).map_err(|e| host::of_file(&args.data_dir, &e));
     };
-    // The server keeps a directory whose name Java has read in another encoding.
-    let has_data =
-        ["zk-agent", "version-2"].iter().any(|name| Path::new(by_java).join(name).exists());
-    let data = PathBuf::from(if has_data { by_java } else { &meant });
     if data.is_relative() && !data.is_dir() {
-        let what = format!("dataDir={meant} is not in this directory; write its absolute path");
+        let what =
+            format!("dataDir={} is not in this directory; write its absolute path", data.display());
         return Err(Failure::new(exit::FAILED, what));
     }
     Ok(data)

@@ -3,78 +3,27 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use zk_config::ServerConfig;
+use zk_config::client::DEFAULT_PORT;
+use zk_config::hosts::is_wildcard;
+pub use zk_config::names::JAAS_FILE as JAAS;
+use zk_config::zookeeper::{self, is_path};
+pub use zk_config::zookeeper::{apache_passes_over, key_of_option, names_a_file};
+use zk_secure::sasl::jaas;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::Document;
 
 use super::newest::Program;
 use super::scripts::Scripts;
-use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::base::zoo_cfg;
 use crate::ensemble::client_addresses::joined;
-
-/// The property of Java that names the JAAS file.
-pub const JAAS: &str = "java.security.auth.login.config";
-const KRB5_CONF: &str = "java.security.krb5.conf";
-
-/// Keys that Apache's server takes only from an option, which has no prefix `zookeeper.`.
-const OPTIONS_ONLY: [&str; 6] = [
-    JAAS,
-    KRB5_CONF,
-    "java.security.krb5.realm",
-    "jute.maxbuffer",
-    "readonlymode.enabled",
-    "znode.container.",
-];
-
-/// Keys that Apache's server takes only from zoo.cfg. One that ends with a dot stands for a family.
-const FILE_ONLY: &str = "dataDir dataLogDir dynamicConfigFile server. group. weight. clientPort \
-    clientPortAddress clientPortListenBacklog secureClientPort secureClientPortAddress tickTime \
-    maxClientCnxns minSessionTimeout maxSessionTimeout initLimit syncLimit electionAlg peerType \
-    localSessionsEnabled localSessionsUpgradingEnabled quorumListenOnAllIPs autopurge. oraclePath \
-    standaloneEnabled reconfigEnabled sslQuorum portUnification quorum.auth. metricsProvider.";
-
-/// Keys that only zk-agent has, and that admit somebody.
-const OURS_ONLY: [&str; 1] = ["sasl.users"];
 
 /// Each key that is set, with its value. Paths are absolute and without links.
 pub type InForce = BTreeMap<String, String>;
 
-fn is_among<'a>(key: &str, mut keys: impl Iterator<Item = &'a str>) -> bool {
-    keys.any(|it| it == key || it.ends_with('.') && key.starts_with(it))
-}
-
-/// Whether a key of zoo.cfg has an effect on zk-agent, and none on Apache's server.
-pub fn apache_passes_over(key: &str) -> bool {
-    is_among(key, OPTIONS_ONLY.into_iter().chain(OURS_ONLY))
-}
-
-/// The key that `-Dname` sets for Apache's server, if it sets one.
-pub fn key_of_option(name: &str) -> Option<&str> {
-    match name.strip_prefix("zookeeper.") {
-        Some(key) => {
-            (!apache_passes_over(key) && !is_among(key, FILE_ONLY.split(' '))).then_some(key)
-        }
-        None => is_among(name, OPTIONS_ONLY.into_iter()).then_some(name),
-    }
-}
-
-/// Whether the value of a key is the path of a file that the server reads.
-pub fn names_a_file(key: &str) -> bool {
-    let of_tls = [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end));
-    [JAAS, KRB5_CONF].contains(&key) || OURS_ONLY.contains(&key) || key.contains("ssl.") && of_tls
-}
-
-fn is_path(key: &str) -> bool {
-    names_a_file(key) || ["dataDir", "dataLogDir", DYNAMIC].contains(&key)
-}
-
 /// The path in a value. Java takes a URL for the JAAS file too, and one more `=` before it.
 pub fn path_of(key: &str, value: &str) -> PathBuf {
-    if key != JAAS {
-        return PathBuf::from(value);
-    }
-    let path = value.strip_prefix('=').unwrap_or(value);
-    let path = path.strip_prefix("file:").unwrap_or(path);
-    PathBuf::from(path.strip_prefix("//").unwrap_or(path))
+    PathBuf::from(if key == JAAS { jaas::config_path(value) } else { value })
 }
 
 /// The settings of a server as they were found.
@@ -177,26 +126,13 @@ impl Found {
 
     /// Where clients on this host connect, and whether they have to speak TLS there.
     pub fn address(&self, id: Option<i64>) -> (String, bool) {
-        let mut servers = self.members().unwrap_or_default().servers;
-        let lone = servers.keys().next().copied().filter(|_| servers.len() == 1);
-        let own = lone.or(id).and_then(|id| servers.remove(&id));
-        let (listed, listed_secure) =
-            own.map(|it| (it.client, it.secure_client)).unwrap_or_default();
-        let given = |port: &str| {
-            let host = self.file.value(&format!("{port}Address")).unwrap_or_default();
-            Some((host.to_owned(), self.file.value(port)?.parse().ok()?))
-        };
-        let plain = listed.map(|it| (it.host, it.port)).or_else(|| given("clientPort"));
-        let secure =
-            listed_secure.map(|it| (it.host, it.port)).or_else(|| given("secureClientPort"));
-        let ((host, port), tls) = match (plain.filter(|(_, port)| *port != 0), secure) {
-            (None, Some(secure)) => (secure, true),
-            (plain, _) => (plain.unwrap_or((String::new(), 2181)), false),
-        };
-        let host = host.trim_matches(['[', ']']);
-        let is_any =
-            host.is_empty() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified());
-        (joined(if is_any { "127.0.0.1" } else { host }, &port.to_string()), tls)
+        let config = ServerConfig::of_document(Path::new("zoo.cfg"), &self.file);
+        let endpoints =
+            zookeeper::client_endpoints(&config, &self.members().unwrap_or_default(), id);
+        let (host, port) =
+            endpoints.iter().next().map_or(("::", DEFAULT_PORT), |place| (&place.host, place.port));
+        let host = if is_wildcard(host) { "127.0.0.1" } else { host };
+        (joined(host, &port.to_string()), endpoints.tls_only().is_some())
     }
 }
 

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use zk_config::keys::OPTION_VARIABLES;
+use zk_config::membership::DynamicSearch;
 use zk_wire::Zxid;
 use zk_wire::properties::Document;
 use zk_wire::status::{ServerMode, ServerStatus};
@@ -100,12 +101,9 @@ fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, O
         let what = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
         return Err(Failure::new(exit::FAILED, what));
     };
-    let dynamic = match found.file.path(DYNAMIC) {
-        Some(path) => {
-            host::dynamic_file(Path::new(&found.completed(DYNAMIC, &path)), host::parent(conf))?
-        }
-        None => None,
-    };
+    let dynamic = found.file.path(DYNAMIC).and_then(|path| {
+        DynamicSearch::Migration.find(&found.completed(DYNAMIC, &path), Some(conf))
+    });
     found.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
     let id = zoo_cfg::my_id(&data);
     Ok((data, dynamic, id))

@@ -1,13 +1,16 @@
 //! `tls check zoo.cfg`: checks the stores that the settings name, and TLS to each other member.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use zk_config::stores::{MemberNameCheck, member_name_check};
+use zk_config::zookeeper::names_a_file;
+use zk_config::{ServerConfig, keys, paths};
 use zk_secure::certificate::{self, Info, printable};
 use zk_secure::store;
 use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
 use zk_wire::properties::Document;
 
-use super::probe::{self, Found, Store, verified};
+use super::probe::{self, Found, verified};
 use super::refused;
 use super::steps::{State, Step};
 use crate::base::failure::{Failure, Result, exit};
@@ -19,13 +22,14 @@ use crate::output::printer::remark;
 const CLIENTS: &str = "ssl.";
 const SERVERS: &str = "ssl.quorum.";
 
-/// The lines of a `zoo.cfg`.
-struct Configured(Document);
+/// A `zoo.cfg` as the server interprets it.
+struct Configured(ServerConfig);
 
 /// Checks everything that the file names. Each result is labelled with its key.
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
-    let file = Configured(zoo_cfg::read(path)?);
-    let state = State::of(&file.0);
+    let document = zoo_cfg::read(path)?;
+    let file = Configured(ServerConfig::of_document(path, &document));
+    let state = State::of(&document);
     file.warn_of_unreadable(path, &state);
     let mut found = Vec::new();
     if state.clients || state.shown.is_some() {
@@ -38,7 +42,7 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
         }
     }
     let refused =
-        refused_in(&file.0).into_iter().map(|(key, why)| (key.replace(".location", ""), why));
+        refused_in(&document).into_iter().map(|(key, why)| (key.replace(".location", ""), why));
     for (store, why) in refused {
         match found.iter_mut().find(|(own, _)| *own == store) {
             Some((_, Ok((_, fault)))) => *fault = Some(why),
@@ -57,7 +61,8 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
 /// The stores in use with certificates that Java accepts and zk-agent refuses: key, cause and remedy. A
 /// store that cannot be opened is left to the checks of the start.
 pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
-    let (file, state) = (Configured(settings.clone()), State::of(settings));
+    let file = Configured(ServerConfig::of_document(Path::new("zoo.cfg"), settings));
+    let state = State::of(settings);
     let clients = state.clients || settings.is_on("client.portUnification");
     let families = [(CLIENTS, clients), (SERVERS, state.step != Step::Plain)];
     let mut all = Vec::new();
@@ -66,7 +71,7 @@ pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
         all.extend(own.map(|why| (format!("{family}keyStore.location"), why)));
         let is_asked = family == SERVERS || !file.is(family, "clientAuth", "none");
         if let Ok(Some((path, password))) = file.store(family, "trustStore")
-            && let Ok(store) = probe::read(path, |bytes| store::trusted(bytes, &password))
+            && let Ok(store) = probe::read(&path, |bytes| store::trusted(bytes, &password))
             && let faults = refused::of_trusted(&store)
             && is_asked
             && !faults.is_empty()
@@ -78,26 +83,24 @@ pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
 }
 
 impl Configured {
-    fn value(&self, family: &str, key: &str) -> Option<&str> {
-        self.0.value(&format!("{family}{key}"))
-    }
-
     fn is(&self, family: &str, key: &str, wanted: &str) -> bool {
-        self.value(family, key).is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+        self.0.values().word(&format!("{family}{key}")).eq_ignore_ascii_case(wanted)
     }
 
-    fn store(&self, family: &str, name: &str) -> Result<Option<Store<'_>>> {
-        stores::named(&self.0, family, name)
+    fn store(&self, family: &str, name: &str) -> Result<Option<(PathBuf, String)>> {
+        stores::configured(&self.0, family, name)
     }
 
     fn open(&self, family: &str) -> Result<Settings> {
-        let key = self.store(family, "keyStore")?.ok_or_else(|| {
+        let (key_path, key_password) = self.store(family, "keyStore")?.ok_or_else(|| {
             let what = format!("{family}keyStore.location is not in this file; add it, or check the store by its path");
             Failure::new(exit::NO, what)
         })?;
-        let mut settings = probe::open(self.store(family, "trustStore")?, Some(key))?;
-        if let Some(path) = self.value(family, "crlFile") {
-            settings.revoked = probe::read(Path::new(path), store::revoked)?;
+        let (trust_path, trust_password) = self.store(family, "trustStore")?.unzip();
+        let trust = trust_path.as_deref().zip(trust_password);
+        let mut settings = probe::open(trust, Some((&key_path, key_password)))?;
+        if let Some(path) = paths::file(self.0.values(), &format!("{family}crlFile")) {
+            settings.revoked = probe::read(&path, store::revoked)?;
         }
         if self.is(family, "clientAuth", "none") {
             settings.clients = ClientCertificates::None;
@@ -114,13 +117,13 @@ impl Configured {
         let Some(reader) = Reader::find(data, true, data).filter(|_| is_packaged) else {
             return;
         };
-        let is_file = |key: &str| {
-            [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end))
-        };
-        let files = self.0.entries().filter(|(key, _)| key.contains(CLIENTS) && is_file(key));
-        for (key, path) in files.map(|(key, value)| (key, Path::new(value.trim()))) {
-            if path.exists()
-                && let Ok(Some(why)) = reader.trouble(path)
+        let files = keys::all()
+            .map(|key| key.name)
+            .filter(|key| key.contains(CLIENTS) && names_a_file(key));
+        for key in files {
+            if let Some(path) = paths::file(self.0.values(), key)
+                && path.exists()
+                && let Ok(Some(why)) = reader.trouble(&path)
             {
                 remark(&format!("{key}: the server cannot use this file: {why}"));
             }
@@ -149,7 +152,7 @@ impl Configured {
     ) -> Result<Vec<(String, Found)>> {
         let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
         // Without an id, as on another host, the certificate may be that of any member.
-        let me = state.data.as_ref().and_then(|data| zoo_cfg::my_id(Path::new(data)));
+        let me = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::my_id(&data));
         let own = servers.iter().filter(|(id, _)| me.is_none_or(|me| me == **id));
         let hosts: Vec<&str> =
             own.flat_map(|(_, server)| &server.addresses).map(|a| a.host.as_str()).collect();
@@ -174,13 +177,13 @@ impl Configured {
 
     /// The fault if a certificate names none of these hosts, unless the settings ignore names.
     fn unnamed(&self, info: &Info, hosts: &[&str]) -> Option<String> {
-        let switch = self.value(SERVERS, "members").map_or("hostnameVerification", |_| "members");
+        let is_checked = member_name_check(self.0.values()) != Ok(MemberNameCheck::Ignored);
         // Servers use the common name of a certificate that has no alternative names.
         let names = certificate::hosts_named(info);
         let info = Info { dns_names: names.clone(), ..info.clone() };
         let fits =
             |host: &&str| certificate::named(&info, host) || names.iter().any(|name| name == host);
-        (!self.is(SERVERS, switch, "false") && !hosts.iter().any(fits)).then(|| {
+        (is_checked && !hosts.iter().any(fits)).then(|| {
             let (names, hosts) = (printable(&names.join(", ")), hosts.join(", "));
             format!("it names {names}, and the server list has {hosts}; issue one with that name, unless this host has yet to join")
         })

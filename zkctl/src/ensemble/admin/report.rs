@@ -116,10 +116,11 @@ impl Client {
 
     /// The port of this host's server, if the command means its plain port and it has none.
     pub fn only_tls_port(ctx: &Context<'_>) -> Option<String> {
-        let is_meant = ctx.target.servers == SERVERS && ctx.target.tls.is_none();
-        let mut settings = fields(&Client::of_host(ctx).filter(|_| is_meant)?.settings().ok()?);
-        let has_plain = settings.get("clientPort").is_some_and(|port| port.parse::<u16>().is_ok());
-        settings.remove("secureClientPort").filter(|_| !has_plain)
+        if ctx.target.servers != SERVERS || ctx.target.tls.is_some() {
+            return None;
+        }
+        let (_, endpoints) = zoo_cfg::reported(&Client::of_host(ctx)?.settings().ok()?)?;
+        Some(endpoints.tls_only()?.port.to_string())
     }
 
     /// The server's effective settings, without passwords.
@@ -205,14 +206,12 @@ pub fn local_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
 
 /// Whether `server` is a client port of this host's server with these effective settings.
 fn listens_at(settings: &str, server: &str) -> bool {
-    let settings = fields(settings);
+    let Some((_, endpoints)) = zoo_cfg::reported(settings) else { return false };
     let resolved = |place: &str| place.to_socket_addrs().into_iter().flatten();
     let is_here = |ip: IpAddr| ip.is_loopback() || host::is_here(&ip.to_string());
     resolved(server).any(|asked| {
-        ["clientPort", "secureClientPort"].iter().any(|key| {
-            let host = settings.get(&format!("{key}Address")).or(settings.get("clientPortAddress"));
-            let (Some(host), Some(port)) = (host, settings.get(*key)) else { return false };
-            resolved(&crate::ensemble::client_addresses::joined(host, port)).any(|own| {
+        endpoints.iter().any(|place| {
+            resolved(&place.to_string()).any(|own| {
                 let is_any = own.ip().is_unspecified() && is_here(asked.ip());
                 own.port() == asked.port() && (is_any || own.ip() == asked.ip())
             })
