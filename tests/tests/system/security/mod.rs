@@ -5,6 +5,8 @@ mod advisories;
 mod check;
 mod expiry;
 mod lifecycle;
+mod listeners;
 mod metrics;
 mod reconnect;
 mod stores;
+mod tls_families;

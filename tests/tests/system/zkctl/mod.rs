@@ -12,6 +12,7 @@ mod bundle;
 mod certificates;
 mod cluster;
 mod completeness;
+mod configuration;
 mod data;
 mod enable;
 mod follow;
