@@ -16,7 +16,7 @@ use crate::settings::source::Source;
 use crate::settings::values::{Origin, Refusal, Values};
 use crate::settings::{
     ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
-    Word, admin, client, credentials, digest, misspelt, quorum, quorum_sasl, sasl, secure,
+    Word, admin, client, credentials, digest, quorum, quorum_sasl, sasl, secure,
 };
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -41,7 +41,7 @@ pub(super) fn read(source: &Source) -> Result<ServerConfig, Refusal> {
 }
 
 fn with_checked_names(config: ServerConfig) -> Result<ServerConfig, Refusal> {
-    config.values().check_names(misspelt::decisive)?;
+    config.values().check_names()?;
     Ok(config)
 }
 

@@ -7,10 +7,8 @@
 pub mod properties;
 pub mod four_letter;
 pub mod digest;
-pub mod misspelt;
 pub mod effective;
 pub mod credentials;
-pub mod own_id;
 pub mod ensemble;
 pub mod stores;
 pub mod ids;
@@ -29,7 +27,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 pub use zk_config::client::PortKind;
-pub use zk_config::{client, files, hosts, keys, paths, servers, source, values};
+pub use zk_config::{client, files, hosts, keys, misspelt, own_id, paths, servers, source, values};
 use zk_core::{Config, EnsembleConfig};
 
 use effective::Effective;

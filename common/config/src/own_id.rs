@@ -18,6 +18,20 @@ pub struct NotFound {
     pub may_pass: bool,
 }
 
+/// The addresses of this host's interfaces.
+pub fn own_addresses() -> Vec<IpAddr> {
+    let Ok(all) = nix::ifaddrs::getifaddrs() else { return Vec::new() };
+    let addresses = all.filter_map(|interface| interface.address);
+    let ips = addresses.filter_map(|address| {
+        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
+        v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
+    });
+    let mut own: Vec<IpAddr> = ips.collect();
+    own.sort();
+    own.dedup();
+    own
+}
+
 /// Returns the id and the address that matched. Blocks on the system's resolver.
 ///
 /// # Errors
@@ -116,5 +130,10 @@ mod tests {
         let all = [(1, "zk1..invalid:1:2"), (2, "10.9.0.2:1:2")];
         assert!(find(&list(&all), &[ip("10.9.0.1")]).unwrap_err().may_pass);
         assert_eq!(find(&list(&all), &[ip("10.9.0.2")]), Ok((2, ip("10.9.0.2"))));
+    }
+
+    #[test]
+    fn every_host_has_addresses() {
+        assert!(own_addresses().iter().any(IpAddr::is_loopback));
     }
 }

@@ -9,9 +9,7 @@ use zk_wire::properties::is_secret;
 use zk_wire::wording::printable;
 
 use crate::keys::{self, Decides, Key, Part, Support, ValueType};
-
-/// Given an unknown key and its value, returns why the key must be refused, and the remedy.
-pub type UnknownKeyCheck = fn(&str, &str) -> Option<(String, String)>;
+use crate::misspelt;
 
 /// Where a value was given.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -323,7 +321,7 @@ impl Values {
     }
 
     /// Checks every key: whether it is known, has a value of the right type, and has an effect.
-    pub fn check_names(&self, decisive: UnknownKeyCheck) -> Result<(), Refusal> {
+    pub fn check_names(&self) -> Result<(), Refusal> {
         self.check_repeated()?;
         for (name, given) in &self.given {
             match (keys::find(name), in_correct_case(name)) {
@@ -337,7 +335,7 @@ impl Values {
                     )?;
                 }
                 (Some(key), _) => self.check_known(name, &given.value, key)?,
-                (None, _) => self.check_unknown(name, &given.value, decisive)?,
+                (None, _) => self.check_unknown(name, &given.value)?,
             }
         }
         Ok(())
@@ -422,17 +420,12 @@ impl Values {
         Ok(())
     }
 
-    fn check_unknown(
-        &self,
-        name: &str,
-        value: &str,
-        decisive: UnknownKeyCheck,
-    ) -> Result<(), Refusal> {
+    fn check_unknown(&self, name: &str, value: &str) -> Result<(), Refusal> {
         if let Some(meant) = without_stray_prefix(name) {
             let remedy = format!("begin the line with {meant}, without -D or a byte order mark");
             return self.check_ignored(name, value, meant, remedy);
         }
-        if let Some((reason, remedy)) = decisive(name, value) {
+        if let Some((reason, remedy)) = misspelt::decisive(name, value) {
             return Err(self.refuse(name, &reason, remedy));
         }
         if let Some(rest) = name.strip_prefix("zookeeper.")

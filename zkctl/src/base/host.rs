@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use zk_config::own_id::own_addresses;
 
 pub use crate::base::durable::parent;
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
@@ -246,23 +247,12 @@ pub fn free_ports(wished: &[u16], more: usize) -> Result<(Vec<u16>, Vec<u16>)> {
 /// Whether a name or address in a list of servers is this machine.
 pub fn is_here(host: &str) -> bool {
     if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        return addresses().contains(&ip);
+        return own_addresses().contains(&ip);
     }
     let name = name().to_lowercase();
     let host = host.to_lowercase();
     let first = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
     !name.is_empty() && (host == name || first(&host) == first(&name))
-}
-
-/// The addresses of this machine.
-pub fn addresses() -> Vec<IpAddr> {
-    let found = nix::ifaddrs::getifaddrs().into_iter().flatten();
-    let found = found.filter_map(|interface| {
-        let address = interface.address?;
-        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
-        v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
-    });
-    found.collect()
 }
 
 /// Asks on the terminal; without one the answer is no.

@@ -90,7 +90,7 @@ pub fn completed(mut lines: ServerList) -> Result<Option<Ensemble>> {
 /// Returns the ID that this host's server would use. If the server could not tell, as before its
 /// name resolves, the only line with this host's name decides.
 pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
-    let by_address = || own_id::find(lines, &host::addresses()).ok().map(|(id, _)| id);
+    let by_address = || own_id::find(lines, &own_id::own_addresses()).ok().map(|(id, _)| id);
     let by_name = || {
         let mut here =
             lines.servers.iter().filter(|(_, line)| line.peer_hosts().any(host::is_here));

@@ -5,7 +5,7 @@
 
 use zk_wire::ensemble::{Rules, Server};
 
-use crate::settings::keys::{self, distance};
+use crate::keys::{self, distance};
 
 /// The prefixes of the keys of the server list.
 const LIST: [&str; 3] = ["server", "group", "weight"];
