@@ -209,10 +209,10 @@ pub fn stored_id(data_dir: &Path) -> Option<i64> {
     first_line(&fs::read(data_dir.join("myid")).ok()?).ok()?.parse().ok()
 }
 
-/// The first line of a `myid`.
+/// The first line of a `myid` that is not blank.
 fn first_line(text: &[u8]) -> Result<String, &'static str> {
     let text = without_mark(&text[..text.len().min(MYID_BYTES_MAX)])?;
-    Ok(String::from_utf8_lossy(text).lines().next().unwrap_or("").trim().to_owned())
+    Ok(String::from_utf8_lossy(text).trim_start().lines().next().unwrap_or("").trim().to_owned())
 }
 
 /// Reads `myid` in the data directory and checks that the list has this id. Without the file, the

@@ -158,6 +158,11 @@ impl Values {
     /// The value of a key, if it is given. An empty one counts as given.
     pub fn text(&self, key: &str) -> Option<&str> {
         self.row(key);
+        self.given(key)
+    }
+
+    /// The value of a key that need not be in the table, if it is given.
+    pub fn given(&self, key: &str) -> Option<&str> {
         self.given.get(key).map(|given| given.value.as_str())
     }
 

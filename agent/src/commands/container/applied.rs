@@ -1,29 +1,29 @@
 //! The settings that the server will run with, for comparison with what the variables ask for.
 
-use zk_wire::properties::Document;
+use zk_config::source::Source;
+use zk_config::{ServerConfig, names};
 
 use super::Variables;
-use crate::settings::keys::{self, Decides, Part, key_in};
+use crate::settings::keys::{self, Decides, Part};
 
 /// Keys by which a login is required.
-pub const LOGIN_KEYS: [&str; 2] = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
+pub const LOGIN_KEYS: [&str; 2] = [names::REQUIRE_SASL, names::ENFORCE_AUTH];
 
 /// A configuration file, and the Java options that the server itself reads.
 pub struct AppliedSettings {
-    file: Document,
-    options: Vec<(String, String)>,
+    config: ServerConfig,
 }
 
 impl AppliedSettings {
     /// Returns `None` for a file that the server will refuse at startup.
     pub fn of(text: &[u8], variables: &Variables) -> Option<AppliedSettings> {
         let options = keys::options(|name| variables.get(name).cloned().unwrap_or_default());
-        Some(AppliedSettings { file: Document::parse(text).ok()?, options })
+        let source = Source { overrides: options, ..Source::default() };
+        Some(AppliedSettings { config: ServerConfig::parse(&source, text).ok()? })
     }
 
     pub fn value(&self, key: &str) -> Option<&str> {
-        let option = self.options.iter().rfind(|it| key_in(&it.0) == key);
-        self.file.value(key).or(option.map(|it| it.1.as_str())).filter(|it| !it.is_empty())
+        self.config.values().given(key).filter(|it| !it.is_empty())
     }
 
     /// Returns whether any of `keys` has a value other than `false`.
@@ -44,6 +44,7 @@ impl AppliedSettings {
     }
 
     pub fn has_members(&self) -> bool {
-        self.file.entries().any(|(key, _)| key == "dynamicConfigFile" || key.starts_with("server."))
+        let values = self.config.values();
+        values.has(names::DYNAMIC_CONFIG_FILE) || !values.with_prefix("server.").is_empty()
     }
 }

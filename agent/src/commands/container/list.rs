@@ -54,7 +54,7 @@ fn names(list: &[String], id: Option<i64>, host: &Host) -> bool {
 
 /// The id on the volume that holds these settings.
 fn stored_id(config: &Path) -> Option<i64> {
-    read(&config.parent()?.with_file_name("myid"))?.trim().parse().ok()
+    zk_config::membership::stored_id(config.parent()?.parent()?)
 }
 
 /// The list to start with: that of the file, or else the last one that had this server.

@@ -25,6 +25,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use zk_config::membership::stored_id;
 use zk_core::members::LENIENT;
 use zk_wire::ensemble::Server;
 use zk_wire::properties::Document;
@@ -54,7 +55,7 @@ const HEADING: &str = "# Made at each start from the variables ZOO_*.";
 /// The default client port.
 const CLIENT_PORT: u16 = 2181;
 
-/// Longest `myid` or settings file of a former start that is read, in bytes.
+/// Longest settings file of a former start that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// What the server is started with.
@@ -298,7 +299,7 @@ fn unusable_confluent_id(given: &Variables, asked: &Asked, data: &Path) -> Optio
         return None;
     }
     let Ok(id) = id else { return Some("it is not a number".to_owned()) };
-    let stored = read(&data.join("myid"))?.trim().parse::<i64>().ok()?;
+    let stored = stored_id(data)?;
     (id != stored).then(|| format!("the volume belongs to server {stored}"))
 }
 
@@ -359,8 +360,7 @@ fn identity(
 ) -> Result<i64, String> {
     let path = data.join("myid");
     if path.exists() {
-        let text = read(&path).unwrap_or_default();
-        let kept = text.trim().parse::<i64>().map_err(|_| {
+        let kept = stored_id(data).ok_or_else(|| {
             let remedy = "write this server's number into it, or remove it";
             refused("ZOO_DATA_DIR", "", &format!("{}: no whole number", path.display()), remedy)
         })?;
