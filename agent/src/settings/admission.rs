@@ -8,22 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::hash::hash;
 
-use super::keys::{Decides, Key, Part};
+use super::keys::{Key, Part};
 use super::sasl::{SaslSettings, Verifier};
 use super::{PortKind, Settings};
-
-/// Keys that limit what a connection was granted.
-const LIMITS: [&str; 4] = ["jute.maxbuffer", "tickTime", "minSessionTimeout", "maxSessionTimeout"];
-/// Keys that decide access, but not that of an open connection without TLS. The client port counts with
-/// its address, wherever that is written.
-const UNRELATED: [&str; 6] = [
-    "4lw.commands.whitelist",
-    "audit.enable",
-    "clientPort",
-    "clientPortAddress",
-    "secureClientPort",
-    "secureClientPortAddress",
-];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Admission {
@@ -35,8 +22,7 @@ pub struct Admission {
 
 fn counts(key: &Key) -> bool {
     let is_of_clients = matches!(key.part, Part::Server | Part::Logins | Part::Sasl);
-    let decides = key.decides == Some(Decides::Access) && !UNRELATED.contains(&key.name);
-    is_of_clients && (decides || LIMITS.contains(&key.name))
+    is_of_clients && key.binds_connections
 }
 
 /// The hashes for [`Admission::users`].
@@ -49,6 +35,7 @@ pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
 impl Admission {
     pub fn of(settings: &Settings) -> Admission {
         let mut all: BTreeMap<_, _> = settings.effective.hashes(counts).collect();
+        // The client port counts with its address, wherever that is written.
         let port =
             format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
         all.insert("the client port".to_owned(), hash(0, port.as_bytes()));

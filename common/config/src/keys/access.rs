@@ -25,9 +25,11 @@ pub const ACCESS: &[Key] = &[
         "A comma-separated list of names for this ensemble. A client can send a name with the \
          `ensemble` authentication scheme to check that it has reached the right ensemble. Enable \
          that scheme with an `authProvider.*` setting"),
-    switch("audit.enable").usual().decides(Access).does(
+    switch("audit.enable").usual().decides(Access)
+        .binds_connections(false).does(
         "Writes an [audit log](SYSTEMD.md#audit-log) entry for each change"),
-    text("4lw.commands.whitelist").default("srvr").reloads().decides(Access).does(
+    text("4lw.commands.whitelist").default("srvr").reloads().decides(Access)
+        .binds_connections(false).does(
         "A comma-separated list of the allowed four-letter words (diagnostic commands such as \
          `mntr`), or `*` to allow all of them. `srvr` and `self` are always allowed"),
     text("authProvider.*").decides(Access).does(

@@ -99,6 +99,8 @@ pub struct Key {
     /// A reload applies it, if the server was started with its part.
     pub reloads: bool,
     pub decides: Option<Decides>,
+    /// Open plaintext connections depend on it, so a restart keeps them only if it is unchanged.
+    pub binds_connections: bool,
     /// With the prefix `zookeeper.`, which has no effect in a file, it is refused.
     pub is_strict: bool,
     /// `check-config` prints it also when it is not given, if the server has its part.
@@ -118,6 +120,7 @@ const fn key(name: &'static str, value_type: ValueType, preset: Preset) -> Key {
         part: Part::Server,
         reloads: false,
         decides: None,
+        binds_connections: false,
         is_strict: false,
         is_usual: false,
         is_ours: false,
@@ -185,7 +188,12 @@ impl Key {
     }
 
     pub(super) const fn decides(self, what: Decides) -> Key {
-        Key { decides: Some(what), ..self }
+        Key { decides: Some(what), binds_connections: matches!(what, Decides::Access), ..self }
+    }
+
+    /// Overrides what [`Key::decides`] implies, and must come after it.
+    pub(super) const fn binds_connections(self, binds_connections: bool) -> Key {
+        Key { binds_connections, ..self }
     }
 
     pub(super) const fn strict(self) -> Key {

@@ -77,28 +77,34 @@ pub const DATA: &[Key] = &[
 
 #[rustfmt::skip]
 pub const CLIENTS: &[Key] = &[
-    int("tickTime", 1..=INT_MAX / 20).default("3000").usual().does(
+    int("tickTime", 1..=INT_MAX / 20).default("3000").usual()
+        .binds_connections(true).does(
         "The length of a tick, in milliseconds. Session and ensemble timeouts are measured in \
          ticks"),
     int("clientPort", PORTS).derived("required (2181 without a configuration file)").decides(Access)
-        .does(
+        .binds_connections(false).does(
         "The port for client connections. If this is 0, the kernel chooses a free port and the \
          server logs the port number"),
     text("clientPortAddress").derived("all addresses (127.0.0.1 without a configuration file)")
-        .decides(Access).strict().does(
+        .decides(Access).strict()
+        .binds_connections(false).does(
         "The local IP address or host name on which the client port listens"),
-    int("secureClientPort", PORTS).derived("none").decides(Access).does(
+    int("secureClientPort", PORTS).derived("none").decides(Access)
+        .binds_connections(false).does(
         "The port for client connections over [TLS](SECURITY.md#tls)"),
-    text("secureClientPortAddress").derived("all addresses").decides(Access).does(
+    text("secureClientPortAddress").derived("all addresses").decides(Access)
+        .binds_connections(false).does(
         "The local IP address or host name on which `secureClientPort` listens"),
     int("maxClientCnxns", INTS).at_least(0).derived("60 (0 without a configuration file)").reloads()
         .does(
         "The maximum number of connections from one IP address. A value of 0 or less removes the \
          limit"),
-    int("minSessionTimeout", INTS).derived("2 ticks").does(
+    int("minSessionTimeout", INTS).derived("2 ticks")
+        .binds_connections(true).does(
         "The shortest session timeout that the server grants, in milliseconds. A value of -1 \
          selects the default"),
-    int("maxSessionTimeout", INTS).derived("20 ticks").does(
+    int("maxSessionTimeout", INTS).derived("20 ticks")
+        .binds_connections(true).does(
         "The longest session timeout that the server grants, in milliseconds. A value of -1 \
          selects the default"),
     int("clientPortListenBacklog", INTS).default("-1").usual().does(
@@ -128,7 +134,8 @@ pub const CLIENTS: &[Key] = &[
          short, the server disconnects the client sooner, leaving it 1.2 seconds to reconnect. A \
          value of 0 disconnects clients immediately, as ZooKeeper does. A change from 0 to a \
          positive value takes effect after the next leader election"),
-    int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual().does(
+    int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual()
+        .binds_connections(true).does(
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
          option `-Djute.maxbuffer`"),
     int("nio.sessionlessCnxnTimeout", 1..=INT_MAX).default("10000").usual().does(
