@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use nix::unistd::User;
 use zk_core::ip;
 use zk_secure::tls::{ClientCertificates, Server};
+use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::source::Source;
 use crate::settings::stores::Stores;
@@ -184,9 +185,9 @@ fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
     }
     let is_on = values.flag(SWITCH);
     if is_on && list.is_empty() {
-        values.warn(SWITCH, format!("has no effect: any caller can write that header; set {KEY}"));
+        values.warn(SWITCH, format!("{NO_EFFECT}: any caller can write that header; set {KEY}"));
     } else if !is_on {
-        values.warn(KEY, format!("has no effect without {SWITCH}=true"));
+        values.warn(KEY, format!("{NO_EFFECT} without {SWITCH}=true"));
     }
     Ok(if is_on { list } else { Vec::new() })
 }
@@ -210,7 +211,8 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
     let port = plain_port(values, "admin.serverAddress", host, port? as u16)?;
     if kind == PortKind::Plain {
         if needs_certificates {
-            let text = "has no effect without admin.forceHttps=true or admin.portUnification=true";
+            let text =
+                format!("{NO_EFFECT} without admin.forceHttps=true or admin.portUnification=true");
             values.warn("admin.needClientAuth", text);
         }
         return Ok(Some(port));
@@ -241,7 +243,9 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
         Some(_) => {
             values.warn(
                 CLASS,
-                "has no effect: a Java class cannot be used here; see /metrics of the admin port",
+                format!(
+                    "{NO_EFFECT}: a Java class cannot be used here; see /metrics of the admin port"
+                ),
             );
             return Ok(None);
         }

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use zk_config::membership::{check_lone_line, check_places, is_ensemble, my_id};
 use zk_core::{EmptyDisk, EnsembleConfig, Members};
+use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::files::{self, without_mark};
 use crate::settings::servers::{ServerLine, ServerList};
@@ -229,11 +230,11 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
     let wanted = values.text("peerType").is_some_and(|role| role.eq_ignore_ascii_case("observer"));
     let observes = me.map(|me| list.servers[&me].member.observer);
     if values.has("peerType") && observes.is_some_and(|observes| wanted != observes) {
-        values.warn("peerType", "has no effect: the server list gives another role");
+        values.warn("peerType", format!("{NO_EFFECT}: the server list gives another role"));
     }
     let upgrading = "localSessionsUpgradingEnabled";
     if values.flag(upgrading) && !values.flag("localSessionsEnabled") {
-        values.warn(upgrading, "has no effect without localSessionsEnabled");
+        values.warn(upgrading, format!("{NO_EFFECT} without localSessionsEnabled"));
     }
 }
 

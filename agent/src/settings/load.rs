@@ -7,7 +7,7 @@ use zk_config::membership::DynamicSearch;
 use zk_config::shared_options::skip_unusable;
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
-use zk_wire::tool_output::FAILS_ON_HOST;
+use zk_wire::tool_output::{FAILS_ON_HOST, NO_EFFECT, UNKNOWN_CLASS};
 
 use crate::settings::effective::Effective;
 use crate::settings::ensemble::{Locations, check_client_address, ensemble};
@@ -383,7 +383,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
         values.warn_at(Origin::WholeFile(path), &key, "matches no login; remove the extra line");
     }
     if credential.is_some() && super_digest.is_some() {
-        values.warn(&key, "has no effect: the credential superdigest is used");
+        values.warn(&key, format!("{NO_EFFECT}: the credential superdigest is used"));
     }
     Ok(Config {
         skip_acl,
@@ -404,17 +404,17 @@ fn x509_super(values: &Values) -> Option<String> {
 }
 
 /// The warning, if any, for an `authProvider` class other than the ensemble provider.
-fn class_remark(class: &str) -> Option<&'static str> {
+fn class_remark(class: &str) -> Option<String> {
     match class.rsplit('.').next().unwrap_or(class) {
         // These are always available, as in Apache's server.
         "DigestAuthenticationProvider"
         | "IPAuthenticationProvider"
         | "SASLAuthenticationProvider"
         | "X509AuthenticationProvider" => None,
-        _ => Some(
-            "has no effect: this class is not known here; no client can authenticate by its scheme, and \
-             ACLs that name it match no client",
-        ),
+        _ => Some(format!(
+            "{NO_EFFECT}: {UNKNOWN_CLASS}; no client can authenticate by its scheme, and \
+             ACLs that name it match no client"
+        )),
     }
 }
 

@@ -9,7 +9,7 @@ use zk_config::stores::{MemberNameCheck, member_name_check};
 use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{hosts_named, printable};
 use zk_secure::tls::{Client, ClientCertificates, Server, trial};
-use zk_wire::tool_output::CERTIFICATE_REFUSED;
+use zk_wire::tool_output::{CERTIFICATE_REFUSED, NO_EFFECT};
 
 use crate::settings::stores::{Fault, Opened, Stores, serve_admin};
 use crate::settings::values::{Refusal, Scope, Values};
@@ -66,7 +66,7 @@ pub fn read(
                             on all servers first"
                 }
             };
-            values.warn(key, format!("has no effect: {reason}"));
+            values.warn(key, format!("{NO_EFFECT}: {reason}"));
         }
         return Ok(None);
     };

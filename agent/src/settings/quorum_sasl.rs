@@ -12,6 +12,7 @@ use zk_core::Members;
 use zk_secure::sasl::digest::Users;
 use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
 use zk_secure::sasl::jaas::{File, Mechanism, Section};
+use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::sasl::{self, BETWEEN_SERVERS as ENABLED, FIPS, JAAS};
 use crate::settings::source::Source;
@@ -144,7 +145,7 @@ pub fn read(
     let Some(ensemble) = ensemble else {
         for (key, on) in [(ENABLED, enabled), (DIALS, dials), (INSISTS, insists)] {
             if on {
-                values.warn(key, "has no effect: this server is standalone");
+                values.warn(key, format!("{NO_EFFECT}: this server is standalone"));
             }
         }
         return Ok(None);

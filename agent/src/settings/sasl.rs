@@ -16,6 +16,7 @@ use zk_secure::sasl::digest::Users;
 use zk_secure::sasl::gssapi::{Acceptor, Library};
 use zk_secure::sasl::jaas::{self, Mechanism, Section};
 use zk_secure::sasl::principal::{Naming, Rules};
+use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::PortKind;
 use crate::settings::files::{SAVE_AS_UTF8, may_pass, scope, without_mark};
@@ -116,7 +117,7 @@ pub fn read(
             if values.text(key).is_some_and(|text| !text.eq_ignore_ascii_case("false")) {
                 values.warn(
                     key,
-                    format!("has no effect: no client can authenticate by SASL; {NAME_A_FILE}"),
+                    format!("{NO_EFFECT}: no client can authenticate by SASL; {NAME_A_FILE}"),
                 );
             }
         }
@@ -394,12 +395,12 @@ fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<St
             let reason = "no client can authenticate by SASL";
             return Err(values.refuse(REQUIRED, reason, NAME_A_FILE.to_owned()));
         }
-        values.warn(SCHEMES, format!("has no effect: {REQUIRED}=true asks for sasl alone"));
+        values.warn(SCHEMES, format!("{NO_EFFECT}: {REQUIRED}=true asks for sasl alone"));
         return Ok(vec!["sasl".to_owned()]);
     }
     if !enforced {
         if !schemes.is_empty() && !values.has(ENFORCED) {
-            values.warn(SCHEMES, format!("has no effect without {ENFORCED}=true"));
+            values.warn(SCHEMES, format!("{NO_EFFECT} without {ENFORCED}=true"));
         }
         return Ok(Vec::new());
     }

@@ -6,6 +6,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use zk_wire::ensemble::HostPort;
+use zk_wire::tool_output::NO_EFFECT;
 
 use crate::servers::{ServerLine, ServerList};
 use crate::source::Source;
@@ -159,7 +160,7 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
             let remedy = "give secureClientPort=2281".to_owned();
             return Err(values.refuse(key, "no port takes TLS", remedy));
         }
-        values.warn(key, "has no effect: no port takes TLS; give secureClientPort=2281");
+        values.warn(key, format!("{NO_EFFECT}: no port takes TLS; give secureClientPort=2281"));
     }
     Ok(())
 }

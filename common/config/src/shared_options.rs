@@ -6,6 +6,8 @@
 
 use std::path::Path;
 
+use zk_wire::tool_output::NO_EFFECT;
+
 use crate::keys;
 use crate::source::Source;
 use crate::stored_data::StoredData;
@@ -38,7 +40,7 @@ pub fn skip_unusable<T>(
     match skip_unusable(&reduced, load) {
         Ok((loaded, mut warnings)) => {
             let text =
-                format!("has no effect: a Java option from the environment: {}", refusal.reason);
+                format!("{NO_EFFECT}: a Java option from the environment: {}", refusal.reason);
             warnings.push(Warning { origin: refusal.origin, key, text });
             Ok((loaded, warnings))
         }
@@ -65,7 +67,7 @@ pub fn hides_data(
         && applied.is_some_and(|option| source.shared_options.contains(option))
         && StoredData::of(key, default) > StoredData::of(key, named);
     if hides {
-        values.warn(key, format!("has no effect: the data is in {}", default.display()));
+        values.warn(key, format!("{NO_EFFECT}: the data is in {}", default.display()));
     }
     hides
 }

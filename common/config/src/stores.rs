@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use zk_wire::tool_output::NO_EFFECT;
+
 use crate::names::QUORUM_MEMBERS;
 use crate::paths;
 use crate::values::{Refusal, Values};
@@ -73,8 +75,10 @@ pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
         None | Some("" | "true") => {
             let names = "ssl.quorum.clientHostnameVerification";
             if is_off(values, names) {
-                let text = "has no effect: certificates are compared with the server list; set \
-                            ssl.quorum.members=warn if they don't name the hosts there";
+                let text = format!(
+                    "{NO_EFFECT}: certificates are compared with the server list; set \
+                            ssl.quorum.members=warn if they don't name the hosts there"
+                );
                 values.warn(names, text);
             }
             Ok(MemberNameCheck::Required)

@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use zk_wire::properties::is_secret;
+use zk_wire::tool_output::{NO_EFFECT, NO_EFFECT_YET, UNKNOWN_KEY};
 use zk_wire::wording::printable;
 
 use crate::keys::{self, Decides, Key, Part, Support, ValueType};
@@ -391,12 +392,8 @@ impl Values {
         }
         let off = key.is_boolean() && !is_true;
         match key.support {
-            Support::Later(reason) if !off => {
-                self.warn(name, format!("has no effect yet: {reason}"))
-            }
-            Support::NoEffect(reason) if !off => {
-                self.warn(name, format!("has no effect: {reason}"))
-            }
+            Support::Later(reason) if !off => self.warn(name, format!("{NO_EFFECT_YET}: {reason}")),
+            Support::NoEffect(reason) if !off => self.warn(name, format!("{NO_EFFECT}: {reason}")),
             _ => {}
         }
         Ok(())
@@ -411,7 +408,7 @@ impl Values {
         meant: &str,
         remedy: String,
     ) -> Result<(), Refusal> {
-        const REASON: &str = "has no effect by this name";
+        let reason = format!("{NO_EFFECT} by this name");
         // No server has applied such a line, so no data is stored in the directory that it names.
         let is_directory = keys::find(meant).is_some_and(|key| key.decides == Some(Decides::Data));
         let is_decided = self
@@ -419,9 +416,9 @@ impl Values {
             .get(meant)
             .is_some_and(|given| given.value == value || !keys::is_server_list_key(meant));
         if keys::is_essential(meant, value) && !is_directory && !is_decided {
-            return Err(self.refuse(name, REASON, remedy));
+            return Err(self.refuse(name, &reason, remedy));
         }
-        self.warn(name, format!("{REASON}; {remedy}"));
+        self.warn(name, format!("{reason}; {remedy}"));
         Ok(())
     }
 
@@ -436,7 +433,7 @@ impl Values {
         if let Some(rest) = name.strip_prefix("zookeeper.")
             && keys::find(rest).is_some()
         {
-            self.warn(name, format!("has no effect; in a file write {rest}"));
+            self.warn(name, format!("{NO_EFFECT}; in a file write {rest}"));
             return Ok(());
         }
         if let Some(meant) = keys::nearest(name) {
@@ -445,11 +442,15 @@ impl Values {
         }
         let text = match (name, self.origin(name)) {
             ("requireClientAuthScheme", _) => {
-                "has no effect: unknown key, also to Apache's server; sessionRequireClientSASLAuth=true \
+                format!(
+                    "{NO_EFFECT}: {UNKNOWN_KEY}, also to Apache's server; sessionRequireClientSASLAuth=true \
                  requires a login"
+                )
             }
-            (_, Origin::CommandLine) => "has no effect, unless a JAAS file names it: unknown key",
-            _ => "has no effect: unknown key",
+            (_, Origin::CommandLine) => {
+                format!("{NO_EFFECT}, unless a JAAS file names it: {UNKNOWN_KEY}")
+            }
+            _ => format!("{NO_EFFECT}: {UNKNOWN_KEY}"),
         };
         self.warn(name, text);
         Ok(())

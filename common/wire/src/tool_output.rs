@@ -28,11 +28,14 @@ pub const FAILS_ON_HOST: &str = "; on the host itself: ";
 /// Starts the admin port's error for an unknown session. An unknown route has the same status.
 pub const NO_SESSION: &str = "there is no session";
 
-/// Markers of a warning about a setting that is not applied.
-const NOT_APPLIED: [&str; 5] = ["no effect", "later", "is none of", "not known", "unknown"];
-/// Markers that give a missing feature as the reason why a setting is not applied.
-const NOT_IMPLEMENTED: [&str; 5] =
-    ["no effect yet", "later", "not known", "no such key", "unknown"];
+/// Starts every warning about a setting that is not applied.
+pub const NO_EFFECT: &str = "has no effect";
+/// The form of [`NO_EFFECT`] for a feature that zk-agent lacks.
+pub const NO_EFFECT_YET: &str = "has no effect yet";
+/// Follows [`NO_EFFECT`] for a key that is not in the table of keys.
+pub const UNKNOWN_KEY: &str = "unknown key";
+/// Follows [`NO_EFFECT`] for an authentication provider that zk-agent lacks.
+pub const UNKNOWN_CLASS: &str = "this class is not known here";
 
 /// What `verify` has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,9 +80,9 @@ impl WarningKind {
         let has_any = |markers: &[&str]| markers.iter().any(|marker| text.contains(*marker));
         if let Some((cause, remedy)) = text.split_once(FAILS_ON_HOST) {
             WarningKind::FailsOnHost(format!("{cause}; {remedy}"))
-        } else if !has_any(&NOT_APPLIED) {
+        } else if !text.starts_with(NO_EFFECT) {
             WarningKind::Advice
-        } else if has_any(&NOT_IMPLEMENTED) {
+        } else if has_any(&[NO_EFFECT_YET, UNKNOWN_KEY, UNKNOWN_CLASS]) {
             WarningKind::NotImplemented
         } else {
             WarningKind::Unused
@@ -173,6 +176,9 @@ mod tests {
             ("gone; on the host itself: add it", WarningKind::FailsOnHost("gone; add it".into())),
             ("has no effect: unknown key", WarningKind::NotImplemented),
             ("has no effect without localSessionsEnabled", WarningKind::Unused),
+            ("has no effect yet: TLS comes later", WarningKind::NotImplemented),
+            ("has no effect: this class is not known here", WarningKind::NotImplemented),
+            ("user_a appears twice; the later one counts", WarningKind::Advice),
             ("no such words: abcd", WarningKind::Advice),
         ] {
             assert_eq!(WarningKind::of(text), kind, "{text}");
