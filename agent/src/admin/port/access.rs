@@ -36,6 +36,12 @@ const OPEN_ROOT: &str = "the ACL of / lets everybody in, so of logins only the s
 const REMEDY: &str = "run the command as root on the server's host, or log in as the super user \
     (see zkctl user add --super) or with a digest identity that the ACL of / names";
 
+const AUTH_MISSING: &str = "Auth info is missing for the command";
+const NOT_AUTHENTICATED: &str = "Not authenticated";
+const NOT_AUTHORIZED: &str = "Not authorized";
+/// The reasons that ZooKeeper's AdminServer gives. Unlike all others, they name no remedy.
+pub const ZOOKEEPER_REASONS: [&str; 3] = [AUTH_MISSING, NOT_AUTHENTICATED, NOT_AUTHORIZED];
+
 /// A status and its reason.
 pub type Refusal = (u16, String);
 
@@ -154,8 +160,8 @@ impl Caller {
         let shared = self.rights.shared();
         let ids = match ids {
             _ if self.origin.is_socket => return Ok(None),
-            None => return Ok(Some((401, "Auth info is missing for the command".into()))),
-            Some([]) => return Ok(Some((401, "Not authenticated".into()))),
+            None => return Ok(Some((401, AUTH_MISSING.into()))),
+            Some([]) => return Ok(Some((401, NOT_AUTHENTICATED.into()))),
             Some(ids) => ids,
         };
         // A snapshot bypasses all ACLs, which on the client port only a SASL superuser can do.
@@ -171,7 +177,7 @@ impl Caller {
             shared.queries.ask(move |view| all.map(|rights| has_all(view.core.tree(), rights)))?;
         let doubt = self.doubt.as_deref().unwrap_or("the caller is not on the server's host");
         let reason = match () {
-            () if !stated => "Not authorized".to_owned(),
+            () if !stated => NOT_AUTHORIZED.to_owned(),
             () if anybody && !is_trusted => {
                 format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
             }
@@ -194,11 +200,9 @@ impl Caller {
             shared.queries.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
         Ok(match &self.stated {
             _ if may_read => None,
-            None if self.origin.certificate.is_none() => {
-                Some((401, "Auth info is missing for the command".into()))
-            }
-            Some(ids) if ids.is_empty() => Some((401, "Not authenticated".into())),
-            _ => Some((403, "Not authorized".into())),
+            None if self.origin.certificate.is_none() => Some((401, AUTH_MISSING.into())),
+            Some(ids) if ids.is_empty() => Some((401, NOT_AUTHENTICATED.into())),
+            _ => Some((403, NOT_AUTHORIZED.into())),
         })
     }
 

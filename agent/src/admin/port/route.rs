@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::access::{Caller, Refusal, is_from_another_site, names_this_host};
+use super::access::{Caller, Refusal, ZOOKEEPER_REASONS, is_from_another_site, names_this_host};
 use super::origin::Origin;
 use super::shared::{Outcome, Shared};
 use super::{commands, history, members, orders, sessions, status, tree, writes};
@@ -168,7 +168,8 @@ fn to_console() -> Response {
 fn refuse((status, reason): Refusal) -> Outcome<()> {
     let remedy = "; log in as a user who has the permissions on / (the header Authorization: digest USER:PASSWORD, \
         or Authorization: ip), or use the unix socket";
-    Err(Response::error(status, if reason.contains(';') { reason } else { reason + remedy }))
+    let lacks_remedy = ZOOKEEPER_REASONS.contains(&reason.as_str());
+    Err(Response::error(status, if lacks_remedy { reason + remedy } else { reason }))
 }
 
 fn as_reader(caller: &Caller) -> Outcome<()> {
