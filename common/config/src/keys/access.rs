@@ -191,7 +191,7 @@ macro_rules! stores {
                 "Whether a client certificate is required (`need`), optional (`want`) or not \
                  requested (`none`)"),
             text(concat!($family, "protocol")).derived("TLS 1.2 and 1.3").does(
-                "The TLS version to use"),
+                "The TLS version to use. The value `TLS` allows both 1.2 and 1.3"),
             text(concat!($family, "enabledProtocols")).does(
                 "A comma-separated list of the allowed TLS versions. This list overrides the \
                  `protocol` setting"),
