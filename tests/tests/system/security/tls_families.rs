@@ -35,7 +35,7 @@ fn examples(suffix: &str) -> (&'static [&'static str], &'static [&'static str]) 
         "clientAuth" => (&["need", "WANT", "none", ""], &["maybe"]),
         "protocol" => (&["TLS", "tls", "SSL", "TLSv1.2", "TLSv1.3"], &["SSLv3"]),
         "enabledProtocols" => (&["TLSv1.3", "TLSv1.2, TLSv1.1"], &["TLSv1.1"]),
-        "ciphersuites" => (&["TLS_AES_256_GCM_SHA384,unknown"], &["unknown"]),
+        "ciphersuites" => (&["TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,unknown"], &["unknown"]),
         "clientHostnameVerification" | "hostnameVerification" => (&["true", "FALSE", ""], &[]),
         "crlFile" => (&["@/crl", "@/crl-ü", ""], &["@/missing"]),
         "crl" | "ocsp" => (&["false"], &["true"]),
