@@ -90,8 +90,8 @@ class ChartValues:
             self.rendered[release, case] = self.render(release, case)
         return self.rendered[release, case]
 
-    def upgrade(self, case: Case) -> Outcome:
-        return self.install(CURRENT, case)
+    def upgrade(self, release: str, case: Case) -> Outcome:
+        return self.install(release, case)
 
     def render(self, release: str, case: Case) -> Outcome:
         values: dict[str, Any] = {}

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import exceptions
 from charts import ChartValues
-from model import RELEASES, Case, Subject
+from model import CURRENT, RELEASES, Case, Subject
 from servers import DATA_KEYS, ConfigurationFiles, Environments, ServerRoot
 from zk import SEED
 
@@ -44,10 +44,10 @@ def differences(subject: Subject, case: Case, release: str, counts: Counter[str]
     if before.refusal:
         counts["refused by the release"] += 1
         return
-    after = subject.upgrade(case)
+    after = subject.upgrade(CURRENT, case)
     if after.refusal:
         rest = tuple(entry for entry in case.additions if not exceptions.may_refuse(release, entry))
-        if rest == case.additions or not subject.install(RELEASES[-1], case).refusal:
+        if rest == case.additions or not subject.upgrade(RELEASES[-1], case).refusal:
             yield f"is now refused: {after.refusal}"
         else:
             counts["justified refusals"] += 1

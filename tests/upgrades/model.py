@@ -33,5 +33,5 @@ class Subject(Protocol):
     def install(self, release: str, case: Case) -> Outcome:
         """Gives the case to a release, without any existing data."""
 
-    def upgrade(self, case: Case) -> Outcome:
-        """Gives the case to this build, with the data that the last `install` left."""
+    def upgrade(self, release: str, case: Case) -> Outcome:
+        """Gives the case to a later release, with the data that the last `install` left."""

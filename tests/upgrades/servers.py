@@ -124,8 +124,8 @@ class ServerSubject:
         self.root.reset(case)
         return self.root.run(release, case, self.arguments)
 
-    def upgrade(self, case: Case) -> Outcome:
-        return self.root.run(CURRENT, case, self.arguments)
+    def upgrade(self, release: str, case: Case) -> Outcome:
+        return self.root.run(release, case, self.arguments)
 
 
 class ConfigurationFiles(ServerSubject):
