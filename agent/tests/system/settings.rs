@@ -316,6 +316,8 @@ fn an_ignored_line_is_refused_only_if_it_is_essential() {
         "-Dzookeeper.dataLogDir=/log",
         "-Dzookeeper.clientPortAddress=127.0.0.1\nclientPortAddress=127.0.0.1",
         "metricsProvider.httpport=7000",
+        "metricsprovider.ssl.crlfile=/c",
+        "-Dzookeeper.ssl.quorum.protocol=TLSv1.3",
     ] {
         let warnings = warnings(&of(line).unwrap()).concat();
         assert!(warnings.contains("has no effect by this name"), "{line}: {warnings}");
@@ -323,6 +325,7 @@ fn an_ignored_line_is_refused_only_if_it_is_essential() {
     for line in [
         "-Dzookeeper.sessionRequireClientSASLAuth=true",
         "\u{feff}enforce.auth.enabled=true",
+        "-Dzookeeper.ssl.quorum.protocol=TLSv1.3\nsslQuorum=true",
         "\u{feff}server.2=b:1:2",
     ] {
         assert!(of(line).unwrap_err().contains("has no effect by this name"), "{line}");

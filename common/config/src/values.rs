@@ -331,8 +331,8 @@ impl Values {
         self.check_repeated()?;
         for (name, given) in &self.given {
             match (keys::find(name), in_correct_case(name)) {
-                // A misspelled key of a metrics provider matches the row `metricsProvider.*`.
-                (Some(key), Some(meant)) if key.name != name => {
+                // A metrics provider takes arbitrary keys, so a wrong case is rarely an error.
+                (_, Some(meant)) if meant.starts_with("metricsProvider.") => {
                     self.check_ignored(
                         name,
                         &given.value,
@@ -415,7 +415,8 @@ impl Values {
             .given
             .get(meant)
             .is_some_and(|given| given.value == value || !keys::is_server_list_key(meant));
-        if keys::is_essential(meant, value) && !is_directory && !is_decided {
+        let is_idle = keys::tunes_disabled_feature(meant, |key| self.given(key));
+        if keys::is_essential(meant, value) && !is_idle && !is_directory && !is_decided {
             return Err(self.refuse(name, &reason, remedy));
         }
         self.warn(name, format!("{reason}; {remedy}"));

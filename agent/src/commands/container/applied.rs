@@ -4,7 +4,7 @@ use zk_config::source::Source;
 use zk_config::{ServerConfig, names};
 
 use super::Variables;
-use crate::settings::keys::{self, Decides, Part};
+use crate::settings::keys::{self, Decides};
 
 /// Keys by which a login is required.
 pub const LOGIN_KEYS: [&str; 2] = [names::REQUIRE_SASL, names::ENFORCE_AUTH];
@@ -34,12 +34,9 @@ impl AppliedSettings {
     /// Returns whether `key=value` is a protection that these settings say nothing about.
     pub fn lacks(&self, key: &str, value: &str) -> bool {
         let Some(row) = keys::find(key) else { return false };
-        // Clients use the same `ssl.*` options, and they protect nothing on a server without TLS.
-        let is_idle =
-            row.part == Part::ClientStores && self.value("ssl.keyStore.location").is_none();
         row.decides == Some(Decides::Access)
             && keys::is_essential(key, value)
-            && !is_idle
+            && !keys::tunes_disabled_feature(key, |key| self.value(key))
             && self.value(key).is_none()
     }
 

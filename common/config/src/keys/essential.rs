@@ -38,6 +38,28 @@ const PERMISSIVE_KEYS: [&str; 24] = [
 const PERMISSIVE_TLS_KEYS: [&str; 4] =
     [".keyStore.", ".trustStore.", ".clientAuth", ".hostnameVerification"];
 
+/// Prefixes of keys, each with the keys that can turn its feature on. The first match applies.
+const FEATURE_SWITCHES: [(&str, &[&str]); 8] = [
+    ("ssl.quorum.", &["sslQuorum", "portUnification", "ssl.quorum.keyStore.location"]),
+    // The key store may also be a systemd credential.
+    (
+        "ssl.",
+        &[
+            "ssl.keyStore.location",
+            "secureClientPort",
+            "client.portUnification",
+            "admin.forceHttps",
+            "admin.portUnification",
+        ],
+    ),
+    ("metricsProvider.ssl.", &["metricsProvider.httpsPort"]),
+    ("quorum.auth.kerberos.", &["quorum.auth.enableSasl"]),
+    ("quorum.auth.learner.", &["quorum.auth.enableSasl"]),
+    ("quorum.auth.server.", &["quorum.auth.enableSasl"]),
+    ("sasl.serverconfig", &["java.security.auth.login.config"]),
+    ("security.auth_to_local", &["java.security.auth.login.config", "sasl.users"]),
+];
+
 /// Returns whether ignoring `name=value` could lose data, split the ensemble or drop a protection.
 pub fn is_essential(name: &str, value: &str) -> bool {
     let Some(key) = super::find(name) else { return false };
@@ -59,6 +81,16 @@ pub fn is_essential(name: &str, value: &str) -> bool {
         }
         (Some(Decides::Members | Decides::Data), _) => true,
     }
+}
+
+/// Returns whether `name` only tunes a TLS or SASL feature that is off, and so protects nothing.
+/// `value_of` returns the configured value of a key.
+pub fn tunes_disabled_feature<'a>(name: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> bool {
+    let is_on = |key: &&str| {
+        value_of(key).is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("false"))
+    };
+    let feature = FEATURE_SWITCHES.iter().find(|(prefix, _)| name.starts_with(prefix));
+    feature.is_some_and(|(_, switches)| !switches.iter().any(is_on))
 }
 
 #[cfg(test)]

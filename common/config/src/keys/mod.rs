@@ -12,7 +12,7 @@ mod http;
 mod options;
 mod essential;
 
-pub use essential::is_essential;
+pub use essential::{is_essential, tunes_disabled_feature};
 pub use key::{Decides, Key, Part, Preset, Support, ValueType};
 pub use options::{OPTION_VARIABLES, defined, key_in, options, shared_options};
 
