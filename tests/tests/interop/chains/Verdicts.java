@@ -4,6 +4,7 @@ import java.lang.management.ManagementFactory;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.KeyStore;
+import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
 import java.security.cert.X509Certificate;
 import java.util.Base64;
@@ -29,8 +30,12 @@ class Verdicts {
                 // Apache's reader of PEM keeps only the last certificate of each subject.
                 KeyStore trusted = emptyStore();
                 for (String one : words[2].split(",")) {
-                    trusted.setCertificateEntry("entry" + trusted.size(), read(one));
-                    all.setCertificateEntry("entry" + all.size(), read(one));
+                    try {
+                        trusted.setCertificateEntry("entry" + trusted.size(), read(one));
+                        all.setCertificateEntry("entry" + all.size(), read(one));
+                    } catch (CertificateException unreadable) {
+                        // Java cannot put it in a store, and zk-agent's stores skip it.
+                    }
                 }
                 write(trusted, "one.jks");
                 System.out.println(verdict(() -> check(words[0], words[1].equals("true"), words[3].split(","))));
