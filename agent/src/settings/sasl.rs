@@ -239,15 +239,17 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
     }))
 }
 
-/// A refusal of a file's content. `what` is the cause, followed by a semicolon and the remedy.
+/// A refusal of a file's content. `what` is the cause, including any advice.
 fn fault(path: &Path, line: Option<usize>, given: &str, what: &str) -> Refusal {
     let path = path.to_owned();
     let origin = line.map_or(Origin::WholeFile(path.clone()), |line| Origin::File(path, line));
-    // A semicolon after a space is part of the cause: it is the one missing in the file.
-    let parts = what.split_once("; ").filter(|(cause, _)| !cause.ends_with(' '));
-    let (reason, remedy) = parts.unwrap_or((what, "correct the line"));
-    let (given, reason, remedy) = (given.to_owned(), reason.to_owned(), remedy.to_owned());
-    Refusal { origin, given, reason, remedy, may_pass: false }
+    Refusal {
+        origin,
+        given: given.to_owned(),
+        reason: what.to_owned(),
+        remedy: String::new(),
+        may_pass: false,
+    }
 }
 
 /// Reads the text of a JAAS file.

@@ -94,8 +94,6 @@ pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
 
 /// Defers an error of the stores as a refusal.
 pub fn defer(values: &Values, fault: Fault) {
-    let (reason, remedy) =
-        fault.text.rsplit_once("; ").unwrap_or((&fault.text, "correct the file"));
-    let refusal = values.refuse(&fault.key, reason, remedy.to_owned());
+    let refusal = values.refuse(&fault.key, &fault.text, String::new());
     values.defer(fault.scope, Refusal { may_pass: fault.may_pass, ..refusal });
 }

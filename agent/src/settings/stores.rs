@@ -76,10 +76,8 @@ impl Stores {
         let parsed = |name: &str, warnings: Vec<String>| {
             warnings.into_iter().for_each(|text| values.warn(&key(name), text));
         };
-        let refused = |name: &str, reason: String| {
-            let (reason, remedy) = reason.split_once("; ").unwrap_or((&reason, "correct it"));
-            values.refuse(&key(name), reason, remedy.to_owned())
-        };
+        let refused =
+            |name: &str, reason: String| values.refuse(&key(name), &reason, String::new());
         let mut protocols = Protocols::default();
         let has_list = values.text(&key("enabledProtocols")).is_some();
         let name = if has_list { "enabledProtocols" } else { "protocol" };

@@ -44,6 +44,7 @@ pub struct Refusal {
     /// The key and its value as given, `key=value`; only the key when it is missing.
     pub given: String,
     pub reason: String,
+    /// Empty if the reason is the message of another component, which gives its own advice.
     pub remedy: String,
     /// The error may go away without a change of the settings, such as a name that does not resolve
     /// yet.
@@ -59,7 +60,10 @@ impl Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let line = format!("{}: {}: {}; {}", self.origin, self.given, self.reason, self.remedy);
+        let mut line = format!("{}: {}: {}", self.origin, self.given, self.reason);
+        if !self.remedy.is_empty() {
+            line = format!("{line}; {}", self.remedy);
+        }
         f.write_str(&printable(&line))
     }
 }
