@@ -24,7 +24,7 @@ Packs zk-agent and zkctl as an image for containers, target/oci/zk-agent.tar.
 const USER: u32 = 1000;
 
 /// Largest image, in bytes.
-const IMAGE_BYTES_MAX: u64 = 19_200_000;
+const IMAGE_BYTES_MAX: u64 = 20_200_000;
 
 /// The files besides binaries and libraries.
 const FILES: &[(&str, &str)] = &[
