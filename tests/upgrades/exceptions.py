@@ -10,6 +10,7 @@ STRAY_PREFIX = r"^(-Dzookeeper\.|\ufeff)"
 # Inputs that an earlier release ignored and this build may refuse, by what ignoring them would cost.
 REFUSED_INPUTS = {
     "a required login": r"^\$(ALLOW_ANONYMOUS_LOGIN=no|ZOOKEEPER_SASL_ENABLED=true|KAFKA_OPTS=.*enforce\.auth)",
+    "the users of a JAAS file": r"^\$KAFKA_OPTS=.*auth\.login\.config=/missing",
     "TLS": r"^\$ZOO_TLS_ENABLE=yes|^tls\.(quorum=|plain=\"?false|enabled=true)",
     "the members of the ensemble": rf"{CONFLUENT_MEMBERS}|{STRAY_PREFIX}(server\.|dynamicConfigFile|oraclePath)",
     "a protection in zoo.cfg": (

@@ -40,6 +40,13 @@ impl AppliedSettings {
             && self.value(key).is_none()
     }
 
+    /// Returns whether the admin port opens only because another `admin.*` key is set.
+    pub fn implies_admin_port(&self) -> bool {
+        self.value("admin.enableServer").is_none()
+            && keys::all()
+                .any(|key| key.name.starts_with("admin.") && self.value(key.name).is_some())
+    }
+
     pub fn has_members(&self) -> bool {
         let values = self.config.values();
         values.has(names::DYNAMIC_CONFIG_FILE) || !values.with_prefix("server.").is_empty()

@@ -15,6 +15,7 @@ const CONFLUENT: &str = "ZOOKEEPER_";
 const BITNAMI: &str = "ZOO_CFG_";
 /// Without this key, the membership that reconfigs have made is discarded.
 const RECONFIG: &str = "reconfigEnabled";
+const JAAS_FILE: &str = "java.security.auth.login.config";
 /// Java's options in Confluent's image.
 const OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
@@ -93,6 +94,8 @@ pub struct Asked {
     pub unused: Vec<Setting>,
     /// Variables with one of our prefixes that set nothing, with their values.
     pub unknown: Vec<(String, String)>,
+    /// The error for an invalid `ZOO_ENABLE_ADMIN_SERVER`, which matters only if the port would open.
+    pub admin_switch_error: Option<String>,
     /// Settings that the server has rejected, which are left out.
     rejected: Vec<Setting>,
     /// Warnings for the operator.
@@ -125,7 +128,12 @@ impl Asked {
                 Ok(_) if value(&variables, name)?.is_none() => {}
                 Ok(is_on) => asked.set(key, if is_on { yes } else { no }, name)?,
                 Err(refusal) if key == RECONFIG => return Err(refusal),
-                Err(refusal) => asked.remarks.push(format!("ignoring {refusal}")),
+                Err(refusal) => {
+                    asked.remarks.push(format!("ignoring {refusal}"));
+                    if key == "admin.enableServer" {
+                        asked.admin_switch_error = Some(refusal);
+                    }
+                }
             }
         }
         asked.take_members()?;
@@ -173,9 +181,13 @@ impl Asked {
     }
 
     /// Adds a setting of `secure`, which takes precedence over the generic variables.
-    pub fn overrule(&mut self, setting: &Setting) {
+    ///
+    /// # Errors
+    /// If the overridden variable asks for stricter client authentication.
+    pub fn overrule(&mut self, setting: &Setting) -> Result<(), String> {
         if let Some(index) = self.settings.iter().position(|it| it.key == setting.key) {
             let other = self.settings.remove(index);
+            check_client_auth(setting, &other)?;
             if other.value != setting.value {
                 let Setting { key, variable, .. } = setting;
                 self.remarks
@@ -183,14 +195,19 @@ impl Asked {
             }
         }
         self.settings.push(setting.clone());
+        Ok(())
     }
 
     /// Returns the setting of `key` by `variable`, if the server may start without it.
     pub fn dispensable(&self, variable: &str, key: &str) -> Option<Setting> {
         let is_strict = OFFICIAL.iter().any(|it| it.0 == variable) || secure::knows(variable);
         let setting = self.settings.iter().find(|it| it.key == key && it.variable == variable)?;
-        (!is_strict && !is_indispensable(key, &setting.value) && !self.rejected.contains(setting))
-            .then(|| setting.clone())
+        // Without its JAAS file, the server would run without SASL.
+        (!is_strict
+            && key != JAAS_FILE
+            && !is_indispensable(key, &setting.value)
+            && !self.rejected.contains(setting))
+        .then(|| setting.clone())
     }
 
     /// Adds a setting. If an earlier variable has set the key, the earlier value applies.
@@ -203,6 +220,7 @@ impl Asked {
             None => self.settings.push(setting),
             Some(other) if other.value == value => {}
             Some(other) => {
+                check_client_auth(other, &setting)?;
                 let reason = format!("${} gives {key} another value", other.variable);
                 if is_indispensable(key, value) {
                     return Err(refused(variable, "", &reason, "leave one of them out"));
@@ -306,6 +324,19 @@ impl Asked {
             }
         }
     }
+}
+
+/// Refuses to replace a `clientAuth` setting with a weaker one.
+fn check_client_auth(applied: &Setting, ignored: &Setting) -> Result<(), String> {
+    let strictness =
+        |value: &str| ["none", "want", "need"].iter().position(|it| it.eq_ignore_ascii_case(value));
+    if applied.key.ends_with(".clientAuth")
+        && strictness(&ignored.value) > strictness(&applied.value)
+    {
+        let reason = format!("${} gives {} a stricter value", ignored.variable, ignored.key);
+        return Err(refused(&applied.variable, "", &reason, "leave one of them out"));
+    }
+    Ok(())
 }
 
 fn is_indispensable(key: &str, value: &str) -> bool {

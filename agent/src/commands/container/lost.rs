@@ -23,6 +23,11 @@ pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
         let remedy = format!("set ${}=yes with its users, or leave it out", secure::SASL);
         return Err(refused(variable, "", "it is off, and no login is required", &remedy));
     }
+    if let Some(error) = &asked.admin_switch_error
+        && has.implies_admin_port()
+    {
+        return Err(error.clone());
+    }
     let has_admin_port =
         has.value("admin.enableServer").is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if has_admin_port && has.value("admin.serverAddress").is_none() {

@@ -232,7 +232,7 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
         None => server_lines(&list)?,
     };
     let mut secure = secure::from(variables, &conf)?;
-    secure.settings.iter().for_each(|setting| asked.overrule(setting));
+    secure.settings.iter().try_for_each(|setting| asked.overrule(setting))?;
     secure.hide_passwords(&mut asked.settings, &conf);
     fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
     fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;

@@ -370,6 +370,12 @@ fn a_variable_is_refused_only_while_the_server_lacks_what_it_asks_for() {
         ("ZOOKEEPER_SASL_ENABLED=true", Some(LOGIN)),
         ("ZOO_ENABLE_AUHT=yes", Some(LOGIN)),
         ("ALLOW_ANONYMOUS_LOGIN=no", Some(ENFORCED)),
+        ("ZOO_ENABLE_AUTH_=\"yes\"", Some(LOGIN)),
+        ("ZOO_AUTH_ENABLED=enabled", Some(LOGIN)),
+        ("ZOOKEEPER_REQUIRE_CLIENT_AUTH_SCHEME=sasl", Some(LOGIN)),
+        ("ZOO_ENABLE_ADMIN_SERVER=\"no\"|ZOO_CFG_EXTRA=admin.serverAddress=0.0.0.0", None),
+        ("KAFKA_OPTS=-Djava.security.auth.login.config=/missing|ZOOKEEPER_CLIENT_PORT=2181", None),
+        ("ZOO_SERVER=\"server.1=a:2888:3888;2181 server.2=b:2888:3888;2181\"", Some(members)),
         ("ZOO_SERVER=zk1", Some(members)),
         ("ZOO_CFG_server_2=a:1:2", Some(members)),
         ("ZOOKEEPER_SERVERS=a:2181,b:2181", Some(members)),
@@ -429,5 +435,32 @@ fn an_admin_port_on_loopback_comes_with_a_hint() {
         let remarks = |given: &str| Volume::new().prepare_from(given).unwrap().remarks.concat();
         assert!(remarks(switch).contains("admin.serverAddress=0.0.0.0"));
         assert_eq!(remarks(&format!("{switch}|ZOO_CFG_EXTRA=admin.serverAddress=127.0.0.1")), "");
+    }
+}
+
+#[test]
+fn a_requested_certificate_check_is_not_dropped() {
+    const TLS: &str = "ZOO_TLS_CLIENT_ENABLE=yes|ZOO_TLS_CLIENT_KEYSTORE_FILE=/k|\
+        ZOO_TLS_CLIENT_TRUSTSTORE_FILE=/t";
+    for (variables, reason) in [
+        ("ZOO_TLS_CLIENT_AUTH=none|ZOO_CFG_SSL_CLIENTAUTH=need", "a stricter value"),
+        ("ZOOKEEPER_SSL_CLIENT_AUTH=want|ZOO_CFG_SSL_CLIENTAUTH=need", "a stricter value"),
+        ("ZOO_TLS_CLIENT_CRL_FILE=/c", "without ssl.crlFile"),
+    ] {
+        let refusal = Volume::new().prepare_from(&format!("{TLS}|{variables}")).unwrap_err();
+        assert!(refusal.contains(reason), "{variables}: {refusal}");
+    }
+    Volume::new().prepare_from("ZOO_TLS_CLIENT_CRL_FILE=/c").unwrap();
+}
+
+#[test]
+fn a_misspelled_login_switch_is_checked_against_a_mounted_file() {
+    let volume = Volume::new();
+    volume.store("c/zoo.cfg");
+    for required in [false, true] {
+        let data = volume.0.path().join("d");
+        let text = format!("dataDir={}\nsessionRequireClientSASLAuth={required}\n", data.display());
+        fs::write(volume.0.path().join("c/zoo.cfg"), text).unwrap();
+        assert_eq!(volume.prepare_from("ZOO_ENABLE_AUHT=yes").is_ok(), required);
     }
 }

@@ -35,7 +35,8 @@ pub fn check(asked: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Resu
         asked.variables.contains_key("ZOO_SERVERS") || !super::extra_members(asked).is_empty()
     };
     for (name, value) in &asked.unknown {
-        let variable = UnknownVariable { name, value };
+        // An environment file passes quotes on as part of the value.
+        let variable = UnknownVariable { name, value: value.trim_matches(['"', '\'']) };
         let (reason, remedy) = if !is_mounted && let Some(meant) = variable.misspells(asked) {
             (format!("there is no such variable; did you mean ${meant}?"), "correct the name")
         } else if !has_members && variable.names_an_ensemble(is_new) {
@@ -72,24 +73,24 @@ impl UnknownVariable<'_> {
         let candidates = [
             ("ZOO_ENABLE_AUTH", self.is_on()),
             ("ZOO_MY_ID", self.value.parse::<i64>().is_ok()),
-            ("ZOO_SERVERS", super::servers::lines(self.value).is_ok()),
+            (
+                "ZOO_SERVERS",
+                super::servers::lines(self.value).is_ok() || self.entries().any(names_a_server),
+            ),
             ("ZOO_DATA_DIR", true),
             ("ZOO_DATA_LOG_DIR", true),
             ("ZOO_CONF_DIR", true),
         ];
         candidates.into_iter().find_map(|(known, fits)| {
-            let is_close = distance(&letters(self.name), &letters(known)) <= 1;
-            (is_close && fits && !asked.variables.contains_key(known)).then_some(known)
+            (self.resembles(known) && fits && !asked.variables.contains_key(known)).then_some(known)
         })
     }
 
     /// A connection string is suspicious only for a new server, which may be one of its hosts.
     fn names_an_ensemble(&self, is_new: bool) -> bool {
-        let entries: Vec<_> =
-            self.value.split([' ', ',', ';']).filter(|it| !it.is_empty()).collect();
         let is_server_line = self.name.to_ascii_uppercase().starts_with("ZOO_CFG_SERVER_");
         (is_server_line || self.has_word(MEMBER_WORDS))
-            && (entries.iter().any(|it| names_a_server(it)) || is_new && entries.len() > 1)
+            && (self.entries().any(names_a_server) || is_new && self.entries().count() > 1)
     }
 
     fn names_another_directory(&self, applied: &AppliedSettings) -> bool {
@@ -100,12 +101,13 @@ impl UnknownVariable<'_> {
 
     /// Returns the key of a protection that this variable asks for and the server does not have.
     fn missing_protection(&self, applied: &AppliedSettings) -> Option<&'static str> {
-        let is_off = ["no", "false", "0", "off"].contains(&&*self.value.to_ascii_lowercase());
+        let is_off = ["no", "false", "0", "off", "none", "disabled"]
+            .contains(&&*self.value.to_ascii_lowercase());
         let switch = match (self.has_word(TLS_WORDS), self.has_word("QUORUM PEER")) {
             _ if is_off => return None,
             (true, true) => secure::PEER_TLS,
             (true, false) => secure::TLS,
-            _ if !self.has_word(LOGIN_WORDS) => return None,
+            _ if !self.has_word(LOGIN_WORDS) && !self.resembles(secure::SASL) => return None,
             (false, true) => secure::QUORUM,
             (false, false) => secure::SASL,
         };
@@ -113,19 +115,34 @@ impl UnknownVariable<'_> {
         if let Some(key) = keys::all().find(|key| distance(&wanted, &letters(key.name)) <= 1) {
             return applied.lacks(key.name, self.value).then_some(key.name);
         }
-        if !self.is_on() || self.has_word(RELAXING_WORDS) {
+        if self.has_word("CRL CRLFILE") && !self.has_word(RELAXING_WORDS) {
+            let key = if switch == secure::PEER_TLS { "ssl.quorum.crlFile" } else { "ssl.crlFile" };
+            return applied.lacks(key, self.value).then_some(key);
+        }
+        // The value of such a variable may be a scheme instead of yes.
+        let is_required = self.has_word(REQUIRING_WORDS) || self.resembles(secure::SASL);
+        if !(self.is_on() || is_required) || self.has_word(RELAXING_WORDS) {
             return None;
         }
         let (_, enabling_keys) = secure::SWITCHED_KEYS.iter().find(|(name, _)| *name == switch)?;
         match switch {
             secure::SASL if applied.enables_any(&LOGIN_KEYS) => None,
-            secure::SASL if self.has_word(REQUIRING_WORDS) => Some(LOGIN_KEYS[0]),
+            secure::SASL if is_required => Some(LOGIN_KEYS[0]),
             _ => (!applied.enables_any(enabling_keys)).then_some(enabling_keys[0]),
         }
     }
 
+    fn resembles(&self, known: &str) -> bool {
+        distance(&letters(self.name), &letters(known)) <= 1
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &str> {
+        self.value.split([' ', ',', ';', '"', '\'']).filter(|it| !it.is_empty())
+    }
+
     fn is_on(&self) -> bool {
-        ["yes", "true", "1", "on", "required"].contains(&&*self.value.to_ascii_lowercase())
+        ["yes", "true", "1", "on", "enable", "enabled", "required"]
+            .contains(&&*self.value.to_ascii_lowercase())
     }
 
     fn has_word(&self, words: &str) -> bool {
