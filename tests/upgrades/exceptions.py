@@ -13,6 +13,7 @@ REFUSED_INPUTS = {
     "the users of a JAAS file": r"^\$KAFKA_OPTS=.*auth\.login\.config=/missing",
     "TLS": r"^\$ZOO_TLS_ENABLE=yes|^tls\.(quorum=|plain=\"?false|enabled=true)",
     "the members of the ensemble": rf"{CONFLUENT_MEMBERS}|{STRAY_PREFIX}(server\.|dynamicConfigFile|oraclePath)",
+    "the address of the metrics port": r"(?i)metricsProvider[._]httpHost=",
     "a protection in zoo.cfg": (
         STRAY_PREFIX + r"(enforce\.|sessionRequire|quorum\.auth\.\w+Sasl|sslQuorum|secureClientPort|clientPortAddress"
         r"|(client\.)?portUnification|metricsProvider\.httpsPort|admin\.|audit\.enable|fips-mode|ensembleAuthName"

@@ -254,6 +254,9 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
     if plain < 0 && secure < 0 {
         return Err(unknown(values, PLAIN, "a port, or metricsProvider.httpsPort"));
     }
+    if values.text(HOST) == Some("") {
+        values.warn(HOST, "is empty, so the metrics port listens on all addresses");
+    }
     let port = plain_port(values, HOST, host, if secure < 0 { plain } else { secure } as u16)?;
     let both = plain == secure && values.has(PLAIN);
     values.settle(CLASS, "PrometheusMetricsProvider");

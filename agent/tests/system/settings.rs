@@ -372,3 +372,9 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
         assert!(load(&source("JAVA_TOOL_OPTIONS", option)).is_err(), "{option}");
     }
 }
+
+#[test]
+fn an_empty_metrics_address_causes_a_warning() {
+    let lines = "metricsProvider.className=PrometheusMetricsProvider\nmetricsProvider.httpHost=\n";
+    assert!(warnings(&of(lines).unwrap()).concat().contains("listens on all addresses"));
+}

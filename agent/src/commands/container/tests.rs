@@ -464,3 +464,18 @@ fn a_misspelled_login_switch_is_checked_against_a_mounted_file() {
         assert_eq!(volume.prepare_from("ZOO_ENABLE_AUHT=yes").is_ok(), required);
     }
 }
+
+#[test]
+fn a_mistake_in_the_metrics_address_does_not_expose_the_port() {
+    for variable in [
+        "ZOO_CFG_METRICSPROVIDER_HTTPHOST=\"127.0.0.1\"",
+        "ZOO_CFG_EXTRA=metricsProvider.httphost=127.0.0.1",
+    ] {
+        let prepare = |switch: &str| {
+            Volume::new()
+                .prepare_from(&format!("{variable}|ZOO_ENABLE_PROMETHEUS_METRICS={switch}"))
+        };
+        assert!(prepare("yes").unwrap_err().contains("metricsProvider.httpHost"), "{variable}");
+        prepare("no").unwrap();
+    }
+}

@@ -5,6 +5,8 @@
 
 use super::key::{Decides, Support};
 
+const METRICS_HOST: &str = "metricsProvider.httpHost";
+
 /// Access control keys that are safe to ignore. Each one either grants access, has the strictest
 /// value as its default, or supplies credentials that another key has to require.
 const PERMISSIVE_KEYS: [&str; 24] = [
@@ -73,7 +75,9 @@ pub fn is_essential(name: &str, value: &str) -> bool {
         (None, _) | (_, "standaloneEnabled" | "reconfigEnabled" | "peerType") => false,
         (_, "server.*") => is_numbered,
         (_, "group*" | "weight*") => is_numbered && value.split(':').any(is_number),
-        (_, "clientPortAddress" | "secureClientPortAddress") => !["0.0.0.0", "::"].contains(&value),
+        (_, "clientPortAddress" | "secureClientPortAddress" | METRICS_HOST) => {
+            !["0.0.0.0", "::"].contains(&value)
+        }
         (_, "admin.console.enabled") => !value.eq_ignore_ascii_case("true"),
         (Some(Decides::Access), name) => {
             !PERMISSIVE_KEYS.contains(&name)
@@ -83,9 +87,13 @@ pub fn is_essential(name: &str, value: &str) -> bool {
     }
 }
 
-/// Returns whether `name` only tunes a TLS or SASL feature that is off, and so protects nothing.
+/// Returns whether `name` only tunes a feature that is off, and so protects nothing.
 /// `value_of` returns the configured value of a key.
 pub fn tunes_disabled_feature<'a>(name: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> bool {
+    if name == METRICS_HOST {
+        let provider = value_of("metricsProvider.className").unwrap_or_default();
+        return !provider.ends_with("PrometheusMetricsProvider");
+    }
     let is_on = |key: &&str| {
         value_of(key).is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("false"))
     };

@@ -64,7 +64,7 @@ pub const METRICS: &[Key] = &[
     text("metricsProvider.className").does(
         "Set this to the class name of ZooKeeper's `PrometheusMetricsProvider` to open a separate \
          metrics port, which serves only `/metrics`"),
-    text("metricsProvider.httpHost").default("0.0.0.0").usual().does(
+    text("metricsProvider.httpHost").default("0.0.0.0").usual().decides(Access).does(
         "The address on which the metrics port listens"),
     int("metricsProvider.httpPort", -1..=65_535).default("7000").does(
         "The metrics port number. If the port is in use, the server logs the problem and keeps \
