@@ -25,7 +25,11 @@ const READ_ONLY_AFTER_MS: i64 = 2000;
 
 /// Reads and checks everything.
 pub fn load(source: &Source) -> Result<Settings, Refusal> {
-    let (mut settings, skipped) = skip_unusable(source, &|source| assemble(&read(source)?))?;
+    let (mut settings, skipped) = skip_unusable(source, &|reduced| {
+        let mut skipped_options = source.shared_options.clone();
+        skipped_options.retain(|option| !reduced.overrides.contains(option));
+        Ok(Settings { skipped_options, ..assemble(&read(reduced)?)? })
+    })?;
     settings.warnings.extend(skipped);
     Ok(settings)
 }
@@ -97,6 +101,7 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
         sasl,
         peers: ensemble.map(|ensemble| ensemble.peers),
         effective: Effective::default(),
+        skipped_options: Vec::new(),
         warnings: Vec::new(),
     };
     decide_deferred(source, values)?;

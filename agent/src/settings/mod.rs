@@ -85,6 +85,8 @@ pub struct Settings {
     pub core: Config,
     /// The value of each key.
     pub effective: Effective,
+    /// The shared Java options that were skipped because they are unusable.
+    pub skipped_options: Vec<(String, String)>,
     pub warnings: Vec<Warning>,
 }
 
@@ -191,6 +193,16 @@ pub struct ThrottleSettings {
 }
 
 impl Settings {
+    /// Returns the source for reloads, which may skip only the options that startup skipped.
+    pub fn source_for_reloads(&self, mut source: Source) -> Source {
+        // Essential options are never skipped, and a shared `dataDir` must still yield to existing data.
+        source.shared_options.retain(|option| {
+            self.skipped_options.contains(option)
+                || keys::is_essential(keys::key_in(&option.0), &option.1)
+        });
+        source
+    }
+
     /// The parts that the server has.
     fn parts(&self) -> Vec<Part> {
         let has_stores = |port: &Option<admin::HttpPort>, family| {

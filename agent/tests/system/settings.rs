@@ -378,3 +378,25 @@ fn an_empty_metrics_address_causes_a_warning() {
     let lines = "metricsProvider.className=PrometheusMetricsProvider\nmetricsProvider.httpHost=\n";
     assert!(warnings(&of(lines).unwrap()).concat().contains("listens on all addresses"));
 }
+
+#[test]
+fn a_reload_skips_only_the_options_that_startup_skipped() {
+    let state = tempfile::tempdir().unwrap();
+    let jaas = state.path().join("jaas");
+    let options = vec![("java.security.auth.login.config".to_owned(), jaas.display().to_string())];
+    let source = Source {
+        overrides: options.clone(),
+        shared_options: options,
+        state_dir: Some(state.path().to_owned()),
+        ..Source::default()
+    };
+    let start = || load(&source).unwrap().source_for_reloads(source.clone());
+    load(&start()).unwrap();
+
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    std::fs::write(&jaas, format!("Server {{ {module} required user_bob=\"pw\"; }};")).unwrap();
+    let running = start();
+    assert!(load(&running).unwrap().sasl.is_some());
+    std::fs::remove_file(&jaas).unwrap();
+    assert_eq!(load(&running).unwrap_err().key(), "java.security.auth.login.config");
+}

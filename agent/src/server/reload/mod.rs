@@ -38,6 +38,7 @@ pub struct Reloader {
 impl Reloader {
     /// For a server that was started with `settings` from `source`.
     pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
+        let source = settings.source_for_reloads(source);
         let pool = Pool::new("reload", 1, wake);
         let users = UsersWatch::new(source.clone(), wake);
         let (current, in_force) = (settings.to_string(), InForce::of(settings));
