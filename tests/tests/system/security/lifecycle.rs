@@ -357,3 +357,17 @@ fn a_certificate_without_a_subject_causes_a_warning() {
     assert!(dir.tls("check app.pem --ca own-ca.pem").contains("has no subject"));
     assert_eq!(dir.tls("check zk-tls/client.pem"), "");
 }
+
+#[test]
+fn revoking_a_name_covers_unrecorded_certificates_in_other_files() {
+    let dir = WorkingDirectory::init("localhost");
+    dir.tls("client bob");
+    dir.copy("zk-tls/bob.pem", "zk-tls/bob-2026.pem");
+    dir.tls("renew bob");
+    fs::remove_file(dir.path("zk-tls/issued.txt")).unwrap();
+    dir.tls("revoke bob");
+    for (name, is_revoked) in [("bob", true), ("bob-2026", true), ("client", false)] {
+        let remarks = dir.tls(&format!("check zk-tls/{name}.pem"));
+        assert_eq!(remarks.contains("is revoked by"), is_revoked, "{name}: {remarks}");
+    }
+}

@@ -8,7 +8,7 @@ use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
 use super::probe::{self, Found, verified};
-use super::{configured, refused};
+use super::{configured, crl, refused};
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::stores;
 use crate::output::printer::remark;
@@ -99,10 +99,25 @@ fn check_file(args: &Check, path: &Path) -> Found {
         );
     }
     let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
-    verified(
-        probe::leaf(&settings.chain)?,
-        unusable.or_else(|| refused::of_chain(&settings, false)),
-    )
+    let leaf = probe::leaf(&settings.chain)?;
+    remark_if_revoked(path, &args.ca, &leaf);
+    verified(leaf, unusable.or_else(|| refused::of_chain(&settings, false)))
+}
+
+/// Consults the CRLs next to the certificate and next to the CA. This is only a warning, because the
+/// servers may use another CRL.
+fn remark_if_revoked(path: &Path, ca: &Path, leaf: &Info) {
+    let mut dirs: Vec<&Path> = [path, ca].into_iter().filter_map(Path::parent).collect();
+    dirs.dedup();
+    for dir in dirs {
+        match crl::revoking_file(dir, leaf) {
+            Ok(None) => {}
+            Ok(Some(list)) => {
+                remark(&format!("{} is revoked by {}", path.display(), list.display()))
+            }
+            Err(failure) => remark(&format!("cannot check for revocation: {failure}")),
+        }
+    }
 }
 
 fn password(args: &Check) -> Result<String> {

@@ -115,6 +115,14 @@ impl RevocationList {
     }
 }
 
+/// Returns the path of the CRL in `dir`, if there is one and it revokes the certificate.
+pub fn revoking_file(dir: &Path, certificate: &Info) -> Result<Option<PathBuf>> {
+    let is_revoked = RevocationList::read(dir)?.is_some_and(|list| {
+        list.issuer_der == certificate.issuer_der && list.contains(certificate)
+    });
+    Ok(is_revoked.then(|| path(dir)))
+}
+
 fn path(dir: &Path) -> PathBuf {
     dir.join("revoked.crl")
 }

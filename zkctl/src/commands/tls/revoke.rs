@@ -46,6 +46,7 @@ fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<Certific
     if !target.contains('/') && current.exists() {
         found.insert(serial_in_file(authority, &current)?);
     }
+    found.extend(serials_with_common_name(authority, target)?);
     if found.is_empty() {
         if !Path::new(target).exists() {
             return Err(Failure::usage(format!(
@@ -54,6 +55,24 @@ fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<Certific
             )));
         }
         found.insert(serial_in_file(authority, Path::new(target))?);
+    }
+    Ok(found)
+}
+
+/// Finds a name's certificates in the CA's directory, whatever their files are called.
+fn serials_with_common_name(authority: &Authority, name: &str) -> Result<Vec<CertificateSerial>> {
+    let dir = authority.dir();
+    let subject = format!("CN={name}");
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
+        let path = entry.map_err(|error| failed(dir, error))?.path();
+        if path.is_file()
+            && let Ok(certificate) = authority::read(&path)
+            && certificate.subject == subject
+            && authority.has_issued(&certificate)
+        {
+            found.push(serial_in_file(authority, &path)?);
+        }
     }
     Ok(found)
 }
