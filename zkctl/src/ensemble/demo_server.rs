@@ -3,6 +3,7 @@
 //! A path that a server reports is used only if it leads to a demo that belongs to this user.
 
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::ensemble::admin::{Client, Report};
@@ -22,9 +23,31 @@ pub fn config_file(ctx: &Context<'_>) -> Option<PathBuf> {
 
 /// Returns the admin socket of the same server, and the server's report.
 pub fn report(ctx: &Context<'_>) -> Option<(Client, Report)> {
-    let client = Client::of_socket(&config_file(ctx)?.with_file_name("admin.sock"), limit(ctx));
+    let client = Client::of_socket(&socket_path(ctx)?, limit(ctx));
     let report = client.report().ok()??;
     Some((client, report))
+}
+
+/// Returns the cause and the remedy if the demo's directory cannot contain an admin socket.
+pub fn socket_problem(ctx: &Context<'_>) -> Option<String> {
+    let socket = socket_path(ctx)?;
+    let problem = path_problem(&socket)?;
+    Some(format!(
+        "the demo has no admin socket, because the path {} {problem}; start a demo with another --dir",
+        socket.display()
+    ))
+}
+
+fn socket_path(ctx: &Context<'_>) -> Option<PathBuf> {
+    Some(config_file(ctx)?.with_file_name("admin.sock"))
+}
+
+fn path_problem(socket: &Path) -> Option<&'static str> {
+    // The server reads `RUNTIME_DIRECTORY` as a colon-separated list.
+    if socket.to_string_lossy().contains(':') {
+        return Some("contains a colon");
+    }
+    SocketAddr::from_pathname(socket).is_err().then_some("is too long for a socket")
 }
 
 fn config_file_of(ctx: &Context<'_>, server: &str) -> Option<PathBuf> {
@@ -39,4 +62,17 @@ fn config_file_of(ctx: &Context<'_>, server: &str) -> Option<PathBuf> {
     let text = std::fs::read_to_string(&file).ok()?;
     let has_port = text.lines().any(|line| line.rsplit([':', '=']).next() == Some(port));
     (text.starts_with(HEADING) && has_port).then_some(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unusable_socket_paths_are_explained() {
+        let problem = |dir: &str| path_problem(&Path::new(dir).join("admin.sock"));
+        assert_eq!(problem("/demo"), None);
+        assert_eq!(problem("/a:b"), Some("contains a colon"));
+        assert_eq!(problem(&"x".repeat(100)), Some("is too long for a socket"));
+    }
 }

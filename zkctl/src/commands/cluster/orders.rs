@@ -33,8 +33,12 @@ fn socket_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
 
 /// The socket of this host's member, its report, and the list in force.
 fn own_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
-    let what = format!("no local socket of a server of this version answers; {AS_ROOT}");
-    let (client, report) = socket_report(ctx)?.ok_or_else(|| Failure::new(exit::NO_AUTH, what))?;
+    let Some((client, report)) = socket_report(ctx)? else {
+        let what = demo_server::socket_problem(ctx).unwrap_or_else(|| {
+            format!("no local socket of a server of this version answers; {AS_ROOT}")
+        });
+        return Err(Failure::new(exit::NO_AUTH, what));
+    };
     let list = report.list.clone().ok_or_else(|| standalone(ctx))?;
     Ok((client, report, list))
 }
