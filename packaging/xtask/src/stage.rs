@@ -228,3 +228,22 @@ pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_upgrade_blames_the_configuration_only_for_exit_code_78() {
+        let script = include_str!("../../lib/restart-after-upgrade");
+        // Only the main loop runs, with mocks for everything that touches the host.
+        let main_loop = script[script.find("for unit in").unwrap()..]
+            .replace("/usr/lib/zk-agent/check-unit-config", "check");
+        let mocks = "units() { echo unit; }; postpone() { echo postponed; }";
+        for code in [1, 78] {
+            let program = format!("{mocks}; check() {{ return {code}; }}; {main_loop}");
+            let output = std::process::Command::new("sh").arg("-c").arg(program).output().unwrap();
+            let advice = String::from_utf8(output.stderr).unwrap();
+            assert_eq!(advice.contains("fix the configuration"), code == 78, "{advice}");
+            assert_eq!(output.stdout, b"postponed\n");
+        }
+    }
+}
