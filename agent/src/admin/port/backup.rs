@@ -32,6 +32,7 @@ const SLICE_BYTES: usize = 32 << 10;
 const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a snapshot may wait for the one that runs, and for the disk.
 const PATIENCE: Duration = Duration::from_secs(600);
+const INVALID_SNAPSHOT: &str = "nothing is changed, the body is no whole snapshot";
 const OF_A_MEMBER: &str = "this server is a member of an ensemble, and would differ from the others after a \
     restore; stop the others, and run `zkctl cluster recover HOST.. --from BACKUP` on its host, with the \
     names of all members";
@@ -46,6 +47,38 @@ pub struct Taken {
     pub bytes: u64,
     /// Its content, if the caller wants that.
     pub file: Option<File>,
+}
+
+/// Why a restore failed.
+enum RestoreError {
+    /// The message contains no client data.
+    Refused(Refusal),
+    /// The detail may name a znode, so only the caller sees it.
+    InvalidSnapshot { detail: String },
+}
+
+impl RestoreError {
+    fn log_message(&self) -> &str {
+        match self {
+            RestoreError::Refused((_, reason)) => reason,
+            RestoreError::InvalidSnapshot { .. } => INVALID_SNAPSHOT,
+        }
+    }
+
+    fn into_response(self) -> Refusal {
+        match self {
+            RestoreError::Refused(refusal) => refusal,
+            RestoreError::InvalidSnapshot { detail } => {
+                (500, format!("{INVALID_SNAPSHOT}: {detail}"))
+            }
+        }
+    }
+}
+
+impl From<Refusal> for RestoreError {
+    fn from(refusal: Refusal) -> RestoreError {
+        RestoreError::Refused(refusal)
+    }
 }
 
 /// Takes the right to run one of the two commands: 0 is `snapshot`, 1 is `restore`.
@@ -208,24 +241,22 @@ pub fn restore(
             lock(&shared.counts).restore_ms.add(began.elapsed().as_millis() as i64);
             log::warn!("admin: restored zxid={zxid} by={from} (all earlier data is replaced)");
         }
-        Err((_, reason)) => {
+        Err(error) => {
             shared.count(Metric::restore_error_count);
-            // The reason may name a znode.
-            log::warn!(
-                "admin: restore_failed by={from} reason={:?}",
-                reason.split(':').next().unwrap_or("")
-            );
+            log::warn!("admin: restore_failed by={from} reason={:?}", error.log_message());
         }
     }
-    restored
+    restored.map_err(RestoreError::into_response)
 }
 
-fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Refusal> {
+fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, RestoreError> {
     let place = shared
         .queries
         .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));
     let (dir, cluster) = place.map_err(unanswered)?;
-    let failed = |error: io::Error| (500, format!("cannot write in {}: {error}", dir.display()));
+    let failed = |error: io::Error| -> Refusal {
+        (500, format!("cannot write in {}: {error}", dir.display()))
+    };
     // The upload, the snapshot that is made of it, and as much again for the log.
     let (mut file, bytes_max) =
         (scratch_file(&dir).map_err(failed)?, space(&dir).map_err(failed)?.0 / 3);
@@ -241,9 +272,7 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Ref
     })?;
     file.rewind().map_err(failed)?;
     let loaded = restore::load(file, &shared.config);
-    let mut state = loaded.map_err(|reason| {
-        (500, format!("nothing is changed, the body is no whole snapshot: {reason}"))
-    })?;
+    let mut state = loaded.map_err(|detail| RestoreError::InvalidSnapshot { detail })?;
     restore::write_received(&mut state, &dir, cluster).map_err(failed)?;
     let zxid = state.tree.last_zxid();
     let order = Order::Restore(Box::new(state));
@@ -251,4 +280,16 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Ref
     // The loop answers again only if the disk has taken the new state.
     shared.queries.insist(|_| ()).map_err(unanswered)?;
     Ok(zxid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_caller_sees_the_znode_of_a_failed_restore() {
+        let error = RestoreError::InvalidSnapshot { detail: "/private has no parent".to_owned() };
+        assert!(!error.log_message().contains("/private"));
+        assert!(error.into_response().1.contains("/private"));
+    }
 }
