@@ -9,8 +9,7 @@ const METRICS_HOST: &str = "metricsProvider.httpHost";
 
 /// Access control keys that are safe to ignore. Each one either grants access, has the strictest
 /// value as its default, or supplies credentials that another key has to require.
-const PERMISSIVE_KEYS: [&str; 24] = [
-    "clientPort",
+const PERMISSIVE_KEYS: [&str; 23] = [
     "4lw.commands.whitelist",
     "skipACL",
     "superUser",
@@ -78,6 +77,8 @@ pub fn is_essential(name: &str, value: &str) -> bool {
         (_, "clientPortAddress" | "secureClientPortAddress" | METRICS_HOST) => {
             !["0.0.0.0", "::"].contains(&value)
         }
+        // A negative number is an attempt to close the plaintext port.
+        (_, "clientPort") => value.starts_with('-'),
         (_, "admin.console.enabled") => !value.eq_ignore_ascii_case("true"),
         (Some(Decides::Access), name) => {
             !PERMISSIVE_KEYS.contains(&name)
@@ -108,7 +109,7 @@ mod tests {
     #[test]
     fn only_data_members_and_protections_are_essential() {
         let essential = "dataDir=/d server.1=a:1:2 group.1=1:2 sslQuorum=true sslQuorum=ture \
-            clientPortAddress=127.0.0.1 ssl.crlFile=/c admin.snapshot.enabled=false";
+            clientPortAddress=127.0.0.1 ssl.crlFile=/c admin.snapshot.enabled=false clientPort=-1";
         let harmless = "tickTime=1 server.principal=zk group.1=admins sslQuorum=FALSE skipACL=yes \
             clientPortAddress=0.0.0.0 ssl.trustStore.location=/t secureClientPort= unknown=1";
         for (lines, expected) in [(essential, true), (harmless, false)] {
