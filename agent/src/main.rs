@@ -53,6 +53,11 @@ fn dispatch(command: Command) -> ExitCode {
             Err(refusal) => refuse(&refusal),
         },
         Command::Container => run_contained(),
+        Command::ContainerHealth => {
+            let error = container::execute_health_check(&environment());
+            logging::say(&format!("cannot run zkctl: {error}"));
+            ExitCode::FAILURE
+        }
         Command::AwaitList(leaving) => {
             let list = std::env::var("ZOO_SERVERS").unwrap_or_default();
             let done = container::await_list(&list, leaving.as_deref(), logging::say);
@@ -95,12 +100,16 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
     }
 }
 
-fn run_contained() -> ExitCode {
+fn environment() -> container::Variables {
     // Variables that are not UTF-8 are ignored.
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
-    let variables = std::env::vars_os().filter_map(text).collect();
+    std::env::vars_os().filter_map(text).collect()
+}
+
+fn run_contained() -> ExitCode {
+    let variables = environment();
     match container::prepare(&variables, &container::Host::here()) {
         Ok(prepared) => {
             prepared.remarks.iter().for_each(|remark| logging::say(remark));

@@ -70,6 +70,7 @@ class ServerRoot:
             shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
         for directory in ("conf", "data", "datalog"):
             (self.path / directory).mkdir()
+        (self.path / "conf/java.env").write_text("export JVMFLAGS=-Xmx1g\n")
         if lines := [entry for entry in case.base + case.additions if not entry.startswith("$")]:
             (self.path / "conf/zoo.cfg").write_text("\n".join(lines) + "\n")
             (self.path / "data/myid").write_text("1\n")

@@ -25,6 +25,7 @@ zk-agent, a ZooKeeper-compatible coordination server
 usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
        zk-agent check-config [--here | --elsewhere] FILE [-Dname=value ...]
        zk-agent container [await-list [LEAVING-HOST]]
+       zk-agent container health
        zk-agent reload --config FILE PID
        zk-agent backup --config FILE --to DIR|- [--keep N | --before MOMENT]
        zk-agent history [--config FILE | --data-dir DIR] PATH [-R] [--since MOMENT]
@@ -49,6 +50,7 @@ options:
 commands:
   container        Run the server with settings from the ZOO_* environment variables.
                    With await-list, only wait until the voters match $ZOO_SERVERS.
+                   With health, check the server that runs in this container.
   check-config     Validate FILE as the server would at startup, then print its settings and
                    any lines that have no effect. With --elsewhere, missing files and addresses
                    are only warnings. With --here, they are errors even if dataDir does not
@@ -93,6 +95,8 @@ pub enum Command {
     Reload(PathBuf, i32),
     /// Serve with settings from the environment.
     Container,
+    /// Check the health of the server in this container.
+    ContainerHealth,
     /// Wait for the list of a container; with a host, only until that may be removed.
     AwaitList(Option<String>),
     /// One of the offline tools, with its arguments.
@@ -186,21 +190,32 @@ fn defined(parser: &mut Parser) -> Result<(String, String), Error> {
     Ok((name.trim().to_owned(), value.to_owned()))
 }
 
+fn container_command(parser: &mut Parser) -> Result<Command, Error> {
+    let mut next_word = || -> Result<Option<String>, Error> {
+        match parser.next()? {
+            None => Ok(None),
+            Some(Arg::Value(word)) => Ok(Some(word.string()?)),
+            Some(other) => Err(other.unexpected()),
+        }
+    };
+    let Some(program) = next_word()? else { return Ok(Command::Container) };
+    let remedy = "the image starts the server by itself; remove the container's command";
+    match program.rsplit('/').next().unwrap_or_default() {
+        "await-list" => Ok(Command::AwaitList(next_word()?)),
+        "health" => Ok(Command::ContainerHealth),
+        "zkctl" => Err("the image starts the server; for zkctl give --entrypoint zkctl".into()),
+        "zkServer.sh" => match (next_word()?.as_deref(), next_word()?) {
+            (Some("start-foreground"), None) => Ok(Command::Container),
+            _ => Err(remedy.into()),
+        },
+        _ => Err(format!("unexpected argument {program:?}: {remedy}").into()),
+    }
+}
+
 fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
     match name {
         "check-config" => check_command(parser),
-        "container" => match parser.next()? {
-            None => Ok(Command::Container),
-            Some(Arg::Value(word)) if word == "await-list" => match parser.next()? {
-                None => Ok(Command::AwaitList(None)),
-                Some(Arg::Value(host)) => Ok(Command::AwaitList(Some(host.string()?))),
-                Some(other) => Err(other.unexpected()),
-            },
-            Some(Arg::Value(word)) if word == "zkctl" => {
-                Err("the image starts the server; for zkctl give --entrypoint zkctl".into())
-            }
-            Some(other) => Err(other.unexpected()),
-        },
+        "container" => container_command(parser),
         "reload" => reload_command(parser),
         "backup" => backup_command(parser),
         "recover" => job_command(name, Job::Recover(recover::Options::default()), parser),
@@ -454,6 +469,9 @@ mod tests {
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
         assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));
         assert_eq!(parsed("container"), Ok(Command::Container));
+        assert_eq!(parsed("container bin/zkServer.sh start-foreground"), Ok(Command::Container));
+        assert_eq!(parsed("container health"), Ok(Command::ContainerHealth));
+        assert!(parsed("container sh -c x").unwrap_err().contains("remove"));
         assert_eq!(parsed("reload --config a 1"), Ok(Command::Reload("a".into(), 1)));
         assert_eq!(parsed("--port 2182"), Ok(run(None, &[("clientPort", "2182")])));
         for line in ["--help", "help", "container --help", "check-config -h", "backup --help"] {

@@ -36,12 +36,12 @@ const FILES: &[(&str, &str)] = &[
 /// Folders of the server's user.
 const FOLDERS: &[&str] = &["conf", "data", "datalog"];
 
-/// The image's configuration for docker and podman. The health check uses `ZKCTL_SERVERS`.
+/// The image's configuration for docker and podman.
 const CONFIG: &str = r#"{"User":"1000:1000","Env":["PATH=/usr/bin"],"WorkingDir":"/data",
 "Entrypoint":["/usr/bin/zk-agent","container"],"StopSignal":"SIGTERM",
 "ExposedPorts":{"2181/tcp":{},"2888/tcp":{},"3888/tcp":{}},
 "Volumes":{"/data":{},"/datalog":{}},
-"Healthcheck":{"Test":["CMD","/usr/bin/zkctl","health","--timeout","4"],
+"Healthcheck":{"Test":["CMD","/usr/bin/zk-agent","container","health"],
 "Interval":10000000000,"Timeout":5000000000,"StartPeriod":30000000000,"Retries":3},
 "Labels":{"org.opencontainers.image.title":"zk-agent",
 "org.opencontainers.image.description":"ZooKeeper-compatible coordination server",

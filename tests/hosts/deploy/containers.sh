@@ -45,7 +45,7 @@ cmp "$work/1/zk-agent.tar" "$work/2/zk-agent.tar" || fail "two images of the sam
 image=$(docker load -q -i "$work/1/zk-agent.tar" | sed -n 's/^Loaded image: //p')
 facts=$(docker image inspect -f '{{.Config.User}} {{.Config.StopSignal}} {{.Config.Healthcheck.Test}} {{.Size}}' "$image")
 case $facts in
-    "1000:1000 SIGTERM [CMD /usr/bin/zkctl health --timeout 4] "*) ;;
+    "1000:1000 SIGTERM [CMD /usr/bin/zk-agent container health] "*) ;;
     *) fail "$facts" ;;
 esac
 say "$image: $facts"

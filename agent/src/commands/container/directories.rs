@@ -10,10 +10,8 @@ use zk_config::stored_data::StoredData;
 use super::images::Asked;
 use super::refused;
 use super::secure::value;
+use super::volumes::{LAYOUTS, MountedVolumes, has_variable};
 use crate::settings::paths;
-
-/// Where other images keep their data.
-const OTHER_DATA_DIRS: [&str; 2] = ["/var/lib/zookeeper/data", "/bitnami/zookeeper/data"];
 
 /// Returns the data directory and the log directory.
 ///
@@ -22,10 +20,12 @@ const OTHER_DATA_DIRS: [&str; 2] = ["/var/lib/zookeeper/data", "/bitnami/zookeep
 pub fn choose(asked: &mut Asked) -> Result<[PathBuf; 2], String> {
     let data = choose_one(asked, "dataDir", "DATA_DIR", "/data")?;
     let log = choose_one(asked, "dataLogDir", "DATA_LOG_DIR", "/datalog")?;
-    let names =
-        ["ZOO_DATA_DIR", "ZOO_DATA_DIR_FILE", "ZOOKEEPER_DATA_DIR", "ZOOKEEPER_DATA_DIR_FILE"];
-    if !names.iter().any(|name| asked.variables.contains_key(*name)) {
-        check_other_volumes(&data, &OTHER_DATA_DIRS.map(Path::new))?;
+    let [data, log] = match MountedVolumes::find() {
+        Some(volumes) => volumes.apply(asked, [data, log])?,
+        None => [data, log],
+    };
+    if !has_variable(asked, "DATA_DIR") {
+        check_other_volumes(&data, &LAYOUTS.map(|[_, other, _]| Path::new(other)))?;
     }
     Ok([data, log])
 }

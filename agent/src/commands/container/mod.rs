@@ -14,10 +14,14 @@ mod servers;
 mod secure;
 mod list;
 mod images;
+mod ownership;
+mod volumes;
 mod directories;
 mod applied;
 mod unknown;
 mod lost;
+mod java_env;
+mod health;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -35,6 +39,7 @@ use crate::settings::files::without_mark;
 use crate::settings::load::load_bytes;
 use crate::settings::values::{Origin, Refusal};
 use crate::settings::{Source, keys, offline};
+pub use health::execute_health_check;
 use images::Asked;
 pub use list::{follow_list, restarts};
 pub use passwords::{execute_again, hide_passwords};
@@ -45,6 +50,9 @@ pub type Variables = BTreeMap<String, String>;
 
 /// The default directory of a mounted configuration file.
 const CONF_DIR: &str = "/conf";
+
+/// The generated configuration file, relative to the data directory.
+const GENERATED_FILE: &str = "conf/zoo.cfg";
 
 /// The variable for the server ID in Confluent's image.
 const CONFLUENT_ID: &str = "ZOOKEEPER_SERVER_ID";
@@ -181,7 +189,10 @@ fn refused(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
 }
 
 fn failed(path: &Path, variable: &str, error: &std::io::Error) -> String {
-    let remedy = "mount a volume there that the container's user may write";
+    let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+    let for_owner = if is_denied { ownership::remedy(path) } else { None };
+    let remedy =
+        for_owner.as_deref().unwrap_or("mount a volume there that the container's user may write");
     refused(variable, "", &format!("{}: {error}", path.display()), remedy)
 }
 
@@ -194,16 +205,33 @@ fn read(path: &Path) -> Option<String> {
 
 /// Writes the settings file and `myid`. The error is a line for the operator.
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
-    let folder = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
-    let mounted = Path::new(folder.unwrap_or(CONF_DIR)).join("zoo.cfg");
-    if mounted.is_file() {
-        lost::check_mounted(&mounted, variables)?;
-        let mut remarks = images::beside_a_file(variables, &mounted);
-        // A server that needs an ID and has none reports that at startup.
-        remarks.extend(write_id_beside(&mounted, variables).err());
-        return Ok(Prepared { config: mounted, remarks });
+    let directory = conf_dir(variables);
+    let mounted = directory.join("zoo.cfg");
+    let mut prepared = if mounted.is_file() {
+        use_mounted(mounted, variables)?
+    } else {
+        generate(variables, host, &[])?
+    };
+    prepared.remarks.extend(java_env::check(directory, &prepared.config, variables)?);
+    let source = Source { file: Some(prepared.config.clone()), ..Source::default() };
+    if let Ok(settings) = offline::load(&source, false) {
+        ownership::check(&settings.data_dir)?;
+        ownership::check(&settings.log_dir)?;
     }
-    generate(variables, host, &[])
+    Ok(prepared)
+}
+
+fn conf_dir(variables: &Variables) -> &Path {
+    let named = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
+    Path::new(named.unwrap_or(CONF_DIR))
+}
+
+fn use_mounted(config: PathBuf, variables: &Variables) -> Result<Prepared, String> {
+    lost::check_mounted(&config, variables)?;
+    let mut remarks = images::beside_a_file(variables, &config);
+    // A server that needs an ID and has none reports that at startup.
+    remarks.extend(write_id_beside(&config, variables).err());
+    Ok(Prepared { config, remarks })
 }
 
 /// Generates the configuration file from the variables, without the `rejected` settings.
@@ -226,7 +254,7 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
         None => extra.join(" "),
     };
     let given_id = variables::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
-    let (conf, config) = (data.join("conf"), data.join("conf/zoo.cfg"));
+    let (conf, config) = (data.join("conf"), data.join(GENERATED_FILE));
     let servers = match list::file(&list) {
         Some(file) => list::at_start(file, &config, given_id, host)?,
         None => server_lines(&list)?,

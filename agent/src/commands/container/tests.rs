@@ -479,3 +479,33 @@ fn a_mistake_in_the_metrics_address_does_not_expose_the_port() {
         prepare("no").unwrap();
     }
 }
+
+#[test]
+fn java_env_stops_the_start_only_for_a_missing_protection() {
+    const LOGIN: &str = "-Dzookeeper.sessionRequireClientSASLAuth=true";
+    let volume = Volume::new();
+    volume.store("c/java.env");
+    let script = volume.0.path().join("c/java.env");
+    fs::write(&script, format!("JVMFLAGS=-Xmx1g # {LOGIN}\nCLIENT_JVMFLAGS='{LOGIN}'\n")).unwrap();
+    assert!(volume.prepare(&[], "box").unwrap().remarks[0].contains("java.env has no effect"));
+    fs::write(&script, format!("export SERVER_JVMFLAGS=\"{LOGIN}\"\n")).unwrap();
+    assert!(volume.prepare(&[], "box").unwrap_err().contains("java.env sets sessionRequire"));
+    volume.prepare(&[("SERVER_JVMFLAGS", LOGIN)], "box").unwrap();
+}
+
+#[test]
+fn the_health_check_follows_the_configured_port() {
+    let volume = Volume::new();
+    let mut variables = Variables::new();
+    for (name, directory) in [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d")] {
+        variables.insert(name.to_owned(), volume.0.path().join(directory).display().to_string());
+    }
+    volume.prepare_from("ZOOKEEPER_CLIENT_PORT=22181").unwrap();
+    assert_eq!(health::target_options(&variables).unwrap(), ["--servers", "localhost:22181"]);
+    volume.store("c/zoo.cfg");
+    fs::write(volume.0.path().join("c/zoo.cfg"), "dataDir=/d\nsecureClientPort=2281\n").unwrap();
+    variables.insert("RUNTIME_DIRECTORY".to_owned(), "/run".to_owned());
+    assert_eq!(health::target_options(&variables).unwrap(), ["--admin", "/run/health.sock"]);
+    variables.insert("ZKCTL_SERVERS".to_owned(), "localhost:7".to_owned());
+    assert_eq!(health::target_options(&variables), None);
+}

@@ -1,0 +1,76 @@
+//! Checks the shell scripts that `zkServer.sh` would run from the configuration directory.
+//!
+//! The container does not run them, so it refuses to start without a protection that they set.
+
+use std::fs;
+use std::path::Path;
+
+use super::Variables;
+use super::applied::AppliedSettings;
+use crate::settings::keys::{self, key_in};
+
+const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
+const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
+
+/// Compares the scripts in `directory` with the file `config`, and returns a warning for each.
+///
+/// # Errors
+/// If a script is unreadable, or sets a protection that the server would lack.
+pub fn check(
+    directory: &Path,
+    config: &Path,
+    variables: &Variables,
+) -> Result<Vec<String>, String> {
+    let applied = fs::read(config).ok().and_then(|text| AppliedSettings::of(&text, variables));
+    let Some(applied) = applied else { return Ok(Vec::new()) };
+    let mut warnings = Vec::new();
+    for script in SCRIPTS.iter().map(|name| directory.join(name)).filter(|it| it.is_file()) {
+        let name = script.display();
+        let bytes = fs::read(&script).map_err(|error| {
+            format!(
+                "cannot check {name} for security settings: {error}; make it readable, or remove it"
+            )
+        })?;
+        let words = server_words(&String::from_utf8_lossy(&bytes));
+        let mut ignored = Vec::new();
+        for (option, value) in keys::defined(&words) {
+            let key = key_in(option);
+            if applied.lacks(key, value) {
+                return Err(format!(
+                    "{name} sets {key}, but the container does not run this script; {REMEDY}"
+                ));
+            }
+            if keys::find(key).is_some() && applied.value(key) != Some(value) {
+                ignored.push(key);
+            }
+        }
+        warnings.push(if ignored.is_empty() {
+            format!("{name} has no effect: the container does not run this script")
+        } else {
+            format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", "))
+        });
+    }
+    Ok(warnings)
+}
+
+/// Returns the words of a script without comments, quotes and the options of the client.
+fn server_words(script: &str) -> String {
+    let mut words = Vec::new();
+    let mut is_for_client = false;
+    for line in script.lines() {
+        for word in line.split_whitespace().take_while(|word| !word.starts_with('#')) {
+            let unquoted = word.replace(['"', '\'', '\\', ';'], "");
+            let value = match unquoted.split_once('=') {
+                Some((variable, value)) if !variable.starts_with('-') => {
+                    is_for_client = variable.trim_end_matches('+') == "CLIENT_JVMFLAGS";
+                    value
+                }
+                _ => unquoted.as_str(),
+            };
+            if !is_for_client {
+                words.push(value.to_owned());
+            }
+        }
+    }
+    words.join(" ")
+}

@@ -1,0 +1,155 @@
+//! Uses volumes that are mounted where the Confluent and Bitnami images keep their data.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use zk_config::stored_data::StoredData;
+
+use super::images::Asked;
+use crate::disk::directory::aside::log_dir_of;
+
+/// Each image's outermost mount point, data directory and log directory.
+pub const LAYOUTS: [[&str; 3]; 2] = [
+    ["/var/lib/zookeeper", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log"],
+    ["/bitnami", "/bitnami/zookeeper/data", "/bitnami/zookeeper/data"],
+];
+
+/// The directories of another image that are on a volume.
+pub struct MountedVolumes {
+    data: Option<PathBuf>,
+    log: Option<PathBuf>,
+}
+
+impl MountedVolumes {
+    /// Inspects the mounts of this process.
+    pub fn find() -> Option<MountedVolumes> {
+        Self::parse(&String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?))
+    }
+
+    fn parse(mountinfo: &str) -> Option<MountedVolumes> {
+        let layouts = LAYOUTS.into_iter().map(|[top, data, log]| {
+            let mounted = |directory: &str| {
+                let mut points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4));
+                points
+                    .any(|it| {
+                        Path::new(it).starts_with(top) && Path::new(directory).starts_with(it)
+                    })
+                    .then(|| PathBuf::from(directory))
+            };
+            MountedVolumes { data: mounted(data), log: mounted(log) }
+        });
+        layouts
+            .filter(|it| it.data.is_some() || it.log.is_some())
+            .max_by_key(|it| it.data.as_deref().map(stored))
+    }
+
+    /// Replaces the directories that are neither configured nor in use, and warns of unused volumes.
+    ///
+    /// # Errors
+    /// If only one of two necessary volumes is mounted.
+    pub fn apply(
+        &self,
+        asked: &mut Asked,
+        [mut data, mut log]: [PathBuf; 2],
+    ) -> Result<[PathBuf; 2], String> {
+        let is_log_named = is_named(asked, "dataLogDir", "DATA_LOG_DIR");
+        let is_new = stored(&data) == StoredData::None && (is_log_named || !has_log(&log));
+        if is_new && !is_named(asked, "dataDir", "DATA_DIR") {
+            let [_, confluent_data, confluent_log] = LAYOUTS[0];
+            data = self.data.clone().ok_or_else(|| {
+                format!("{confluent_log} is on a volume, but {confluent_data} is not; mount it too, or set $ZOO_DATA_DIR")
+            })?;
+            let is_log_found = is_log_named || self.log.is_some() || has_log(&data);
+            if stored(&data) == StoredData::ZooKeeper && !is_log_found {
+                return Err(format!(
+                    "{} holds data, but no transaction log; mount {confluent_log} too, or set $ZOO_DATA_LOG_DIR",
+                    data.display()
+                ));
+            }
+        }
+        let keeps_log = is_log_named
+            || has_log(&log)
+            || log_dir_of(&data).is_some_and(|it| it.starts_with(&log));
+        if self.data.as_ref() == Some(&data) && !keeps_log {
+            log = match &self.log {
+                Some(volume) if has_log(volume) || !has_log(&data) => volume.clone(),
+                _ => data.clone(),
+            };
+        }
+        for (volume, used, what) in
+            [(&self.data, &data, "data"), (&self.log, &log, "transaction log")]
+        {
+            if let Some(volume) = volume
+                && volume != used
+            {
+                asked.remarks.push(format!(
+                    "the {what} is in {}, not on the volume at {}; make sure that it is kept when the container is removed",
+                    used.display(),
+                    volume.display()
+                ));
+            }
+        }
+        Ok([data, log])
+    }
+}
+
+fn stored(directory: &Path) -> StoredData {
+    StoredData::of("dataDir", directory)
+}
+
+fn has_log(directory: &Path) -> bool {
+    StoredData::of("dataLogDir", directory) != StoredData::None
+}
+
+/// Returns whether a variable whose name ends in `suffix` sets a directory.
+pub fn has_variable(asked: &Asked, suffix: &str) -> bool {
+    asked.variables.keys().any(|name| {
+        let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
+        rest.is_some_and(|it| it.strip_suffix("_FILE").unwrap_or(it) == suffix)
+    })
+}
+
+fn is_named(asked: &Asked, key: &str, suffix: &str) -> bool {
+    let extra = asked.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
+    has_variable(asked, suffix)
+        || asked.value_of(key).is_some()
+        || extra.split_whitespace().any(|it| it.split('=').next() == Some(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the chosen directories when the volume `d`, and optionally `l`, is mounted.
+    fn choose(files: &[&str], has_log_volume: bool) -> Result<String, String> {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        for &file in files {
+            fs::create_dir_all(path(file).parent().unwrap()).unwrap();
+            fs::write(path(file), "").unwrap();
+        }
+        let volumes =
+            MountedVolumes { data: Some(path("d")), log: has_log_volume.then(|| path("l")) };
+        let chosen = volumes.apply(&mut Asked::default(), [path("data"), path("datalog")])?;
+        Ok(chosen.map(|it| it.file_name().unwrap().to_string_lossy().into_owned()).join(" "))
+    }
+
+    #[test]
+    fn volumes_are_used_unless_the_data_is_elsewhere() {
+        assert_eq!(choose(&[], true).unwrap(), "d l");
+        assert_eq!(choose(&[], false).unwrap(), "d d");
+        assert_eq!(choose(&["d/version-2/log.1"], true).unwrap(), "d d");
+        assert_eq!(choose(&["data/zk-agent/identity"], true).unwrap(), "data datalog");
+        assert_eq!(choose(&["datalog/version-2/log.1"], true).unwrap(), "data datalog");
+        assert!(choose(&["d/version-2/snapshot.0"], false).is_err());
+    }
+
+    #[test]
+    fn only_mounts_of_the_images_directories_count() {
+        let parse = |point: &str| MountedVolumes::parse(&format!("2 1 8:1 /v {point} rw\n"));
+        assert!(parse("/var/lib").is_none());
+        assert!(parse("/bitnami/kafka").is_none());
+        assert!(parse("/bitnami").unwrap().data.is_some());
+        assert!(parse("/var/lib/zookeeper/data").unwrap().log.is_none());
+    }
+}
