@@ -238,7 +238,9 @@ spec:
         configMap:
           name: zk-servers
   volumeClaimTemplates:
-  - metadata:
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata:
       name: data
     spec:
       accessModes:

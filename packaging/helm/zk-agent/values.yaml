@@ -10,6 +10,9 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# The name of a new ensemble, if this chart is a dependency of another chart. Default: the name of the release.
+fullnameOverride: ""
+
 clusterDomain: cluster.local
 
 # Lines of zoo.cfg, as name: value.
@@ -128,6 +131,9 @@ nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 podLabels: {}
+# The same for the pods that resize, back up, restore and test the ensemble, for example to keep a sidecar out of them.
+jobPodAnnotations: {}
+jobPodLabels: {}
 affinity: {}
 priorityClassName: ""
 

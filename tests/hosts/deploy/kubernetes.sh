@@ -80,6 +80,9 @@ tls.plain=false no port with TLS
 backup.schedule=@daily backup.claim
 restore.path=a without restore.claim
 restore.claim=backups no such claim
+podLabels.a=b+c not a valid label
+jobPodLabels.a=false not a valid label
+resources.requests.memory=1025Mi exceeds the limit
 extraEnv[0].name=ZOO_SERVERS the chart decides
 END
 
@@ -95,6 +98,7 @@ done << 'END'
 {}|
 metrics: {enabled: "true"}|
 {x-size: &size {memory: 2Gi}, resources: {requests: *size, limits: *size}}|
+fullnameOverride: other|fullnameOverride has no effect
 replicaCount: 5|replicaCount has no effect
 tls: {enabled: true, secret: zk-tls}|tls.enabled has no effect
 auth: {client: {enabled: false}}|auth.client has no effect
@@ -108,7 +112,7 @@ END
 
 # An upgrade keeps the admin socket where it is. In a copy of the chart, a file stands in for the cluster.
 cp -r "$chart" "$work/upgraded"
-sed -i 's/(lookup "apps\/v1" "StatefulSet"[^)]*)/(.Files.Get "running.yaml" | fromYaml)/' "$work/upgraded/templates/_helpers.tpl"
+sed -i 's/(lookup "apps\/v1" "StatefulSet"[^)]*))/(.Files.Get "running.yaml" | fromYaml)/' "$work/upgraded/templates/_helpers.tpl"
 while read -r before after directory; do
     "$helm" template zk "$chart" --set "$before" --show-only templates/statefulset.yaml > "$work/upgraded/running.yaml"
     [[ $("$helm" template zk "$work/upgraded" --set "$after") == *"ZKCTL_ADMIN, value: $directory/admin.sock"* ]] ||
@@ -130,6 +134,7 @@ def load(path):
 def bare(documents):
     """Without what names helm, or needs it."""
     documents = {key: value for key, value in documents.items() if key[0] not in ("Job", "Pod")}
+    del documents[("ConfigMap", "zk-servers-trial")]
     del documents[("ConfigMap", "zk-servers")]["metadata"]["annotations"]
     for document in documents.values():
         labels = document["metadata"]["labels"]
@@ -244,4 +249,12 @@ if load(plain) != rendered:
              "make it anew: tests/hosts/deploy/kubernetes.sh --write")
 END
 "$venv/bin/kubernetes-validate" --strict --quiet -k "${versions##* }" "$plain"
+
+HELM=$helm "$venv/bin/python" "$top/tests/hosts/deploy/kubernetes_tools.py"
+helm4=$ZKPEER/kubernetes/env/bin/helm
+if [ -x "$helm4" ]; then
+    HELM=$helm4 "$venv/bin/python" "$top/tests/hosts/deploy/kubernetes_tools.py"
+else
+    say "Helm 4 is not tested; tests/setup.sh kubernetes installs it"
+fi
 say "chart and manifests hold"

@@ -1,34 +1,44 @@
 {{- /* With --reuse-values, a release of an older chart lacks the newer values. Hence (.Values.a).b and `default`. */ -}}
 {{- define "zk.labels" -}}
 app.kubernetes.io/name: zk-agent
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ include "zk.name" . }}
 {{- end }}
 {{- define "zk.meta" -}}
 {{ include "zk.labels" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+helm.sh/chart: {{ regexReplaceAll "[-_.]+$" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63) "" }}
 {{- end }}
 {{- /* The pods of jobs must not match the selectors of the servers. */ -}}
 {{- define "zk.jobLabels" -}}
 app.kubernetes.io/name: zk-agent-job
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ include "zk.name" . }}
+{{- end }}
+{{- define "zk.jobMetadata" -}}
+labels: {{ merge (include "zk.jobLabels" . | fromYaml) (.Values.jobPodLabels | default dict) | toJson }}
+{{- with .Values.jobPodAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- /* The running StatefulSet, as YAML. */ -}}
+{{- define "zk.statefulSet" -}}
+{{- toYaml (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zk.name" .)) -}}
 {{- end }}
 {{- /* The full name of a pod. Takes a list of the context and the ordinal. */ -}}
 {{- define "zk.host" -}}
 {{- $top := first . -}}
-{{ $top.Release.Name }}-{{ last . }}.{{ $top.Release.Name }}-headless.{{ $top.Release.Namespace }}.svc.{{ $top.Values.clusterDomain }}
+{{ include "zk.name" $top }}-{{ last . }}.{{ include "zk.name" $top }}-headless.{{ $top.Release.Namespace }}.svc.{{ $top.Values.clusterDomain }}
 {{- end }}
 {{- /* The replicas of the running StatefulSet; empty if there is none, or helm has no cluster to ask. */ -}}
 {{- define "zk.running" -}}
-{{- dig "spec" "replicas" "" (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) -}}
+{{- dig "spec" "replicas" "" (include "zk.statefulSet" . | fromYaml) -}}
 {{- end }}
 {{- /* Whether the admin socket is in /run/zk-agent; empty for no. By default, an upgrade leaves it where it is. */ -}}
 {{- define "zk.runVolume" -}}
 {{- if kindIs "bool" .Values.runVolume -}}
 {{- ternary "yes" "" .Values.runVolume -}}
 {{- else -}}
-{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) -}}
+{{- range dig "spec" "template" "spec" "containers" list (include "zk.statefulSet" . | fromYaml) -}}
 {{- if has (dict "name" "run" "mountPath" "/run/zk-agent") (.volumeMounts | default list) -}}
 {{- if has (dict "name" "RUNTIME_DIRECTORY" "value" "/run/zk-agent") (.env | default list) }}yes{{ end -}}
 {{- end -}}

@@ -44,9 +44,9 @@ resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {cpu: 500m, memory: 64Mi
 {{- end }}
 {{- end }}
 {{- define "zk.firstVolumes" -}}
-- {name: data, persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-0}}
+- {name: data, persistentVolumeClaim: {claimName: data-{{ include "zk.name" . }}-0}}
 {{- if .Values.log.enabled }}
-- {name: log, persistentVolumeClaim: {claimName: log-{{ .Release.Name }}-0}}
+- {name: log, persistentVolumeClaim: {claimName: log-{{ include "zk.name" . }}-0}}
 {{- end }}
 {{- end }}
 
@@ -59,4 +59,12 @@ storageClassName: {{ . }}
 resources:
   requests:
     storage: {{ .size }}
+{{- end }}
+
+{{- /* A Kubernetes quantity in thousandths. The API server rewrites quantities, for example 1024Mi as 1Gi. */ -}}
+{{- define "zk.quantity" -}}
+{{- $units := dict "n" 1e-9 "u" 1e-6 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18
+  "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
+{{- $unit := regexFind "[A-Za-z]+$" (toString .) -}}
+{{- mulf (trimSuffix $unit (toString .)) (get $units $unit | default 1) 1000 | ceil -}}
 {{- end }}

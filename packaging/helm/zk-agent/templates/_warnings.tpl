@@ -6,7 +6,8 @@
     "restore" "metrics" "data" "log" "resources" "maxUnavailable" "handOver" "terminationGracePeriod"
     "networkPolicy" "service" "spread" "zoneSpread" "serviceAccountName" "nodeSelector" "tolerations"
     "podAnnotations" "podLabels" "affinity" "priorityClassName" "podSecurityContext" "securityContext"
-    "assignedUser" "runVolume" "extraEnv" "extraVolumes" "extraVolumeMounts")
+    "assignedUser" "runVolume" "extraEnv" "extraVolumes" "extraVolumeMounts" "fullnameOverride" "jobPodLabels"
+    "jobPodAnnotations")
   "image" (list "repository" "tag" "pullPolicy")
   "tls" (list "secret" "certificate" "ca" "port" "clientAuth" "plain" "quorum")
   "auth" (list "secret" "optional" "quorumSecret")
@@ -34,6 +35,10 @@
 {{- range $keys }}
 WARNING: {{ list $section . | compact | join "." }} has no effect, because the chart has no such value.
 {{- end }}
+{{- end }}
+
+{{- if and .Values.fullnameOverride (ne (toString .Values.fullnameOverride) (include "zk.name" .)) }}
+WARNING: fullnameOverride has no effect, because it only names a new ensemble that is a dependency of another chart.
 {{- end }}
 
 {{- range $section := list "log" "metrics" "networkPolicy" }}

@@ -3,7 +3,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ .Release.Name | trunc 45 }}-backup
+  name: {{ include "zk.name" . | trunc 45 }}-backup
   labels:
     {{- include "zk.meta" . | nindent 4 }}
 spec:
@@ -18,8 +18,7 @@ spec:
       ttlSecondsAfterFinished: 600
       template:
         metadata:
-          labels:
-            {{- include "zk.jobLabels" . | nindent 12 }}
+          {{- include "zk.jobMetadata" . | nindent 10 }}
         spec:
           {{- include "zk.pod" . | nindent 10 }}
           restartPolicy: Never
@@ -27,7 +26,7 @@ spec:
             podAffinity:
               requiredDuringSchedulingIgnoredDuringExecution:
                 - topologyKey: kubernetes.io/hostname
-                  labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ .Release.Name }}-0}}
+                  labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ include "zk.name" . }}-0}}
           # The data of a server that does not serve may be old or empty, and would push out good backups.
           initContainers:
             - {{ include "zk.container" . | replace "name: zk-agent" "name: serves" | indent 14 | trim }}

@@ -59,10 +59,10 @@
 
 {{- $running := include "zk.running" . | int -}}
 {{- if and $running $replicas (ne $running $replicas) -}}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+{{- $set := include "zk.statefulSet" . | fromYaml -}}
 {{- $pods := list $set.spec.template -}}
 {{- range until $running -}}
-{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name .)) -}}
+{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "zk.name" $) .)) -}}
 {{- end -}}
 {{- range compact $pods -}}
 {{- if not (contains "@/servers/list" (toJson .spec.containers)) -}}

@@ -1,7 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "zk.name" . }}
   labels:
     {{- include "zk.meta" . | nindent 4 }}
 spec:

@@ -3,7 +3,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "zk.name" . }}
   labels: {{ toJson $labels }}
 spec:
   selector:
@@ -17,7 +17,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "zk.name" . }}
   labels: {{ toJson $labels }}
 spec:
   {{- .Files.Get "rules.yml" | fromYaml | toYaml | nindent 2 }}

@@ -2,7 +2,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "zk.name" . }}
   labels:
     {{- include "zk.meta" . | nindent 4 }}
 spec:

@@ -8,18 +8,18 @@ Helm deletes what has the name of a hook. So the claims are rendered only when t
 {{- $found := false }}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
 {{- $found = or $found (eq .metadata.name $.Values.restore.claim) }}
-{{- if regexMatch (printf "^(data|log)-%s-[0-9]+$" (regexQuoteMeta $.Release.Name)) .metadata.name }}
+{{- if regexMatch (printf "^(data|log)-%s-[0-9]+$" (regexQuoteMeta (include "zk.name" $))) .metadata.name }}
 {{- fail (printf "restore: the claim %s may hold newer data; delete the claims of the old servers, give the release another name, or leave restore out" .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- if not $found }}
-{{- fail (printf "restore.claim=%s: no such claim is found; create it, and use helm install, which can ask the cluster" .Values.restore.claim) }}
+{{- fail (printf "restore.claim=%s: no such claim is found; create it, and use helm install, which can ask the cluster; for helm template, see Argo CD in the chart's README" .Values.restore.claim) }}
 {{- end }}
 {{- range $name := ternary (list "data" "log") (list "data") .Values.log.enabled }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ $name }}-{{ $.Release.Name }}-0
+  name: {{ $name }}-{{ include "zk.name" $ }}-0
   labels:
     {{- include "zk.labels" $ | nindent 4 }}
   annotations:
@@ -32,7 +32,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-restore
+  name: {{ include "zk.name" . }}-restore
   labels:
     {{- include "zk.meta" . | nindent 4 }}
   annotations:
@@ -42,8 +42,7 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels:
-        {{- include "zk.jobLabels" . | nindent 8 }}
+      {{- include "zk.jobMetadata" . | nindent 6 }}
     spec:
       {{- include "zk.pod" . | nindent 6 }}
       restartPolicy: Never

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-headless
+  name: {{ include "zk.name" . }}-headless
   labels:
     {{- include "zk.meta" . | nindent 4 }}
 spec:
@@ -25,7 +25,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "zk.name" . }}
   labels:
     {{- include "zk.meta" . | nindent 4 }}
   {{- with (.Values.service).annotations }}

@@ -3,12 +3,12 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "zk.name" . }}
   labels:
     {{- include "zk.meta" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ .Release.Name }}-headless
+  serviceName: {{ include "zk.name" . }}-headless
   # A quorum has to start together; an update still goes pod by pod, each when the last one is ready.
   podManagementPolicy: Parallel
   updateStrategy:
@@ -118,7 +118,7 @@ spec:
             {{- end }}
       volumes:
         - name: servers
-          configMap: {name: {{ .Release.Name }}-servers}
+          configMap: {name: {{ include "zk.name" . }}-servers}
         {{- range $name, $secret := dict "tls" .Values.tls.secret "auth" (.Values.auth).secret }}
         {{- if $secret }}
         - name: {{ $name }}
@@ -133,12 +133,16 @@ spec:
         - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         {{- include "zk.claim" .Values.data | nindent 8 }}
     {{- if .Values.log.enabled }}
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: log
       spec:
         {{- include "zk.claim" .Values.log | nindent 8 }}

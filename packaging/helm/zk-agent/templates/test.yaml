@@ -6,10 +6,12 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ .Release.Name }}-test
-  labels:
-    {{- include "zk.jobLabels" . | nindent 4 }}
+  name: {{ include "zk.name" . }}-test
+  labels: {{ (include "zk.jobMetadata" . | fromYaml).labels | toJson }}
   annotations:
+    {{- with .Values.jobPodAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:

@@ -57,3 +57,23 @@ no_room_() {
     has_voters 3 || fault "$(voters) voters after the rollback"
     judge
 }
+
+# A predictable failure is refused before the hooks. Any other leaves the ConfigMap, and a retry converges.
+failed_upgrade_() {
+    local original
+    list_uid() { k get configmap zk-servers -o 'jsonpath={.metadata.uid}'; }
+    install && write
+    original=$(list_uid)
+    refuses "keep data.size=8Gi" upgrade --set replicas=1,data.size=20Gi
+    upgrade || fault "an upgrade without changes fails"
+    k create quota lists --hard=configmaps=0
+    k wait --for='jsonpath={.status.used.configmaps}' quota/lists || broken "the quota does not apply"
+    refuses "exceeded quota" upgrade --set replicas=1
+    k delete quota lists
+    [ "$(list_uid)" = "$original" ] || fault "the ConfigMap was deleted"
+    # The API server rejects this annotation only after the hooks have run.
+    refuses "not valid" upgrade --set 'replicas=1,service.annotations.not valid=a'
+    list_uid || fault "the ConfigMap is missing after a failed upgrade"
+    resize 1
+    judge
+}

@@ -1,0 +1,39 @@
+{{- /*
+The name of the ensemble, from which all object names and selectors derive. A new name would mean new, empty volumes,
+so a running ensemble keeps its name. The result is cached in the context, to query the cluster only once.
+*/ -}}
+{{- define "zk.name" -}}
+{{- if not (hasKey . "ensembleName") -}}
+{{- $name := .Release.Name -}}
+{{- if contains "/charts/" .Template.BasePath -}}
+{{- $name = include "zk.dependencyName" . -}}
+{{- end -}}
+{{- $_ := set . "ensembleName" $name -}}
+{{- end -}}
+{{- .ensembleName -}}
+{{- end }}
+
+{{- /* .Chart.Name is the dependency's alias, so the chart label distinguishes the ensembles of one release. */ -}}
+{{- define "zk.dependencyName" -}}
+{{- $requested := .Values.fullnameOverride | default .Release.Name | toString -}}
+{{- $chartPattern := printf `^%s-v?[0-9]+\.` (regexQuoteMeta .Chart.Name) -}}
+{{- $running := list -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+{{- $isInRelease := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name -}}
+{{- $isEnsemble := eq (dig "labels" "app.kubernetes.io/name" "" .metadata) "zk-agent" -}}
+{{- if and $isInRelease $isEnsemble (regexMatch $chartPattern (dig "labels" "helm.sh/chart" "" .metadata)) -}}
+{{- $running = append $running .metadata.name -}}
+{{- end -}}
+{{- end -}}
+{{- if has $requested $running -}}
+{{- $requested -}}
+{{- else if gt (len $running) 1 -}}
+{{- fail (printf "fullnameOverride: cannot tell whether %s is new or renames one of %s; keep the name, or give a new dependency its own alias" $requested (join ", " $running)) -}}
+{{- else if $running -}}
+{{- first $running -}}
+{{- else if or (eq $requested .Release.Name) (regexMatch "^[a-z]([-a-z0-9]{0,43}[a-z0-9])?$" $requested) -}}
+{{- $requested -}}
+{{- else -}}
+{{- fail (printf "fullnameOverride=%s: use at most 45 lowercase letters, digits and hyphens, starting with a letter" $requested) -}}
+{{- end -}}
+{{- end }}
