@@ -47,16 +47,33 @@ pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
     all
 }
 
-/// Returns the subset of [`options`] that only appears in variables shared with other programs.
+/// Returns the subset of [`options`] that may be meant for other programs: a client's connection
+/// string, and the options that only appear in shared variables.
 pub fn shared_options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
     let is_shared = |name: &str| OPTION_VARIABLES.contains(&(name, true));
     let dedicated = options(|name| if is_shared(name) { String::new() } else { variable(name) });
-    options(&variable).into_iter().filter(|option| !dedicated.contains(option)).collect()
+    options(&variable)
+        .into_iter()
+        .filter(|option| !dedicated.contains(option) || is_connection_string(option))
+        .collect()
+}
+
+/// Applications use this property for `host:port` pairs. A member's address would have two ports.
+fn is_connection_string((name, value): &(String, String)) -> bool {
+    name == "zookeeper.servers" && value.split(',').all(|server| server.matches(':').count() == 1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_connection_string_is_shared_in_any_variable() {
+        for (servers, is_shared) in [("a:2181,b:2181", true), ("a:2888:3888,b:2888:3888", false)] {
+            let shared = shared_options(|_| format!("-Dzookeeper.servers={servers}"));
+            assert_eq!(!shared.is_empty(), is_shared, "{servers}");
+        }
+    }
 
     #[test]
     fn of_javas_own_variables_only_the_servers_options_count() {
