@@ -65,7 +65,7 @@ refused() { # refused PATTERN VARIABLE=VALUE..
     refused '$ZOO_MY_ID=9x: ' ZOO_MY_ID=9x
 }
 told=$(docker run --rm --network none --read-only --tmpfs /data:uid=0,mode=700 "$image" 2>&1) && fail "it wrote as root"
-[[ $told == *'$ZOO_DATA_DIR: /data/conf: '*'mount a volume'* ]] || fail "$told"
+[[ $told == *'$ZOO_DATA_DIR: /data/conf: '*'chown -R 1000:1000'* ]] || fail "$told"
 say "mistakes name their variable"
 
 # --- three of them, by the commands of the manual
