@@ -75,6 +75,13 @@ impl Wanted {
         let differs = |key: &String| match self.settings.get(key) {
             Some(value) if key == ADMIN => value.eq_ignore_ascii_case("true") != has_admin,
             Some(path) if has.get(key).is_some_and(|other| is_copy(key, path, other)) => false,
+            Some(value)
+                if program == Program::ZkAgent
+                    && !has.contains_key(key)
+                    && is_off_by_default(key, value) =>
+            {
+                false
+            }
             value => value != has.get(key) && !self.idle.contains(key),
         };
         let opens = |key: &str| key == ADMIN && has_admin && program == Program::ZkAgent;
@@ -94,6 +101,12 @@ impl Wanted {
         };
         Some(keys.map(pair).collect::<Vec<_>>().join(", ")).filter(|pairs| !pairs.is_empty())
     }
+}
+
+/// Whether a setting turns off a switch that zk-agent has off anyway, as `fips-mode=false` does.
+fn is_off_by_default(key: &str, value: &str) -> bool {
+    value.eq_ignore_ascii_case("false")
+        && keys::find(key).and_then(|row| row.default_value()) == Some("false")
 }
 
 /// Whether two values of a key name files with the same content.
