@@ -362,7 +362,10 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
         assert_eq!(settings.warnings.len(), 1, "{option}: {:?}", settings.warnings);
         assert_eq!(settings.log_dir, state.path());
         assert_eq!(offline::load(&shared, true).unwrap().log_dir, state.path());
-        assert!(!load(&source("JVMFLAGS", option)).is_ok_and(|it| it.log_dir == state.path()));
+        // In the server's own variables, only a client's connection string is skipped.
+        let dedicated = load(&source("JVMFLAGS", option));
+        let is_skipped = dedicated.is_ok_and(|it| it.log_dir == state.path());
+        assert_eq!(is_skipped, option.contains("zookeeper.servers="), "{option}");
     }
     for option in [
         "-Dzookeeper.enforce.auth.enabled=ture",
