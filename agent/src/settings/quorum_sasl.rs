@@ -258,7 +258,8 @@ fn kerberos(
         let remedy = "add keyTab=\"/path\" and principal=\"zkquorum/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
-    let (own_keytab, own_principal) = (own.keytab(), own.option("principal"));
+    let own_keytab = own.keytab();
+    let own_principal = own.option("principal");
     let keytabs = [keytab, own_keytab.unwrap_or(keytab)];
     Ok(sasl::with_kerberos(values, &keytabs, |library| {
         let acceptor = Acceptor::quorum(library, keytab, principal);

@@ -254,7 +254,8 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
         None => extra.join(" "),
     };
     let given_id = variables::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
-    let (conf, config) = (data.join("conf"), data.join(GENERATED_FILE));
+    let conf = data.join("conf");
+    let config = data.join(GENERATED_FILE);
     let servers = match list::file(&list) {
         Some(file) => list::at_start(file, &config, given_id, host)?,
         None => server_lines(&list)?,

@@ -264,7 +264,8 @@ fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()
 fn data(args: &Join, local: &Local<'_>, list: &Ensemble, id: i64) -> Result<Data> {
     let stored = local.own_data(args.set_aside)?;
     let is_related = local.list.as_ref().is_some_and(|own| overlap(own, local.id, list));
-    let (is_same, was_member) = (is_related && local.id == Some(id), stored.zxid.epoch() > 0);
+    let is_same = is_related && local.id == Some(id);
+    let was_member = stored.zxid.epoch() > 0;
     let (serves, is_standalone) =
         local.running().map_or((false, false), |it| (it.is_member && it.serves, !it.is_member));
     let what = match args.set_aside {
