@@ -48,7 +48,7 @@ pub struct ClientPorts {
     pub secure: Option<SocketAddr>,
 }
 
-/// The configured client ports, before any name lookup. The host `::` stands for all addresses.
+/// The configured client ports, before any name lookup. The host `::` means all addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientEndpoints {
     /// The port that accepts plaintext. With `client.portUnification` it accepts TLS too.

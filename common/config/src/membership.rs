@@ -131,7 +131,7 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
     Ok(())
 }
 
-/// The version at the end of a dynamic file's name, in hexadecimal; 0 if there is none.
+/// Parses the hexadecimal version suffix of a dynamic file's name. Returns 0 without a suffix.
 fn version_of(path: &Path) -> i64 {
     let name = path.to_string_lossy();
     let digits = name.rsplit_once('.').map_or("", |(_, digits)| digits);

@@ -17,7 +17,7 @@ const OPTIONS_ONLY: [&str; 6] = [
     "znode.container.",
 ];
 
-/// Keys that ZooKeeper takes only from zoo.cfg. One that ends with a dot stands for a family.
+/// Keys that ZooKeeper takes only from zoo.cfg. An entry that ends with a dot is a prefix.
 const FILE_ONLY: &str = "dataDir dataLogDir dynamicConfigFile server. group. weight. clientPort \
     clientPortAddress clientPortListenBacklog secureClientPort secureClientPortAddress tickTime \
     maxClientCnxns minSessionTimeout maxSessionTimeout initLimit syncLimit electionAlg peerType \

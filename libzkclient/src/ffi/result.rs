@@ -117,7 +117,7 @@ impl zkc_result_t {
         zkc_result_t { acl: acl.collect(), ..zkc_result_t::default() }
     }
 
-    /// A multi: the code and the message are those of the first operation that failed.
+    /// Builds the result of a multi. The first failed operation provides its code and message.
     /// `operations` has the type and path of each operation in the request.
     pub(super) fn with_outcomes(list: Vec<Outcome>, operations: &[(Op, String)]) -> zkc_result_t {
         let mut multi = zkc_result_t::default();

@@ -19,7 +19,7 @@ const JAAS_FILE: &str = "java.security.auth.login.config";
 /// Java's options in Confluent's image.
 const OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
-/// The official image's variables for individual keys. They take precedence over those of other images.
+/// The official image's variables for individual keys. They override other images' variables.
 const OFFICIAL: [(&str, &str); 10] = [
     ("ZOO_TICK_TIME", "tickTime"),
     ("ZOO_INIT_LIMIT", "initLimit"),

@@ -223,7 +223,7 @@ fn as_of_now(stored: &[u8]) -> Vec<u8> {
     state.encode()
 }
 
-/// Method: a new connection stands in for the recorded one, and continues without a handshake.
+/// Method: a new connection replaces the recorded connection, and continues without a handshake.
 #[test]
 fn a_handed_over_connection_keeps_its_login_request_and_watches() {
     let files = unpack(&["handed-over"]);
