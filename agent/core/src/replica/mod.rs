@@ -7,6 +7,7 @@
 //! A standalone server runs the same clients and pipeline, and commits a txn when it is durable.
 
 mod cx;
+mod rate_limit;
 mod pipeline;
 mod clients;
 mod ensemble;
@@ -27,7 +28,7 @@ use crate::measures::Measures;
 use crate::time::Now;
 
 use clients::forwarded::Forwarded;
-use clients::{Clients, Contact, Upstream};
+use clients::{Clients, Contact, ServerContext, Upstream};
 pub use clients::{ConnStatus, ServerStats, is_write};
 use cx::Cx;
 use ensemble::Ensemble;
@@ -73,7 +74,7 @@ impl Replica {
         clients.advance(now);
         match event {
             Event::ClientRequest { conn, frame } => {
-                with_role(ensemble, |up| clients.on_frame(cx, pipeline, up, conn, frame));
+                with_server(cx, pipeline, ensemble, |server| clients.on_frame(server, conn, frame));
             }
             Event::ClientOpened { conn, peer, certificate } => {
                 clients.on_opened(cx, conn, peer, certificate);
@@ -86,10 +87,10 @@ impl Replica {
             Event::ClientOversized { conn, head } => clients.on_oversized(cx, pipeline, conn, head),
             Event::ClientUnread { conn } => clients.on_unread(pipeline, conn),
             Event::ClientClosed { conn } => {
-                with_role(ensemble, |up| clients.on_closed(cx, pipeline, up, conn));
+                with_server(cx, pipeline, ensemble, |server| clients.on_closed(server, conn));
             }
             Event::EndSession { session } => {
-                with_role(ensemble, |up| clients.end_session(cx, pipeline, up, session));
+                with_server(cx, pipeline, ensemble, |server| clients.end_session(server, session));
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
@@ -124,9 +125,9 @@ impl Replica {
             Event::Durable { zxid } => self.on_durable(now, zxid, effects),
             Event::Tick => self.on_tick(now, effects),
             other => {
-                let Some(ensemble) = ensemble else { panic!("a standalone server got {other:?}") };
-                ensemble.step(cx, pipeline, clients, other);
-                ensemble.with_role(|up| clients.release_throttled(cx, pipeline, up));
+                let Some(member) = ensemble else { panic!("a standalone server got {other:?}") };
+                member.step(cx, pipeline, clients, other);
+                with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
             }
         }
         self.end_step(now, first_effect, effects);
@@ -138,12 +139,16 @@ impl Replica {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
         if clients.has_hold() {
-            with_role(ensemble, |up| clients.continue_hold(cx, pipeline, up, first_effect));
+            with_server(cx, pipeline, ensemble, |server| {
+                clients.continue_hold(server, first_effect)
+            });
         }
-        if let Some(ensemble) = ensemble
+        if ensemble.is_some()
             && clients.must_enforce_leases(now.mono_ms, &cx.effects.list[first_effect..])
         {
-            ensemble.with_role(|up| clients.enforce_leases(cx, pipeline, up, first_effect));
+            with_server(cx, pipeline, ensemble, |server| {
+                clients.enforce_leases(server, first_effect)
+            });
         }
         pipeline.check();
         clients.check(pipeline);
@@ -158,9 +163,10 @@ impl Replica {
         } else {
             // A standalone server is its own quorum.
             pipeline.commit(zxid);
-            clients.apply_committed(cx, pipeline, &mut Duty::Standalone);
+            let upstream = &mut Duty::Standalone;
+            clients.apply_committed(&mut ServerContext { cx, pipeline, upstream });
         }
-        with_role(ensemble, |up| clients.release_throttled(cx, pipeline, up));
+        with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
         if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
             pipeline.begin_snapshot_if_idle(cx);
         }
@@ -171,7 +177,7 @@ impl Replica {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
         clients.check_for_stall(cx, pipeline, is_busy);
-        with_role(ensemble, |up| clients.continue_listing(cx, pipeline, up));
+        with_server(cx, pipeline, ensemble, |server| clients.continue_listing(server));
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Tick);
         }
@@ -220,6 +226,17 @@ impl Replica {
 fn may_snapshot(pipeline: &Pipeline, clients: &Clients, ensemble: &Option<Box<Ensemble>>) -> bool {
     let has_backlog = pipeline.committed() > pipeline.durable();
     clients.are_served() || has_backlog && ensemble.as_deref().is_some_and(Ensemble::is_catching_up)
+}
+
+/// Calls `action` with the context that the clients need in the server's current role.
+#[inline]
+fn with_server(
+    cx: &mut Cx,
+    pipeline: &mut Pipeline,
+    ensemble: &mut Option<Box<Ensemble>>,
+    action: impl FnOnce(&mut ServerContext),
+) {
+    with_role(ensemble, |upstream| action(&mut ServerContext { cx, pipeline, upstream }));
 }
 
 fn with_role<T>(of: &mut Option<Box<Ensemble>>, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {

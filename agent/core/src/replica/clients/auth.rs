@@ -80,11 +80,8 @@ impl Clients {
             };
         }
         let token = cx.encode(|out| out.extend_from_slice(token.unwrap_or_default()));
-        let conn = &mut self.conns[id];
-        conn.sasl_xid = Some(xid);
-        if !std::mem::replace(&mut conn.paused, true) {
-            cx.push(Effect::Pause { conn: id });
-        }
+        self.conns[id].sasl_xid = Some(xid);
+        self.pause(cx, id);
         cx.push(Effect::Authenticate { conn: id, token });
     }
 

@@ -4,7 +4,7 @@ use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::Clients;
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Phase, Waiting, letters};
 use crate::ids::Client;
@@ -17,67 +17,65 @@ use crate::txn::{Body, Txn};
 
 impl Clients {
     /// Applies the committed txns. Returns false if no txn was pending.
-    pub fn apply_committed(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-    ) -> bool {
-        let Some(mut batch) = pipeline.begin_batch(cx, up.duty()) else { return false };
-        let (mut duty, mut body) = (up.duty(), std::mem::take(&mut self.scratch));
+    pub fn apply_committed(&mut self, server: &mut ServerContext) -> bool {
+        let Some(mut batch) = server.pipeline.begin_batch(server.cx, server.upstream.duty()) else {
+            return false;
+        };
+        let (mut duty, mut body) = (server.upstream.duty(), std::mem::take(&mut self.scratch));
         let is_held = self.are_held();
         if is_held && duty == Duty::CatchesUp {
             duty = Duty::Rejoins;
         }
         // The requests that these clients have sent meanwhile may make txns, so they wait for the end.
         let mut created = Vec::new();
-        while let Some(pending) = pipeline.next_of(&mut batch) {
+        while let Some(pending) = server.pipeline.next_of(&mut batch) {
             let (bytes, mut request) = (&batch.bytes[pending.bytes], pending.request);
             let txn = Txn::decode(bytes).expect("a txn is checked before it is logged");
             let (session, zxid) = (txn.header.session, pending.zxid);
             if duty != Duty::Standalone {
-                request = self.request_of(cx, pipeline, up, &txn, bytes, request);
+                request = self.request_of(server, &txn, bytes, request);
             }
             body.clear();
-            let code = pipeline.apply(cx, duty, &txn, &request, self, &mut body);
-            measure(cx, duty, &txn, &request);
+            let code = server.pipeline.apply(server.cx, duty, &txn, &request, self, &mut body);
+            measure(server.cx, duty, &txn, &request);
             match txn.body {
-                Body::CreateSession(_) if self.end_upgrade(cx, pipeline, session) => {}
+                Body::CreateSession(_) if self.end_upgrade(server.cx, server.pipeline, session) => {
+                }
                 Body::CreateSession(ENDING_TIMEOUT_MS) => {
-                    self.on_session_ending(cx, pipeline, &request, session);
+                    self.on_session_ending(server.cx, server.pipeline, &request, session);
                 }
                 Body::Multi(ref list) if request.op == Op::RESTORE_ZNODE => {
                     // The reply is that of a create.
                     body.clear();
                     body.put_string(list.first().and_then(|it| first_path(&it.1)).unwrap_or(""));
-                    self.reply(cx, pipeline, &request, zxid, code, &body);
+                    self.reply(server.cx, server.pipeline, &request, zxid, code, &body);
                 }
                 _ if request.op == Op::CREATE_SESSION => {
-                    created.extend(request.client.zip(pipeline.sessions().slot(session)));
-                    self.stats.answered(cx.now, request.arrived_ms);
+                    created.extend(request.client.zip(server.pipeline.sessions().slot(session)));
+                    self.stats.answered(server.cx.now, request.arrived_ms);
                 }
                 Body::Error(_) if is_held && txn.is_resume() && request.client.is_none() => {
-                    self.on_resume_applied(cx, pipeline, session);
+                    self.on_resume_applied(server.cx, server.pipeline, session);
                 }
                 Body::Error(_) => {
                     let code = request.refused.unwrap_or(code);
-                    self.reply(cx, pipeline, &request, zxid, code, &body);
+                    self.reply(server.cx, server.pipeline, &request, zxid, code, &body);
                 }
-                _ => self.reply(cx, pipeline, &request, zxid, code, &body),
+                _ => self.reply(server.cx, server.pipeline, &request, zxid, code, &body),
             }
             if matches!(txn.body, Body::CloseSession(_)) {
-                self.on_session_ended(cx, pipeline, up, session);
+                self.on_session_ended(server, session);
             }
             if duty.forwards() {
-                self.answer_refused(cx, pipeline, up);
+                self.answer_refused(server);
             }
         }
-        pipeline.end_batch(batch);
+        server.pipeline.end_batch(batch);
         self.scratch = body;
         for (client, slot) in created {
-            self.on_session_created(cx, pipeline, up, client, slot);
+            self.on_session_created(server, client, slot);
         }
-        self.release_syncs(cx, pipeline, up);
+        self.release_syncs(server);
         true
     }
 
@@ -86,22 +84,20 @@ impl Clients {
     #[inline]
     fn request_of(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
-        up: &mut dyn Upstream,
+        server: &mut ServerContext,
         txn: &Txn<'_>,
         bytes: &[u8],
         proposed: Request,
     ) -> Request {
-        let mut forwarded = up.on_applying(&txn.header, bytes);
+        let mut forwarded = server.upstream.on_applying(&txn.header, bytes);
         if self.are_held() {
             forwarded = self.take_held_write(&txn.header).or(forwarded);
         }
         if let Some(request) = &forwarded {
-            self.close_if_overtaken(cx, pipeline, request, &txn.body);
+            self.close_if_overtaken(server.cx, server.pipeline, request, &txn.body);
         }
         let request = forwarded.unwrap_or(proposed);
-        self.pass_syncs(cx, pipeline, request.client);
+        self.pass_syncs(server.cx, server.pipeline, request.client);
         request
     }
 
@@ -183,69 +179,59 @@ impl Clients {
         }
     }
 
-    fn on_session_ended(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        session: i64,
-    ) {
-        if self.opens_locally(cx.config) && up.duty() != Duty::CatchesUp {
+    fn on_session_ended(&mut self, server: &mut ServerContext, session: i64) {
+        if self.opens_locally(server.cx.config) && server.upstream.duty() != Duty::CatchesUp {
             self.locals.note_end(session);
         }
-        let Some(ended) = pipeline.sessions_mut().remove(session) else { return };
+        let Some(ended) = server.pipeline.sessions_mut().remove(session) else { return };
         if let Some(id) = ended.owner {
             if let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase == Phase::Ending) {
                 conn.phase = Phase::Open;
-                self.drain(cx, pipeline, id);
+                self.drain(server.cx, server.pipeline, id);
             }
-            self.close(cx, id);
+            self.close(server.cx, id);
         }
-        up.on_session_ended(cx, session, &ended.asked);
+        server.upstream.on_session_ended(server.cx, session, &ended.asked);
     }
 
     /// Answers the writes that an Apache leader has refused without a txn of their own.
-    pub fn answer_refused(&mut self, cx: &mut Cx, pipeline: &Pipeline, up: &mut dyn Upstream) {
-        while let Some((request, zxid, code)) = up.next_refused(pipeline.applied()) {
-            self.close_if_overtaken(cx, pipeline, &request, &Body::Error(code));
-            self.pass_syncs(cx, pipeline, request.client);
-            self.reply(cx, pipeline, &request, zxid, code, &[]);
+    pub fn answer_refused(&mut self, server: &mut ServerContext) {
+        while let Some((request, zxid, code)) =
+            server.upstream.next_refused(server.pipeline.applied())
+        {
+            self.close_if_overtaken(server.cx, server.pipeline, &request, &Body::Error(code));
+            self.pass_syncs(server.cx, server.pipeline, request.client);
+            self.reply(server.cx, server.pipeline, &request, zxid, code, &[]);
         }
     }
 
     /// On a leader: answers the syncs that a quorum has confirmed. Handshakes are left to
     /// [`Clients::release_syncs`], because their first requests may be syncs again.
-    pub fn answer_synced(&mut self, cx: &mut Cx, pipeline: &Pipeline, up: &mut dyn Upstream) {
-        while let Some(client) = up.next_synced(cx, pipeline) {
+    pub fn answer_synced(&mut self, server: &mut ServerContext) {
+        while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
             match self.conns.of(client).map(|conn| conn.phase) {
                 Some(Phase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
-                _ => self.finish_sync(cx, pipeline, client),
+                _ => self.finish_sync(server.cx, server.pipeline, client),
             }
         }
     }
 
     /// On a learner: the leader has confirmed a sync. It is answered when everything is applied that is
     /// committed now.
-    pub fn on_sync_confirmed(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        client: Client,
-    ) {
-        self.confirmed_syncs.push_back((pipeline.committed(), client));
-        self.release_syncs(cx, pipeline, up);
+    pub fn on_sync_confirmed(&mut self, server: &mut ServerContext, client: Client) {
+        self.confirmed_syncs.push_back((server.pipeline.committed(), client));
+        self.release_syncs(server);
     }
 
     /// Answers the confirmed syncs and handshakes whose txns are applied.
-    pub fn release_syncs(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, up: &mut dyn Upstream) {
+    pub fn release_syncs(&mut self, server: &mut ServerContext) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
-            && zxid <= pipeline.applied()
+            && zxid <= server.pipeline.applied()
         {
             self.confirmed_syncs.pop_front();
             match self.conns.of(client).map(|conn| conn.phase) {
-                Some(Phase::Opening) => self.on_session_ready(cx, pipeline, up, client.conn),
-                _ => self.finish_sync(cx, pipeline, client),
+                Some(Phase::Opening) => self.on_session_ready(server, client.conn),
+                _ => self.finish_sync(server.cx, server.pipeline, client),
             }
         }
     }

@@ -12,7 +12,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{Op, Writer, Zxid, frame};
 
 use super::Clients;
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Handshake, Phase};
 use crate::effect::Effect;
@@ -25,68 +25,71 @@ use crate::session::auth::same;
 use crate::session::table::ENDING_TIMEOUT_MS;
 
 impl Clients {
-    pub(super) fn on_connect(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        bytes: &[u8],
-    ) {
-        cx.measures.counts.connects += 1;
+    pub(super) fn on_connect(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
+        server.cx.measures.counts.connects += 1;
         if self.is_off() {
-            cx.measures.counts.connects_unserved += 1;
-            return self.reject(cx, id, Cause::Unavailable, "this server has no quorum");
+            server.cx.measures.counts.connects_unserved += 1;
+            return self.reject(server.cx, id, Cause::Unavailable, "this server has no quorum");
         }
-        if !cx.config.leader_serves && up.duty() == Duty::Leads {
+        if !server.cx.config.leader_serves && server.upstream.duty() == Duty::Leads {
             return self.reject(
-                cx,
+                server.cx,
                 id,
                 Cause::Unavailable,
                 "this server leads, and leaderServes is off",
             );
         }
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
-            return self.reject(cx, id, Cause::Malformed, "its connect request is malformed");
+            return self.reject(
+                server.cx,
+                id,
+                Cause::Malformed,
+                "its connect request is malformed",
+            );
         };
         if self.are_read_only() && request.read_only != Some(true) {
             return self.reject(
-                cx,
+                server.cx,
                 id,
                 Cause::Unavailable,
                 "it does not accept a read-only server",
             );
         }
-        let (seen, have) = (Zxid(request.last_zxid_seen), pipeline.applied());
+        let (seen, have) = (Zxid(request.last_zxid_seen), server.pipeline.applied());
         if seen > have {
             // The client must find a server that has everything it has seen.
             let reason = format!(
                 "it has seen zxid {seen}, and this server has {have}; if the data was restored or \
                  replaced, restart the client"
             );
-            return self.reject(cx, id, Cause::Ahead, reason);
+            return self.reject(server.cx, id, Cause::Ahead, reason);
         }
         let conn = &mut self.conns[id];
         conn.says_read_only = request.read_only.is_some();
         conn.timeout_ms = request
             .timeout_ms
-            .max(cx.config.session_timeout_min_ms)
-            .min(cx.config.session_timeout_max_ms)
+            .max(server.cx.config.session_timeout_min_ms)
+            .min(server.cx.config.session_timeout_max_ms)
             .max(ENDING_TIMEOUT_MS + 1);
         // The handshake succeeds only after the leader has started or renewed the session's timeout.
-        conn.lease.renew(cx.now.mono_ms, conn.timeout_ms);
+        conn.lease.renew(server.cx.now.mono_ms, conn.timeout_ms);
         if request.session_id != 0 {
-            cx.measures.counts.resumes += 1;
-            self.resume(cx, pipeline, up, id, &request);
-        } else if self.opens_locally(cx.config) {
-            self.open_local(cx, pipeline, id);
-        } else if pipeline.disk_has_room() {
+            server.cx.measures.counts.resumes += 1;
+            self.resume(server, id, &request);
+        } else if self.opens_locally(server.cx.config) {
+            self.open_local(server.cx, server.pipeline, id);
+        } else if server.pipeline.disk_has_room() {
             let conn = &mut self.conns[id];
-            conn.session = pipeline.sessions_mut().fresh_id();
+            conn.session = server.pipeline.sessions_mut().fresh_id();
             conn.phase = Phase::Opening;
-            self.create_session(cx, pipeline, up, id);
+            self.create_session(server, id);
         } else {
-            self.reject(cx, id, Cause::Unavailable, "the disk has no room for a new session");
+            self.reject(
+                server.cx,
+                id,
+                Cause::Unavailable,
+                "the disk has no room for a new session",
+            );
         }
     }
 
@@ -103,62 +106,53 @@ impl Clients {
     }
 
     /// A client returns to its session.
-    fn resume(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        request: &ConnectRequest<'_>,
-    ) {
+    fn resume(&mut self, server: &mut ServerContext, id: ConnId, request: &ConnectRequest<'_>) {
         let session = request.session_id;
         let is_local = self.locals.table.find(session).is_some();
         if self.are_read_only() && !is_local {
             // Without a leader this server cannot know whether a global session is alive. A wrong
             // answer would make the client give the session up.
             let reason = "a read-only server cannot resume its session";
-            return self.reject(cx, id, Cause::Unavailable, reason);
+            return self.reject(server.cx, id, Cause::Unavailable, reason);
         }
-        let found = pipeline.sessions().find(session);
+        let found = server.pipeline.sessions().find(session);
         let owner = found.and_then(|found| found.owner).or_else(|| self.local_owner(session));
         if let Some(owner) = owner.filter(|owner| *owner != id) {
-            self.close(cx, owner);
+            self.close(server.cx, owner);
         }
         if !same(request.password.unwrap_or(&[]), &session_password(session)) {
             let reason = format!("it has the wrong password for session {session:#x}").into();
-            cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
-            return self.answer_expired(cx, id);
+            server.cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
+            return self.answer_expired(server.cx, id);
         }
         let conn = &mut self.conns[id];
         conn.phase = Phase::Opening;
         if is_local {
             self.attach_local(id, session);
-            return self.await_earlier(cx, pipeline, up, id);
+            return self.await_earlier(server, id);
         }
-        if up.duty().forwards() {
+        if server.upstream.duty().forwards() {
             conn.stats.last_op = Some("SESS");
-            return up.revalidate(cx, conn.client, session, conn.timeout_ms);
+            return server.upstream.revalidate(server.cx, conn.client, session, conn.timeout_ms);
         }
         match found {
             // The close may never be committed. The client learns the result when it reconnects.
-            Some(found) if found.closing => return self.close(cx, id),
+            Some(found) if found.closing => return self.close(server.cx, id),
             // A quorum may have created the session before this server has applied that.
-            None if !pipeline.pending().opens_session(session) => {
-                return self.answer_expired(cx, id);
+            None if !server.pipeline.pending().opens_session(session) => {
+                return self.answer_expired(server.cx, id);
             }
             _ => {}
         }
-        up.on_session_moved(cx, session);
-        pipeline.log_resume(cx, up, session);
-        self.take_over(cx, pipeline, up, id, session);
+        server.upstream.on_session_moved(server.cx, session);
+        server.pipeline.log_resume(server.cx, server.upstream, session);
+        self.take_over(server, id, session);
     }
 
     /// The leader has answered whether the session of a returning client is alive.
     pub fn on_revalidated(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
+        server: &mut ServerContext,
         client: Client,
         session: i64,
         alive: bool,
@@ -167,8 +161,8 @@ impl Clients {
             return;
         }
         match alive {
-            true => self.take_over(cx, pipeline, up, client.conn, session),
-            false => self.answer_expired(cx, client.conn),
+            true => self.take_over(server, client.conn, session),
+            false => self.answer_expired(server.cx, client.conn),
         }
     }
 
@@ -212,82 +206,61 @@ impl Clients {
     }
 
     /// Makes a connection the only one of a global session.
-    fn take_over(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        session: i64,
-    ) {
-        self.close_owner(cx, pipeline, session);
-        let (conn, sessions) = (&mut self.conns[id], pipeline.sessions_mut());
+    fn take_over(&mut self, server: &mut ServerContext, id: ConnId, session: i64) {
+        self.close_owner(server.cx, server.pipeline, session);
+        let (conn, sessions) = (&mut self.conns[id], server.pipeline.sessions_mut());
         (conn.session, conn.slot) = (session, sessions.renew(session, conn.timeout_ms));
         sessions.touch(conn.slot, session, conn.timeout_ms);
         let renewed = sessions.find_mut(session).expect("it was renewed just now");
         (renewed.owner, renewed.learner) = (Some(id), None);
-        self.await_earlier(cx, pipeline, up, id);
+        self.await_earlier(server, id);
     }
 
     /// Has the handshake wait for all writes that are proposed. In an ensemble that takes a sync, also on
     /// the leader, which may have a successor by now.
-    fn await_earlier(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-    ) {
+    fn await_earlier(&mut self, server: &mut ServerContext, id: ConnId) {
         let Conn { client, session, .. } = self.conns[id];
         self.conns[id].handshake = Handshake::Accepted;
         // For a new session the reply is counted with its txn.
         self.stats.sent += 1;
-        if self.are_read_only() || is_let_in_early(up.duty()) {
-            self.on_session_ready(cx, pipeline, up, id);
-        } else if up.duty().forwards() {
+        if self.are_read_only() || is_let_in_early(server.upstream.duty()) {
+            self.on_session_ready(server, id);
+        } else if server.upstream.duty().forwards() {
             let request =
-                Request::new(Some(client), RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
+                Request::new(Some(client), RequestHeader { xid: 0, op: Op::SYNC }, server.cx.now);
             let mut path = Vec::new();
             path.put_string("/");
-            up.forward(cx, request, session, &[], &path);
-        } else if up.duty() == Duty::Leads && !bugs::on(Bug::DeposedAdmits) {
-            up.begin_sync(cx, pipeline, client);
-            self.answer_synced(cx, pipeline, up);
-            self.release_syncs(cx, pipeline, up);
-        } else if pipeline.pending().is_empty() {
-            self.on_session_ready(cx, pipeline, up, id);
+            server.upstream.forward(server.cx, request, session, &[], &path);
+        } else if server.upstream.duty() == Duty::Leads && !bugs::on(Bug::DeposedAdmits) {
+            server.upstream.begin_sync(server.cx, server.pipeline, client);
+            self.answer_synced(server);
+            self.release_syncs(server);
+        } else if server.pipeline.pending().is_empty() {
+            self.on_session_ready(server, id);
         } else {
-            self.confirmed_syncs.push_back((pipeline.logged(), client));
+            self.confirmed_syncs.push_back((server.pipeline.logged(), client));
         }
     }
 
     /// Completes the handshake, and handles the requests that have arrived meanwhile.
-    pub(super) fn on_session_ready(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-    ) {
-        if !self.touch(pipeline, id) {
+    pub(super) fn on_session_ready(&mut self, server: &mut ServerContext, id: ConnId) {
+        if !self.touch(server.pipeline, id) {
             // The session has ended meanwhile.
-            return self.close(cx, id);
+            return self.close(server.cx, id);
         }
         let conn = &mut self.conns[id];
         (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
         let early = std::mem::take(&mut conn.waiting);
         if conn.handshake != Handshake::Answered {
-            self.answer_connect(cx, id, true);
+            self.answer_connect(server.cx, id, true);
         }
-        self.take_parked(cx, pipeline, up, id, early);
+        self.take_parked(server, id, early);
     }
 
     /// The createSession of a new client was applied.
     pub(super) fn on_session_created(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
+        server: &mut ServerContext,
         client: Client,
         slot: u32,
     ) {
@@ -295,10 +268,10 @@ impl Clients {
             return;
         };
         (conn.slot, conn.stats.last_op) = (slot, Some("SESS"));
-        if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
+        if let Some(session) = server.pipeline.sessions_mut().find_mut(conn.session) {
             session.owner = Some(client.conn);
         }
-        self.on_session_ready(cx, pipeline, up, client.conn);
+        self.on_session_ready(server, client.conn);
     }
 
     fn answer_expired(&mut self, cx: &mut Cx, id: ConnId) {

@@ -10,7 +10,7 @@ use zk_wire::header::xid;
 
 use super::Clients;
 use super::lease::trust_ms;
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Phase, SessionScope};
 use crate::effect::Effect;
@@ -102,38 +102,32 @@ impl Clients {
     /// Delays the step's output where necessary, and sends the output that need no longer wait.
     /// `first` is the index of the step's first effect.
     #[cold]
-    pub fn enforce_leases(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        first: usize,
-    ) {
-        let now_ms = cx.now.mono_ms;
-        if let Some(confirmed_ms) = up.quorum_confirmed_ms(now_ms) {
+    pub fn enforce_leases(&mut self, server: &mut ServerContext, first: usize) {
+        let now_ms = server.cx.now.mono_ms;
+        if let Some(confirmed_ms) = server.upstream.quorum_confirmed_ms(now_ms) {
             self.lease.advance(confirmed_ms, now_ms);
         }
-        self.finish_synced_report(cx, pipeline);
+        self.finish_synced_report(server.cx, server.pipeline);
         let delayed_before = self.delayed.outputs.len();
-        for effect in cx.effects.list.split_off(first) {
-            self.pass_or_delay(cx, pipeline, up.duty(), effect);
+        for effect in server.cx.effects.list.split_off(first) {
+            self.pass_or_delay(server.cx, server.pipeline, server.upstream.duty(), effect);
         }
         let has_new_delay = self.delayed.outputs.len() > delayed_before;
         let is_check_due =
             std::mem::take(&mut self.lease.has_advanced) || now_ms >= self.delayed.next_check_ms;
         if is_check_due {
             self.delayed.next_check_ms = now_ms + CHECK_MS;
-            self.check_delayed(cx, pipeline, up.duty());
+            self.check_delayed(server.cx, server.pipeline, server.upstream.duty());
         }
         if !(has_new_delay || is_check_due) || self.delayed.outputs.is_empty() || !self.are_served()
         {
             return;
         }
-        if up.duty() == Duty::Leads {
-            up.ping_quorum(cx, pipeline);
+        if server.upstream.duty() == Duty::Leads {
+            server.upstream.ping_quorum(server.cx, server.pipeline);
         } else if !self.lease.awaits_sync() {
-            let active = self.begin_synced_report(cx, pipeline);
-            up.report_and_sync(cx, active);
+            let active = self.begin_synced_report(server.cx, server.pipeline);
+            server.upstream.report_and_sync(server.cx, active);
         }
     }
 
@@ -141,7 +135,7 @@ impl Clients {
         let (id, frames) = match &effect {
             Effect::Send { conn, frames } => (*conn, &cx.effects.bytes[frames.clone()]),
             Effect::Resume { conn } if self.delayed.contains(*conn) => {
-                self.conns[*conn].paused = true;
+                self.keep_paused(*conn);
                 return;
             }
             _ => return cx.push(effect),
@@ -173,8 +167,7 @@ impl Clients {
         output.frames.extend_from_slice(frames);
         output.has_response |= is_response;
         if !is_delayed {
-            self.conns[id].paused = true;
-            cx.push(Effect::Pause { conn: id });
+            self.pause_for_lease(cx, id);
         }
     }
 

@@ -15,7 +15,7 @@ use zk_wire::{Op, Zxid};
 
 use super::forwarded::{Forwarded, ForwardedWrite};
 use super::request::{Frame, expect};
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use super::write::check_for_leader;
 use super::{Clients, OFF};
 use crate::bugs::{self, Bug};
@@ -333,69 +333,55 @@ impl Clients {
         };
         hold.request_bytes_left = left;
         held.parked.push_back(Waiting::Frame(bytes.into(), reply_bytes));
-        if !std::mem::replace(&mut conn.paused, true) {
-            cx.push(Effect::Pause { conn: id });
-        }
+        self.pause(cx, id);
         true
     }
 
     /// Ends each step of a hold. `first` is the number of the step's first effect.
     #[cold]
-    pub fn continue_hold(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        first: usize,
-    ) {
+    pub fn continue_hold(&mut self, server: &mut ServerContext, first: usize) {
         let Some(hold) = &mut self.hold else { return };
         if !bugs::on(Bug::HeldAnswered) {
-            for id in hold.keep_output(cx, first) {
-                self.close_one_held(cx, id, "too many replies and watch events wait");
+            for id in hold.keep_output(server.cx, first) {
+                self.close_one_held(server.cx, id, "too many replies and watch events wait");
             }
         }
         while let Some(hold) = &mut self.hold
-            && let Some((_, client)) = hold.due.pop_if(|(at_ms, _)| *at_ms <= cx.now.mono_ms)
+            && let Some((_, client)) = hold.due.pop_if(|(at_ms, _)| *at_ms <= server.cx.now.mono_ms)
         {
             if self.conns.of(client).is_some() {
-                self.close_one_held(cx, client.conn, TIME_IS_OVER);
+                self.close_one_held(server.cx, client.conn, TIME_IS_OVER);
             }
         }
         let is_over = |hold: &mut Box<Hold>| {
             hold.conns.is_empty()
-                || matches!(hold.stage, Stage::Confirmed(zxid) if zxid <= pipeline.applied())
+                || matches!(hold.stage, Stage::Confirmed(zxid) if zxid <= server.pipeline.applied())
         };
         if let Some(hold) = self.hold.take_if(is_over) {
-            self.release(cx, pipeline, up, *hold);
+            self.release(server, *hold);
         }
     }
 
-    fn release(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        mut hold: Hold,
-    ) {
+    fn release(&mut self, server: &mut ServerContext, mut hold: Hold) {
         if hold.stage != Stage::Waiting {
-            self.begin_serving(cx);
+            self.begin_serving(server.cx);
         }
-        self.close_unanswerable(cx, &mut hold);
-        hold.report(cx);
+        self.close_unanswerable(server.cx, &mut hold);
+        hold.report(server.cx);
         for (id, held) in hold.conns.iter().filter(|(_, held)| !held.output.is_empty()) {
-            let start = cx.encode(|out| out.extend_from_slice(&held.output)).start;
-            cx.effects.send(*id, start);
+            let start = server.cx.encode(|out| out.extend_from_slice(&held.output)).start;
+            server.cx.effects.send(*id, start);
         }
         while let Some((write, body)) = hold.unanswered.pop().filter(|_| !hold.conns.is_empty()) {
-            self.send_again(cx, pipeline, up, write, body);
+            self.send_again(server, write, body);
         }
         for (id, held) in hold.conns {
             // Its syncs have arrived before the one that ended the hold was sent.
             let conn = &mut self.conns[id];
             conn.syncs_passed = 0;
             conn.waiting.iter_mut().for_each(|waiting| _ = waiting.confirm());
-            self.drain(cx, pipeline, id);
-            self.take_parked(cx, pipeline, up, id, held.parked);
+            self.drain(server.cx, server.pipeline, id);
+            self.take_parked(server, id, held.parked);
         }
     }
 
@@ -424,9 +410,7 @@ impl Clients {
     /// its connection is closed.
     fn send_again(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
+        server: &mut ServerContext,
         ForwardedWrite { session, mut request, ids, .. }: ForwardedWrite,
         body: &[u8],
     ) {
@@ -434,25 +418,26 @@ impl Clients {
         let Some(id) = conn.filter(|it| it.phase == Phase::Open).map(|it| it.client.conn) else {
             if bugs::on(Bug::ClosedSentAgain) && request.op != Op::CREATE_SESSION {
                 request.client = None;
-                up.forward(cx, request, session, &[], body);
+                server.upstream.forward(server.cx, request, session, &[], body);
             }
             return;
         };
-        cx.measures.counts.writes_sent_again += 1;
+        server.cx.measures.counts.writes_sent_again += 1;
         let (op, ids, reader) = (request.op, &self.conns[id].ids[..ids], Reader::new(body));
-        let is_taken = match up.duty().forwards() {
-            _ if !pipeline.disk_has_room() => false,
-            true => check_for_leader(op, reader, up)
-                .map(|()| up.forward(cx, request, session, ids, body))
+        let is_taken = match server.upstream.duty().forwards() {
+            _ if !server.pipeline.disk_has_room() => false,
+            true => check_for_leader(op, reader, server.upstream)
+                .map(|()| server.upstream.forward(server.cx, request, session, ids, body))
                 .is_ok(),
             false => {
-                let refused = self.session_error(cx.config, pipeline, op, session, None);
+                let refused =
+                    self.session_error(server.cx.config, server.pipeline, op, session, None);
                 let write = Write { request, session, ids, no_ephemerals: None };
-                pipeline.write(cx, up, write, reader, refused).is_ok()
+                server.pipeline.write(server.cx, server.upstream, write, reader, refused).is_ok()
             }
         };
         if !is_taken {
-            self.close(cx, id);
+            self.close(server.cx, id);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use super::Clients;
 use super::request::Frame;
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use crate::conn::{Phase, Waiting};
 use crate::ids::ConnId;
 use crate::replica::cx::Cx;
@@ -51,19 +51,15 @@ impl Clients {
     }
 
     /// Encodes the next slice, and answers the read after its last one.
-    pub fn continue_listing(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-    ) {
+    pub fn continue_listing(&mut self, server: &mut ServerContext) {
         let Some((client, listing)) = self.listings.front_mut() else { return };
         let Some(conn) = self.conns.of(*client).filter(|conn| conn.phase == Phase::Listing) else {
             return drop(self.listings.pop_front());
         };
-        if !listing
-            .advance(pipeline.tree(), cx.config.listed_at_once_max.div_ceil(SLICES_PER_LIMIT))
-        {
+        if !listing.advance(
+            server.pipeline.tree(),
+            server.cx.config.listed_at_once_max.div_ceil(SLICES_PER_LIMIT),
+        ) {
             return;
         }
         let (id, mut parked) = (client.conn, std::mem::take(&mut conn.waiting));
@@ -72,7 +68,7 @@ impl Clients {
         let Some(Waiting::Frame(request, _)) = parked.pop_front() else {
             unreachable!("the read was parked first")
         };
-        self.read_listed(cx, pipeline, id, &request);
-        self.take_parked(cx, pipeline, up, id, parked);
+        self.read_listed(server.cx, server.pipeline, id, &request);
+        self.take_parked(server, id, parked);
     }
 }

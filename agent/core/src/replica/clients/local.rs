@@ -5,7 +5,7 @@ use zk_wire::{Code, Op};
 
 use super::Clients;
 use super::request::Frame;
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use crate::config::{Config, LocalSessions};
 use crate::conn::{Phase, SessionScope};
 use crate::effect::Level;
@@ -104,9 +104,7 @@ impl Clients {
     /// where the settings allow that. Otherwise returns the error for such a create.
     pub(super) fn check_ephemerals(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
+        server: &mut ServerContext,
         id: ConnId,
         frame: Frame<'_>,
     ) -> Option<Code> {
@@ -116,15 +114,15 @@ impl Clients {
         }
         if !creates_ephemeral(frame.header.op, frame.body) {
             // The server that prepares the write refuses other creates with ephemeral flags.
-            return (!up.duty().forwards()).then_some(Code::SESSION_EXPIRED);
+            return (!server.upstream.duty().forwards()).then_some(Code::SESSION_EXPIRED);
         }
-        if cx.config.local_sessions != LocalSessions::Upgraded {
+        if server.cx.config.local_sessions != LocalSessions::Upgraded {
             return Some(Code::EPHEMERAL_ON_LOCAL_SESSION);
         }
         conn.scope = SessionScope::Upgrading;
-        cx.log(Level::Info, format!("session: upgrading session={:#x}", conn.session));
+        server.cx.log(Level::Info, format!("session: upgrading session={:#x}", conn.session));
         self.locals.begin_upgrade(conn.session, conn.client);
-        self.create_session(cx, pipeline, up, id);
+        self.create_session(server, id);
         None
     }
 

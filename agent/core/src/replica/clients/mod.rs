@@ -6,6 +6,7 @@
 
 mod table;
 mod upstream;
+mod pause;
 pub mod forwarded;
 mod connect;
 mod auth;
@@ -45,7 +46,7 @@ pub use hold::Contact;
 pub use request::is_write;
 use table::Conns;
 pub use table::{ConnStatus, ServerStats};
-pub use upstream::Upstream;
+pub use upstream::{ServerContext, Upstream};
 
 /// Which clients are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,24 +218,18 @@ impl Clients {
         }
     }
 
-    pub fn on_closed(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-    ) {
+    pub fn on_closed(&mut self, server: &mut ServerContext, id: ConnId) {
         let Some(conn) = self.conns.remove(id) else { return };
         self.watches.drop_conn(id);
         self.delayed.take_frames(id);
         self.hold.iter_mut().for_each(|hold| hold.forget(id));
-        if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
+        if let Some(session) = server.pipeline.sessions_mut().find_mut(conn.session) {
             session.was_here |= session.owner.take_if(|owner| *owner == id).is_some();
         }
         self.locals.disown(conn.session, id);
         // A closeSession that waits in the throttle takes effect although its client is gone.
         if conn.throttled > 0 && self.throttled.drop_conn(id) {
-            self.end_session(cx, pipeline, up, conn.session);
+            self.end_session(server, conn.session);
         }
     }
 

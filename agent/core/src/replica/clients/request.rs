@@ -8,7 +8,7 @@ use zk_wire::request::SetWatchesRequest;
 use zk_wire::{Code, Op, Zxid, frame};
 
 use super::Clients;
-use super::upstream::Upstream;
+use super::upstream::{ServerContext, Upstream};
 use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Handshake, Phase, SessionScope, Waiting, letters};
 use crate::effect::Effect;
@@ -104,98 +104,80 @@ impl Frame<'_> {
 }
 
 impl Clients {
-    pub fn on_frame(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        bytes: &[u8],
-    ) {
+    pub fn on_frame(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
             return;
         };
         if conn.sasl_xid.is_some() {
-            return self.reject(cx, id, Cause::Malformed, "it does not wait for its SASL token");
+            return self.reject(
+                server.cx,
+                id,
+                Cause::Malformed,
+                "it does not wait for its SASL token",
+            );
         }
         conn.stats.received += 1;
-        conn.lease.heard_ms = cx.now.mono_ms;
+        conn.lease.heard_ms = server.cx.now.mono_ms;
         if self.hold.is_some() {
-            return self.on_frame_in_hold(cx, pipeline, up, id, bytes);
+            return self.on_frame_in_hold(server, id, bytes);
         }
         if matches!(conn.phase, Phase::Opening | Phase::Listing) {
             let reply_bytes =
-                Frame::decode(bytes).map_or(0, |frame| expect(conn, pipeline, &frame));
+                Frame::decode(bytes).map_or(0, |frame| expect(conn, server.pipeline, &frame));
             conn.park(bytes, reply_bytes);
-            self.on_unread(pipeline, id);
-            return self.pause_if_needed(cx, pipeline, id);
+            self.on_unread(server.pipeline, id);
+            return self.pause_if_needed(server.cx, server.pipeline, id);
         }
         self.stats.received += 1;
         match conn.phase {
-            Phase::Fresh => self.on_connect(cx, pipeline, up, id, bytes),
-            _ => self.on_request(cx, pipeline, up, id, bytes),
+            Phase::Fresh => self.on_connect(server, id, bytes),
+            _ => self.on_request(server, id, bytes),
         }
     }
 
     #[cold]
-    fn on_frame_in_hold(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        bytes: &[u8],
-    ) {
-        if !self.park_held(cx, pipeline, id, bytes) {
+    fn on_frame_in_hold(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
+        if !self.park_held(server.cx, server.pipeline, id, bytes) {
             self.stats.received += 1;
-            self.on_connect(cx, pipeline, up, id, bytes);
+            self.on_connect(server, id, bytes);
         }
     }
 
-    pub(super) fn on_request(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        bytes: &[u8],
-    ) {
+    pub(super) fn on_request(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
         let Some(frame) = Frame::decode(bytes) else {
-            return self.reject(cx, id, Cause::Malformed, "its frame has no header");
+            return self.reject(server.cx, id, Cause::Malformed, "its frame has no header");
         };
         match frame.header.op {
-            Op::AUTH => return self.on_auth(cx, id, frame.header, frame.body),
-            Op::SASL => return self.on_sasl(cx, id, frame.header.xid, frame.body),
+            Op::AUTH => return self.on_auth(server.cx, id, frame.header, frame.body),
+            Op::SASL => return self.on_sasl(server.cx, id, frame.header.xid, frame.body),
             _ => {}
         }
-        let (conn, enforced) = (&self.conns[id], &cx.config.enforced_schemes);
+        let (conn, enforced) = (&self.conns[id], &server.cx.config.enforced_schemes);
         let holds = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
         if !enforced.is_empty() && !enforced.iter().any(holds) {
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
-            self.answer(cx, id, frame.header, Zxid::ZERO, code, &[]);
-            let schemes = cx.config.enforced_schemes.join(" or ");
+            self.answer(server.cx, id, frame.header, Zxid::ZERO, code, &[]);
+            let schemes = server.cx.config.enforced_schemes.join(" or ");
             return self.reject(
-                cx,
+                server.cx,
                 id,
                 Cause::LoginRequired,
                 format!("it must log in by {schemes}"),
             );
         }
-        if conn.phase != Phase::Open || !self.touch(pipeline, id) {
+        if conn.phase != Phase::Open || !self.touch(server.pipeline, id) {
             return;
         }
-        if self.must_throttle(cx, pipeline) {
-            return self.throttle(cx, pipeline, id, &frame, None);
+        if self.must_throttle(server.cx, server.pipeline) {
+            return self.throttle(server.cx, server.pipeline, id, &frame, None);
         }
-        self.execute(cx, pipeline, up, id, frame);
+        self.execute(server, id, frame);
     }
 
     /// Handles the requests that were parked while a connection was not open.
     pub(super) fn take_parked(
         &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
+        server: &mut ServerContext,
         id: ConnId,
         parked: VecDeque<Waiting>,
     ) {
@@ -204,54 +186,54 @@ impl Clients {
             match self.conns[id].phase {
                 Phase::Listing => self.conns[id].park(&bytes, expected),
                 Phase::Open => {
-                    let start = cx.effects.bytes.len();
+                    let start = server.cx.effects.bytes.len();
                     self.stats.received += 1;
-                    self.on_request(cx, pipeline, up, id, &bytes);
-                    self.check_expected(cx, id, start, expected + bytes.len());
+                    self.on_request(server, id, &bytes);
+                    self.check_expected(server.cx, id, start, expected + bytes.len());
                 }
                 _ => break,
             }
         }
-        self.resume_if_possible(cx, pipeline, id);
+        self.resume_if_possible(server.cx, server.pipeline, id);
     }
 
     /// Handles a request that has passed the throttle.
     #[inline]
-    pub(super) fn execute(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        frame: Frame<'_>,
-    ) {
+    pub(super) fn execute(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
         let header @ RequestHeader { xid, op } = frame.header;
         // closeSession passes, because all sessions of a read-only server are local.
         if self.are_read_only() && (op == Op::SYNC || is_write(op) && op != Op::CLOSE_SESSION) {
-            return self.answer(cx, id, header, pipeline.applied(), Code::NOT_READ_ONLY, &[]);
+            return self.answer(
+                server.cx,
+                id,
+                header,
+                server.pipeline.applied(),
+                Code::NOT_READ_ONLY,
+                &[],
+            );
         }
         let conn = &mut self.conns[id];
-        if needs_quorum(op, up) {
+        if needs_quorum(op, server.upstream) {
             conn.outstanding += u32::from(xid > 0);
-            self.sync(cx, pipeline, up, id, &frame);
+            self.sync(server, id, &frame);
         } else if is_read(op) {
             if may_read_now(conn) {
-                return self.read(cx, pipeline, id, frame);
+                return self.read(server.cx, server.pipeline, id, frame);
             }
             conn.outstanding += u32::from(xid > 0);
-            let reply_bytes = expect(conn, pipeline, &frame);
+            let reply_bytes = expect(conn, server.pipeline, &frame);
             conn.park(frame.bytes, reply_bytes);
         } else if op == Op::CLOSE_SESSION && conn.scope == SessionScope::Local {
-            return self.close_local(cx, pipeline, id, &frame);
+            return self.close_local(server.cx, server.pipeline, id, &frame);
         } else if is_write(op) {
             conn.outstanding += u32::from(xid > 0);
-            self.write(cx, pipeline, up, id, frame);
+            self.write(server, id, frame);
         } else {
-            self.answer(cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
+            self.answer(server.cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
             let reason = format!("its operation {} is unknown", header.op.0);
-            return self.reject(cx, id, Cause::Malformed, reason);
+            return self.reject(server.cx, id, Cause::Malformed, reason);
         }
-        self.pause_if_needed(cx, pipeline, id);
+        self.pause_if_needed(server.cx, server.pipeline, id);
     }
 
     /// Answers a read, straight into the bytes of the effects.
@@ -449,30 +431,5 @@ impl Clients {
         }
         self.conns[id].outstanding += u32::from(frame.header.xid > 0);
         self.refuse(cx, pipeline, id, frame.header, Code::CONNECTION_LOSS);
-    }
-
-    /// Whether a connection's requests must not be read, because of its own queue or the server's.
-    #[inline(always)]
-    fn is_overloaded(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> bool {
-        let is_full = pipeline.pending().len().max(self.throttled.len())
-            > cx.config.outstanding_max
-            || pipeline.pending().bytes() > cx.config.pending_bytes_max;
-        self.conns[id].is_full() || (is_full && self.conns[id].outstanding > 0)
-    }
-
-    pub(super) fn pause_if_needed(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
-        if !self.conns[id].paused && self.is_overloaded(cx, pipeline, id) {
-            self.conns[id].paused = true;
-            cx.push(Effect::Pause { conn: id });
-        }
-    }
-
-    pub(super) fn resume_if_possible(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
-        let conn = &self.conns[id];
-        let may_resume = conn.paused && conn.sasl_xid.is_none() && self.hold.is_none();
-        if may_resume && !self.is_overloaded(cx, pipeline, id) {
-            self.conns[id].paused = false;
-            cx.push(Effect::Resume { conn: id });
-        }
     }
 }

@@ -9,7 +9,7 @@ use zk_wire::{Code, Op};
 
 use super::Clients;
 use super::request::{Frame, expect};
-use super::upstream::Upstream;
+use super::upstream::ServerContext;
 use crate::conn::SessionScope;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
@@ -108,13 +108,8 @@ impl Clients {
     }
 
     /// Executes waiting requests until the limit is reached again.
-    pub fn release_throttled(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-    ) {
-        while pipeline.pending().len() < cx.config.throttle_requests_max {
+    pub fn release_throttled(&mut self, server: &mut ServerContext) {
+        while server.pipeline.pending().len() < server.cx.config.throttle_requests_max {
             let Some(next) = self.throttled.pop_front() else { return };
             let (id, conn) = (next.conn, &mut self.conns[next.conn]);
             conn.throttled -= 1;
@@ -122,28 +117,28 @@ impl Clients {
             if conn.scope == SessionScope::Ended {
                 continue;
             }
-            let waited_ms = cx.now.mono_ms - next.arrived_ms;
+            let waited_ms = server.cx.now.mono_ms - next.arrived_ms;
             let is_stale = waited_ms > i64::from(conn.timeout_ms) && next.op != Op::CLOSE_SESSION;
-            if is_stale && cx.config.throttle_drops_late {
-                cx.measures.counts.throttled_dropped += 1;
+            if is_stale && server.cx.config.throttle_drops_late {
+                server.cx.measures.counts.throttled_dropped += 1;
                 let reason = "its request has waited in the throttle beyond its session's timeout";
-                self.reject(cx, id, Cause::Late, reason);
+                self.reject(server.cx, id, Cause::Late, reason);
                 continue;
             }
-            let wait_max_ms = cx.config.throttled_op_wait_ms;
+            let wait_max_ms = server.cx.config.throttled_op_wait_ms;
             let is_exempt = matches!(next.op, Op::PING | Op::CLOSE_SESSION);
             let is_late = wait_max_ms > 0 && waited_ms > wait_max_ms && !is_exempt;
-            cx.measures.counts.throttled_refused += u64::from(is_late);
+            server.cx.measures.counts.throttled_refused += u64::from(is_late);
             let frame = Frame::decode(&next.frame).expect("it was decoded before it was queued");
             if let Some(code) = next.refused.or(is_late.then_some(Code::THROTTLED_OP)) {
-                self.refuse(cx, pipeline, id, frame.header, code);
+                self.refuse(server.cx, server.pipeline, id, frame.header, code);
             } else {
                 conn.outstanding -= u32::from(frame.header.xid > 0);
-                let start = cx.effects.bytes.len();
-                self.execute(cx, pipeline, up, id, frame);
-                self.check_expected(cx, id, start, next.reply_bytes + next.frame.len());
+                let start = server.cx.effects.bytes.len();
+                self.execute(server, id, frame);
+                self.check_expected(server.cx, id, start, next.reply_bytes + next.frame.len());
             }
-            self.resume_if_possible(cx, pipeline, id);
+            self.resume_if_possible(server.cx, server.pipeline, id);
         }
     }
 }

@@ -58,3 +58,10 @@ pub trait Upstream: Sequencer {
 }
 
 impl Upstream for Duty {}
+
+/// The rest of the server, which the clients borrow while they handle an event.
+pub struct ServerContext<'a, 'cx> {
+    pub cx: &'a mut Cx<'cx>,
+    pub pipeline: &'a mut Pipeline,
+    pub upstream: &'a mut dyn Upstream,
+}

@@ -8,53 +8,46 @@ use zk_wire::{Code, Op};
 
 use super::Clients;
 use super::request::Frame;
-use super::upstream::Upstream;
+use super::upstream::{ServerContext, Upstream};
 use crate::audit::Audited;
 use crate::conn::{Conn, Waiting};
 use crate::ids::ConnId;
 use crate::pending::Request;
-use crate::replica::cx::Cx;
-use crate::replica::pipeline::{Pipeline, Write};
+use crate::replica::pipeline::Write;
 use crate::tree::quota;
 use crate::zab::packet;
 
 impl Clients {
     /// A write is prepared at once, whatever waits before it, and is answered in order.
-    pub(super) fn write(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        frame: Frame<'_>,
-    ) {
+    pub(super) fn write(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
         let (Frame { header, body, .. }, op) = (frame.clone(), frame.header.op);
-        cx.measures.counts.writes += 1;
-        if !pipeline.disk_has_room() {
-            self.refuse(cx, pipeline, id, header, Code::SYSTEM_ERROR);
+        server.cx.measures.counts.writes += 1;
+        if !server.pipeline.disk_has_room() {
+            self.refuse(server.cx, server.pipeline, id, header, Code::SYSTEM_ERROR);
             if op == Op::CLOSE_SESSION {
-                self.close(cx, id);
+                self.close(server.cx, id);
             }
             return;
         }
-        let no_ephemerals = self.check_ephemerals(cx, pipeline, up, id, frame);
+        let no_ephemerals = self.check_ephemerals(server, id, frame);
         let Conn { client, session, ref ids, peer, .. } = self.conns[id];
-        let mut request = Request::new(Some(client), header, cx.now);
-        if cx.config.audit {
+        let mut request = Request::new(Some(client), header, server.cx.now);
+        if server.cx.config.audit {
             // As in Apache's server, the client's own server writes the audit log.
             request.audited = Audited::of(op, body.clone(), ids, peer);
         }
-        let rejected = if !up.duty().forwards() {
-            let refused = self.session_error(cx.config, pipeline, op, session, None);
+        let rejected = if !server.upstream.duty().forwards() {
+            let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
             let write = Write { request, session, ids, no_ephemerals };
-            let malformed = pipeline.write(cx, up, write, body, refused).err();
+            let malformed =
+                server.pipeline.write(server.cx, server.upstream, write, body, refused).err();
             malformed.map(|request| (request, Code::MARSHALLING_ERROR))
-        } else if let Err(code) = check_for_leader(op, body.clone(), up) {
+        } else if let Err(code) = check_for_leader(op, body.clone(), server.upstream) {
             Some((request, code))
         } else {
             // The leader refuses an ephemeral of a local session as if the session had expired.
             request.refused = no_ephemerals;
-            up.forward(cx, request, session, ids, body.rest());
+            server.upstream.forward(server.cx, request, session, ids, body.rest());
             self.conns[id].note_write(body.rest().len());
             None
         };
@@ -62,70 +55,63 @@ impl Clients {
             return self.conns[id].waiting.push_back(Waiting::Write);
         };
         if let Some(audited) = request.audited {
-            cx.effects.audit(audited.lines(session, None));
+            server.cx.effects.audit(audited.lines(session, None));
         }
-        self.refuse(cx, pipeline, id, header, code);
+        self.refuse(server.cx, server.pipeline, id, header, code);
     }
 
     /// Asks for the connection's session to be created in the whole ensemble.
-    pub(super) fn create_session(
-        &self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-    ) {
+    pub(super) fn create_session(&self, server: &mut ServerContext, id: ConnId) {
         let Conn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
         let header = RequestHeader { xid: 0, op: Op::CREATE_SESSION };
-        let request = Request::new(Some(client), header, cx.now);
-        if up.duty().forwards() {
-            up.forward(cx, request, session, ids, &timeout_ms.to_be_bytes());
+        let request = Request::new(Some(client), header, server.cx.now);
+        if server.upstream.duty().forwards() {
+            server.upstream.forward(server.cx, request, session, ids, &timeout_ms.to_be_bytes());
         } else {
-            pipeline.create_session(cx, up, Write::new(request, session), timeout_ms);
+            server.pipeline.create_session(
+                server.cx,
+                server.upstream,
+                Write::new(request, session),
+                timeout_ms,
+            );
         }
     }
 
     /// Closes a session without a client that waits for the response.
-    pub fn end_session(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &mut Pipeline,
-        up: &mut dyn Upstream,
-        session: i64,
-    ) {
+    pub fn end_session(&mut self, server: &mut ServerContext, session: i64) {
         if let Some(owner) = self.locals.table.remove(session).and_then(|local| local.owner) {
-            self.close(cx, owner);
+            self.close(server.cx, owner);
         }
-        let alive = pipeline.sessions().find(session).is_some_and(|session| !session.closing);
-        if !alive || !self.are_served() || !pipeline.disk_has_room() {
+        let alive =
+            server.pipeline.sessions().find(session).is_some_and(|session| !session.closing);
+        if !alive || !self.are_served() || !server.pipeline.disk_has_room() {
             return;
         }
-        if up.duty().forwards() {
+        if server.upstream.duty().forwards() {
             let header = RequestHeader { xid: 0, op: Op::CLOSE_SESSION };
-            up.forward(cx, Request::new(None, header, cx.now), session, &[], &[]);
+            server.upstream.forward(
+                server.cx,
+                Request::new(None, header, server.cx.now),
+                session,
+                &[],
+                &[],
+            );
         } else {
-            pipeline.close_session(cx, up, session);
+            server.pipeline.close_session(server.cx, server.upstream, session);
         }
     }
 
     /// A sync in an ensemble waits until a quorum has confirmed the leader.
-    pub(super) fn sync(
-        &mut self,
-        cx: &mut Cx,
-        pipeline: &Pipeline,
-        up: &mut dyn Upstream,
-        id: ConnId,
-        frame: &Frame<'_>,
-    ) {
+    pub(super) fn sync(&mut self, server: &mut ServerContext, id: ConnId, frame: &Frame<'_>) {
         let conn = &mut self.conns[id];
         conn.waiting_bytes += frame.bytes.len();
         conn.waiting.push_back(Waiting::Sync(frame.bytes.into()));
-        if up.duty().forwards() {
-            let request = Request::new(Some(conn.client), frame.header, cx.now);
-            up.forward(cx, request, conn.session, &conn.ids, frame.body.rest());
+        if server.upstream.duty().forwards() {
+            let request = Request::new(Some(conn.client), frame.header, server.cx.now);
+            server.upstream.forward(server.cx, request, conn.session, &conn.ids, frame.body.rest());
         } else {
-            up.begin_sync(cx, pipeline, conn.client);
-            self.answer_synced(cx, pipeline, up);
+            server.upstream.begin_sync(server.cx, server.pipeline, conn.client);
+            self.answer_synced(server);
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::effect::Level;
 use crate::log_events::WRITE_REFUSED;
 use crate::members::{Known, Sid};
 use crate::replica::cx::Cx;
+use crate::replica::rate_limit::LogRateLimit;
 
 /// The largest request that Apache's servers accept, in bytes. `jute.maxbuffer` in `zoo.cfg` does not
 /// change it; only a system property on each of them does.
@@ -30,7 +31,7 @@ pub struct Kinds {
     met: BTreeMap<Sid, bool>,
     /// `met` holds a `false`.
     any_apache: bool,
-    next_warning_ms: i64,
+    size_warnings: LogRateLimit,
 }
 
 impl Kinds {
@@ -61,8 +62,7 @@ impl Kinds {
     /// Refuses a write that is too large for Apache's servers, with the error that their clients see. A
     /// member that cannot read a txn leaves the ensemble and cannot return.
     pub fn refuse(&mut self, cx: &mut Cx, (sid, what): Suspect, body_bytes: usize) -> Code {
-        if cx.now.mono_ms >= self.next_warning_ms {
-            self.next_warning_ms = cx.now.mono_ms + WARNING_PAUSE_MS;
+        if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(
                 "{WRITE_REFUSED} bytes={} reason=\"server {sid} {what}, and Apache's \
                  servers take {REQUEST_BYTES_MAX} at most; larger writes are possible when all \

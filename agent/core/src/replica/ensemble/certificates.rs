@@ -14,6 +14,7 @@ use crate::effect::Level;
 use crate::ids::PeerId;
 use crate::members::{Known, Sid, is_named};
 use crate::replica::cx::Cx;
+use crate::replica::rate_limit::LogRateLimit;
 use crate::zab::links;
 
 /// Pause between two log lines about one certificate, in ms: a server connects several times a second.
@@ -38,7 +39,7 @@ struct Certificate {
 pub struct Certificates {
     unchecked: BTreeMap<PeerId, Certificate>,
     /// When each fault may be logged again.
-    logged: BTreeMap<String, i64>,
+    logged: BTreeMap<String, LogRateLimit>,
 }
 
 impl Certificates {
@@ -74,8 +75,8 @@ impl Certificates {
         let Some(fault) = self.unchecked.get(&peer).and_then(|it| it.fault(sid, known)) else {
             return false;
         };
-        let (required, now_ms) = (cx.config.peer_names == PeerNames::Required, cx.now.mono_ms);
-        self.logged.retain(|_, again_ms| now_ms < *again_ms);
+        let required = cx.config.peer_names == PeerNames::Required;
+        self.logged.retain(|_, limit| limit.is_suppressed(cx.now));
         if !self.logged.contains_key(&fault) && self.logged.len() < LINES_MAX {
             let (event, remedy) = match required {
                 true => ("peer_refused", "or set ssl.quorum.members=warn"),
@@ -86,7 +87,7 @@ impl Certificates {
                  Otherwise issue a certificate with the host of the list, {remedy}\""
             );
             cx.log(Level::Warn, line);
-            self.logged.insert(fault, now_ms + LINE_PAUSE_MS);
+            self.logged.entry(fault).or_default().suppress(cx.now, LINE_PAUSE_MS);
         }
         required
     }

@@ -17,6 +17,7 @@ use crate::members::{Electorate, Known, Sid};
 use crate::order::Answer;
 use crate::provenance::Lineage;
 use crate::replica::cx::Cx;
+use crate::replica::rate_limit::LogRateLimit;
 use crate::time::Now;
 use crate::zab::epoch;
 use crate::zab::notification::Trailer;
@@ -110,7 +111,7 @@ pub struct Peers {
     pub answers: BTreeMap<i64, Answer>,
     /// Odd; the election port has the even numbers.
     last_dialed: u64,
-    next_clash_log_ms: i64,
+    clash_warnings: LogRateLimit,
 }
 
 impl Peers {
@@ -138,7 +139,7 @@ impl Peers {
             inbox: BTreeMap::new(),
             answers: BTreeMap::new(),
             last_dialed: 1,
-            next_clash_log_ms: 0,
+            clash_warnings: LogRateLimit::default(),
         }
     }
 
@@ -252,10 +253,10 @@ impl Peers {
         // A member from before a recovery wins no election, and a new member may have its id.
         if theirs.version >= self.voting.trailer.recovery.0 {
             self.voting.ignore(sid, until_ms);
-        } else if cx.now.mono_ms < self.next_clash_log_ms {
+        } else if self.clash_warnings.is_suppressed(cx.now) {
             return true;
         }
-        self.next_clash_log_ms = until_ms;
+        self.clash_warnings.suppress(cx.now, IGNORED_MS);
         cx.log(Level::Warn, format!("election: {}", self.describe_clash(sid, theirs.cluster)));
         true
     }

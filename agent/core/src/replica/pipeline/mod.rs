@@ -18,6 +18,7 @@ use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Zxid};
 
 use super::cx::Cx;
+use super::rate_limit::LogRateLimit;
 use crate::config::Config;
 use crate::effect::{Effect, Level};
 use crate::log_events::{LOG_FULL, LOG_HAS_SPACE};
@@ -61,8 +62,8 @@ pub struct Pipeline {
     digests: VecDeque<(Zxid, u64)>,
     /// A difference from the leader's tree is logged only once.
     mismatch_logged: bool,
-    /// When a txn that is too large is logged again.
-    next_size_warning_ms: i64,
+    /// Limits the warnings about transactions that are too large.
+    size_warnings: LogRateLimit,
     comparison: Comparison,
     /// Older txns have the digests of earlier leaders, and are not part of a comparison.
     compare_from: Zxid,
@@ -106,7 +107,7 @@ impl Pipeline {
             disk_has_room: true,
             digests: VecDeque::new(),
             mismatch_logged: false,
-            next_size_warning_ms: i64::MIN,
+            size_warnings: LogRateLimit::default(),
             comparison: Comparison::default(),
             compare_from: Zxid::ZERO,
             authors: authors::Authors::default(),

@@ -332,8 +332,7 @@ impl Pipeline {
 
     #[cold]
     fn warn_of_size(&mut self, cx: &mut Cx, session: i64, bytes_max: usize) {
-        if cx.now.mono_ms >= self.next_size_warning_ms {
-            self.next_size_warning_ms = cx.now.mono_ms + WARNING_PAUSE_MS;
+        if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let reason = "its txn would be too large; split the multi, or use shorter ACLs";
             let line = format!("session={session:#x} txn_bytes_max={bytes_max} reason={reason:?}");
             cx.log(Level::Warn, format!("session: write_refused {line}"));

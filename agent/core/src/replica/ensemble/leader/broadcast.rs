@@ -10,6 +10,7 @@ use crate::bugs::{self, Bug};
 use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::{Electorate, Known, Sid};
+use crate::replica::clients::ServerContext;
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, refuse};
 use crate::zab::packet::{self, kind};
@@ -131,8 +132,9 @@ impl Leader {
     }
 
     pub(super) fn apply(&mut self, host: &mut Host) {
-        let up = &mut Leading { leader: self, peers: host.peers };
-        if host.clients.apply_committed(&mut host.cx, host.pipeline, up) {
+        let upstream = &mut Leading { leader: self, peers: host.peers };
+        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
+        if host.clients.apply_committed(server) {
             self.on_applied(host);
         }
     }

@@ -11,7 +11,7 @@ use crate::bugs::{self, Bug};
 use crate::config::LocalSessions;
 use crate::ids::{Client, PeerId};
 use crate::pending::Request;
-use crate::replica::clients::is_write;
+use crate::replica::clients::{ServerContext, is_write};
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
 use crate::replica::ensemble::peers::Peers;
@@ -157,9 +157,10 @@ impl Leader {
 
     /// Answers the syncs that are confirmed and whose txns are applied.
     pub(super) fn answer_syncs(&mut self, host: &mut Host) {
-        let up = &mut Leading { leader: self, peers: host.peers };
-        host.clients.answer_synced(&mut host.cx, host.pipeline, up);
-        host.clients.release_syncs(&mut host.cx, host.pipeline, up);
+        let upstream = &mut Leading { leader: self, peers: host.peers };
+        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
+        host.clients.answer_synced(server);
+        host.clients.release_syncs(server);
     }
 
     /// Answers such syncs of learners, up to the next one of a client, and returns that client.

@@ -21,6 +21,7 @@ use super::report::ZabPhase;
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
+use crate::replica::clients::ServerContext;
 use crate::zab::extension;
 use crate::zab::message::Terms;
 use crate::zab::packet::{Packet, kind};
@@ -176,11 +177,9 @@ impl Learner {
     }
 
     fn apply(&mut self, host: &mut Host) {
-        host.clients.apply_committed(
-            &mut host.cx,
-            host.pipeline,
-            &mut Following { learner: self, peers: host.peers },
-        );
+        let upstream = &mut Following { learner: self, peers: host.peers };
+        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
+        host.clients.apply_committed(server);
     }
 
     /// Time has passed, or the disk has finished something.

@@ -12,7 +12,7 @@ use crate::bugs::{self, Bug};
 use crate::ids::Client;
 use crate::pending::{ENTRIES_KEPT, Request};
 use crate::replica::clients::forwarded::{Forwarded, put_request};
-use crate::replica::clients::{Contact, Upstream};
+use crate::replica::clients::{Contact, ServerContext, Upstream};
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
 use crate::replica::pipeline::{Duty, Sequencer};
@@ -127,11 +127,9 @@ impl Learner {
                 zxid => host.cx.send_packet(self.peer, kind::ACK, zxid, None),
             }
         }
-        host.clients.answer_refused(
-            &mut host.cx,
-            host.pipeline,
-            &mut Following { learner: self, peers: host.peers },
-        );
+        let upstream = &mut Following { learner: self, peers: host.peers };
+        let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
+        host.clients.answer_refused(server);
     }
 
     /// `None` unless this server serves under a leader that logs resumes.
@@ -164,8 +162,10 @@ impl Learner {
     pub(super) fn on_synced(&mut self, host: &mut Host) {
         match self.requests.syncs.pop_front() {
             Some(Some(client)) => {
-                let up = &mut Following { learner: self, peers: host.peers };
-                host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, up, client);
+                let upstream = &mut Following { learner: self, peers: host.peers };
+                let server =
+                    &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
+                host.clients.on_sync_confirmed(server, client);
             }
             Some(None) => {
                 host.clients.on_report_synced(host.pipeline.committed());
@@ -182,8 +182,9 @@ impl Learner {
         let waiting = &mut self.requests.revalidations;
         let at = waiting.iter().position(|(asked, _)| *asked == session);
         if let Some((_, client)) = at.and_then(|at| waiting.remove(at)) {
-            let up = &mut Following { learner: self, peers: host.peers };
-            host.clients.on_revalidated(&mut host.cx, host.pipeline, up, client, session, alive);
+            let upstream = &mut Following { learner: self, peers: host.peers };
+            let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
+            host.clients.on_revalidated(server, client, session, alive);
         }
         Ok(())
     }
