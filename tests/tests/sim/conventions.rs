@@ -146,8 +146,6 @@ fn code_without_tests() -> Vec<(String, String)> {
 
 #[test]
 fn modules_use_only_what_is_declared_above_them() {
-    // `DataTree` holds the state that later files work on, and they add its methods.
-    const ONE_TYPE: &str = "agent/core/src/tree/data_tree.rs";
     let (files, mut faults) = (code_without_tests(), Vec::new());
     for (list_path, list) in &files {
         let ends = ["/lib.rs", "/main.rs", "/mod.rs", ".rs"];
@@ -155,7 +153,7 @@ fn modules_use_only_what_is_declared_above_them() {
         let Some((_, below_src)) = folder.split_once("/src") else { continue };
         let (absolute, order) =
             (format!("crate{below_src}/").replace('/', "::"), declared_modules(list));
-        for (path, text) in files.iter().filter(|(path, _)| path != ONE_TYPE) {
+        for (path, text) in &files {
             let Some(inner) = path.strip_prefix(&format!("{folder}/")) else { continue };
             let inner = inner.trim_end_matches("/mod.rs").trim_end_matches(".rs");
             let module = inner.split('/').next().unwrap_or("");

@@ -11,6 +11,13 @@ impl DataTree {
         self.kind_by(number, self.nodes.get(number).stat.ephemeral_owner)
     }
 
+    /// A stat as a client sees it.
+    #[inline]
+    pub fn stat(&self, number: u32) -> zk_wire::Stat {
+        let node = self.nodes.get(number);
+        node.stat(self.kind_by(number, node.stat.ephemeral_owner))
+    }
+
     /// Whether a number, which may be free by now, is that of an ephemeral of this session.
     pub fn is_ephemeral_of(&self, number: u32, session: i64) -> bool {
         self.node(number).live && self.kind(number) == Kind::Ephemeral(session)

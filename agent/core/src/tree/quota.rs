@@ -4,8 +4,7 @@
 //! beside that. Writing the usage changes no stat, because each server counts for itself. Malformed
 //! text means "not set"; Apache's server fails on it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use zk_wire::path;
@@ -15,40 +14,6 @@ use super::data_tree::DataTree;
 const QUOTA_ROOT: &str = "/zookeeper/quota";
 const LIMITS: &str = "zookeeper_limits";
 const STATS: &str = "zookeeper_stats";
-
-/// Which subtrees have limits.
-#[derive(Debug, Default)]
-pub struct Quotas {
-    prefixes: BTreeSet<String>,
-}
-
-impl Quotas {
-    /// The deepest subtree with limits that this path is in. "/" never counts.
-    fn prefix<'a>(&self, path: &'a str) -> Option<&'a str> {
-        if self.prefixes.is_empty() {
-            return None;
-        }
-        let mut at = path;
-        while at.len() > 1 {
-            let before = self
-                .prefixes
-                .range::<str, _>((Bound::Unbounded, Bound::Included(at)))
-                .next_back()?;
-            if before == at {
-                return Some(at);
-            }
-            // An ancestor with limits sorts no later than `before`, so that begins with it too.
-            let same = before.bytes().zip(at.bytes()).take_while(|(a, b)| a == b).count();
-            at = &at[..at.bytes().take(same + 1).rposition(|byte| byte == b'/')?];
-        }
-        None
-    }
-
-    /// The subtrees with limits.
-    pub fn prefixes(&self) -> impl Iterator<Item = &str> {
-        self.prefixes.iter().map(String::as_str)
-    }
-}
 
 /// The numbers in a limits or stats znode. -1 is "not set".
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -253,22 +218,6 @@ fn quota_node(path: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_deepest_ancestor_with_limits_is_found() {
-        let mut rng = crate::hash::Rng::new(1);
-        let mut path = || -> String {
-            (0..=rng.below(4))
-                .map(|_| ["/a", "/a-", "/ab", "/\u{e4}", "/\u{f6}"][rng.below(5) as usize])
-                .collect()
-        };
-        for _ in 0..300 {
-            let quotas = Quotas { prefixes: (0..30).map(|_| path()).collect() };
-            let path = path();
-            let mut above = std::iter::successors(Some(&*path), |at| path::parent(at));
-            assert_eq!(quotas.prefix(&path), above.find(|at| quotas.prefixes.contains(*at)));
-        }
-    }
 
     #[test]
     fn text_goes_both_ways() {

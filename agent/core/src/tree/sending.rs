@@ -6,8 +6,8 @@
 use zk_wire::Writer;
 
 use super::acl_table::OPEN;
+use super::cursor::SLICE_SLOTS_MAX;
 use super::data_tree::DataTree;
-use super::snapshot::SLICE_SLOTS_MAX;
 use super::znode::{NIL, ROOT};
 
 /// The mark after the last znode.
