@@ -1,12 +1,14 @@
 //! The members of the ensemble, and which sets of them are a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::net::IpAddr;
+
+use zk_wire::Zxid;
+use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server};
 
 use crate::bugs::{self, Bug};
 use crate::ids::Port;
-use zk_wire::Zxid;
-use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server};
 
 /// A server's id (`myid`).
 pub type Sid = i64;
@@ -48,21 +50,33 @@ fn is_wildcard(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// A configuration of the ensemble.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// A membership of the ensemble.
+///
+/// The public fields are derived from the wrapped [`Ensemble`] and must not be modified.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Members {
-    /// The zxid of its txn; 0 for the list of a configuration file.
+    ensemble: Ensemble,
+    /// The zxid at which this membership was created, or 0 if it comes from a configuration file.
     pub version: i64,
-    /// All servers.
     pub servers: BTreeMap<Sid, Member>,
-    /// Hierarchical quorums: each voter's group; empty for plain majorities.
-    pub groups: BTreeMap<Sid, i64>,
-    /// Weights of voters that do not weigh 1.
-    pub weights: BTreeMap<Sid, i64>,
-    /// The client addresses of the servers whose lines have one.
+    /// The client address of each server whose `server.N` line includes one.
     pub clients: BTreeMap<Sid, HostPort>,
-    /// The text that other servers are shown, as Apache's servers write it.
+    /// The membership in ZooKeeper's text format, as it is sent to other servers.
     pub text: String,
+}
+
+// A derived implementation would print every server twice.
+impl fmt::Debug for Members {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Members")
+            .field("version", &self.version)
+            .field("servers", &self.servers)
+            .field("groups", &self.ensemble.groups)
+            .field("weights", &self.ensemble.weights)
+            .field("clients", &self.clients)
+            .field("text", &self.text)
+            .finish()
+    }
 }
 
 /// The rules for configurations of other servers, whose settings may allow more than ours.
@@ -70,23 +84,47 @@ pub const LENIENT: Rules =
     Rules { standalone: false, several_addresses: true, secure_clients: true };
 
 impl Members {
-    /// From a list.
-    pub fn of(list: &Ensemble) -> Members {
-        let mut members =
-            Members { version: list.version, text: list.to_string(), ..Members::default() };
-        for (sid, server) in &list.servers {
-            let places = server.addresses.iter();
-            let member = Member {
-                quorum: places.clone().map(|a| (a.host.clone(), a.quorum_port)).collect(),
-                election: places.map(|a| (a.host.clone(), a.election_port)).collect(),
-                observer: server.observer,
-            };
-            members.servers.insert(*sid, member);
-            members.clients.extend(server.client.clone().map(|client| (*sid, client)));
+    /// Creates a membership from a copy of `ensemble`.
+    pub fn of(ensemble: &Ensemble) -> Members {
+        Members::new(ensemble.clone())
+    }
+
+    fn new(ensemble: Ensemble) -> Members {
+        let mut servers = BTreeMap::new();
+        let mut clients = BTreeMap::new();
+        for (sid, server) in &ensemble.servers {
+            let mut quorum = Vec::new();
+            let mut election = Vec::new();
+            for address in &server.addresses {
+                quorum.push((address.host.clone(), address.quorum_port));
+                election.push((address.host.clone(), address.election_port));
+            }
+            servers.insert(*sid, Member { quorum, election, observer: server.observer });
+            if let Some(client) = &server.client {
+                clients.insert(*sid, client.clone());
+            }
         }
-        members.groups = list.groups.clone();
-        members.weights = list.weights.clone();
-        members
+        Members {
+            version: ensemble.version,
+            servers,
+            clients,
+            text: ensemble.to_string(),
+            ensemble,
+        }
+    }
+
+    pub fn ensemble(&self) -> &Ensemble {
+        &self.ensemble
+    }
+
+    /// Returns a copy for editing. Sorts the addresses again, because an earlier edit may have
+    /// replaced a host.
+    fn to_ensemble(&self) -> Ensemble {
+        let mut ensemble = self.ensemble.clone();
+        for server in ensemble.servers.values_mut() {
+            server.addresses.sort();
+        }
+        ensemble
     }
 
     /// Reads the text of another server.
@@ -94,29 +132,24 @@ impl Members {
     /// # Errors
     /// If the text is not a configuration.
     pub fn parse(text: &str) -> Result<Members, ConfigError> {
-        Ensemble::parse(text, &LENIENT).map(|list| Members::of(&list))
+        Ensemble::parse(text, &LENIENT).map(Members::new)
     }
 
     /// The same servers under another version.
     pub fn with_version(&self, version: i64) -> Members {
-        let lines = self.text.rfind("version=").map_or("", |at| &self.text[..at]);
-        let text = format!("{lines}version={version:x}");
-        Members { version, text, ..self.clone() }
+        Members::new(Ensemble { version, ..self.ensemble.clone() })
     }
 
     /// Whether servers, addresses, roles and weights are the same, whatever the version.
     pub fn same_servers(&self, other: &Members) -> bool {
-        self.servers == other.servers
-            && self.clients == other.clients
-            && self.groups == other.groups
-            && self.weights == other.weights
+        self.servers == other.servers && self.clients == other.clients && self.same_quorums(other)
     }
 
     /// Whether the same sets of servers are a quorum.
     pub fn same_quorums(&self, other: &Members) -> bool {
         self.voters().eq(other.voters())
-            && self.groups == other.groups
-            && self.weights == other.weights
+            && self.ensemble.groups == other.ensemble.groups
+            && self.ensemble.weights == other.ensemble.weights
     }
 
     /// Whether the observers are the same too.
@@ -132,27 +165,28 @@ impl Members {
 
     /// The same list, in which the `chosen` servers have their addresses in `other`.
     pub fn with_addresses(&self, other: &Members, chosen: impl Fn(Sid) -> bool) -> Members {
-        let [Ok(mut list), Ok(from)] = [self, other].map(|it| Ensemble::parse(&it.text, &LENIENT))
-        else {
-            return self.clone();
-        };
-        for (sid, server) in from.servers.into_iter().filter(|(sid, _)| chosen(*sid)) {
-            list.servers
-                .entry(sid)
-                .and_modify(|it| *it = Server { observer: it.observer, ..server });
+        let mut ensemble = self.to_ensemble();
+        for (sid, source) in other.to_ensemble().servers {
+            if chosen(sid)
+                && let Some(server) = ensemble.servers.get_mut(&sid)
+            {
+                *server = Server { observer: server.observer, ..source };
+            }
         }
-        Members::of(&list)
+        Members::new(ensemble)
     }
 
     /// The same membership with the addresses of `file`. Servers that `file` lacks have no address.
     pub fn with_addresses_only_of(&self, file: &Members) -> Members {
-        let Ok(mut list) = Ensemble::parse(&self.text, &LENIENT) else { return self.clone() };
-        for server in list.servers.values_mut() {
+        let mut ensemble = self.to_ensemble();
+        for server in ensemble.servers.values_mut() {
             server.client = None;
             server.addresses.truncate(1);
-            server.addresses.iter_mut().for_each(|it| it.host = UNKNOWN_HOST.to_owned());
+            for address in &mut server.addresses {
+                address.host = UNKNOWN_HOST.to_owned();
+            }
         }
-        Members::of(&list).with_addresses(file, |_| true)
+        Members::new(ensemble).with_addresses(file, |_| true)
     }
 
     /// Whether both memberships have server `sid`, with an election address in common.
@@ -170,20 +204,25 @@ impl Members {
     /// The same list, in which a wildcard of another server than `me` is replaced by that server's first
     /// proper host in `known`.
     pub fn without_wildcards(self, me: Sid, known: &[&Members]) -> Members {
-        let is_due = self.servers.iter().any(|(sid, it)| *sid != me && it.has_wildcard());
-        let Some(Ok(mut list)) = is_due.then(|| Ensemble::parse(&self.text, &LENIENT)) else {
+        if !self.servers.iter().any(|(sid, member)| *sid != me && member.has_wildcard()) {
             return self;
-        };
-        for (sid, server) in list.servers.iter_mut().filter(|(sid, _)| **sid != me) {
-            let places = known.iter().flat_map(|it| it.servers.get(sid)).flat_map(|it| &it.quorum);
-            let Some(host) = places.map(|(host, _)| host).find(|host| !is_wildcard(host)) else {
-                continue;
-            };
-            for address in server.addresses.iter_mut().filter(|it| is_wildcard(&it.host)) {
-                address.host.clone_from(host);
+        }
+
+        let mut ensemble = self.to_ensemble();
+        for (sid, server) in ensemble.servers.iter_mut().filter(|(sid, _)| **sid != me) {
+            let known_address = known
+                .iter()
+                .filter_map(|members| members.servers.get(sid))
+                .flat_map(|member| &member.quorum)
+                .find(|(host, _)| !is_wildcard(host));
+            let Some((host, _)) = known_address else { continue };
+            for address in &mut server.addresses {
+                if is_wildcard(&address.host) {
+                    address.host.clone_from(host);
+                }
             }
         }
-        Members::of(&list)
+        Members::new(ensemble)
     }
 
     /// A voter's quorum addresses.
@@ -215,35 +254,19 @@ impl Members {
         self.is_voter(sid) || bugs::on(Bug::Zk2959)
     }
 
-    fn weight(&self, sid: Sid) -> i64 {
-        self.weights.get(&sid).copied().unwrap_or(1)
-    }
-
     /// Whether these servers, as far as they have a vote, are a quorum.
     pub fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
         self.has_quorum(|sid| sids.contains(&sid))
     }
 
     fn has_quorum(&self, agrees: impl Fn(Sid) -> bool) -> bool {
-        if self.groups.is_empty() {
-            let count =
-                self.servers.keys().filter(|sid| self.counts(**sid) && agrees(**sid)).count();
-            return is_majority(count, self.voters().count());
+        if (bugs::on(Bug::Zk2959) || bugs::on(Bug::HalfIsQuorum)) && !self.ensemble.hierarchical {
+            let votes = self.servers.keys().filter(|sid| self.counts(**sid) && agrees(**sid));
+            let tie_breaker = usize::from(bugs::on(Bug::HalfIsQuorum));
+            return votes.count() * 2 + tie_breaker > self.voters().count();
         }
-        let mut weights: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
-        for (sid, group) in self.groups.iter().filter(|(sid, _)| self.is_voter(**sid)) {
-            let (have, all) = weights.entry(*group).or_default();
-            *all += self.weight(*sid);
-            *have += if agrees(*sid) { self.weight(*sid) } else { 0 };
-        }
-        let counted = weights.values().filter(|(_, all)| *all > 0);
-        let won = counted.clone().filter(|(have, all)| *have > *all / 2).count();
-        won > counted.count() / 2
+        self.ensemble.has_quorum(agrees)
     }
-}
-
-fn is_majority(count: usize, of: usize) -> bool {
-    count * 2 + usize::from(bugs::on(Bug::HalfIsQuorum)) > of
 }
 
 /// What a server knows of configurations.
@@ -345,7 +368,7 @@ impl Electorate<'_> {
 
     /// A server with weight 0 cannot lead.
     pub fn weight(&self, sid: Sid) -> i64 {
-        self.committed.weight(sid)
+        self.committed.ensemble.weight(sid)
     }
 
     /// Whether these servers are a quorum of each configuration.
@@ -391,9 +414,8 @@ mod tests {
     }
 
     fn members(sids: &[Sid]) -> Members {
-        let member = Member { quorum: Vec::new(), election: Vec::new(), observer: false };
-        let servers = sids.iter().map(|sid| (*sid, member.clone())).collect();
-        Members { servers, ..Members::default() }
+        let lines: Vec<_> = sids.iter().map(|sid| format!("server.{sid}=h{sid}:1:2")).collect();
+        Members::parse(&lines.join("\n")).unwrap()
     }
 
     fn set(sids: &[Sid]) -> BTreeSet<Sid> {
@@ -402,10 +424,12 @@ mod tests {
 
     #[test]
     fn a_majority_counts_voters_only() {
-        let mut five = members(&[1, 2, 3, 4, 5]);
+        let five = members(&[1, 2, 3, 4, 5]);
         assert!(five.is_quorum(&set(&[1, 2, 3])));
         assert!(!five.is_quorum(&set(&[1, 2, 9])));
-        five.servers.get_mut(&3).unwrap().observer = true;
+        let mut ensemble = five.to_ensemble();
+        ensemble.servers.get_mut(&3).unwrap().observer = true;
+        let five = Members::of(&ensemble);
         assert!(!five.is_quorum(&set(&[1, 3])));
         assert!(!five.is_quorum(&set(&[1, 3, 2])) || five.voters().count() < 4);
         assert!(five.is_quorum(&set(&[1, 2, 4])));
@@ -413,11 +437,14 @@ mod tests {
 
     #[test]
     fn groups_are_won_by_weight_and_zero_weight_groups_do_not_count() {
-        let mut nine = members(&[1, 2, 3, 4, 5, 6, 7, 8, 9]);
-        nine.groups = (1..=9).map(|sid| (sid, (sid - 1) / 3)).collect();
+        let mut ensemble = members(&[1, 2, 3, 4, 5, 6, 7, 8, 9]).to_ensemble();
+        ensemble.hierarchical = true;
+        ensemble.groups = (1..=9).map(|sid| (sid, (sid - 1) / 3)).collect();
+        let nine = Members::of(&ensemble);
         assert!(nine.is_quorum(&set(&[1, 2, 4, 5])));
         assert!(!nine.is_quorum(&set(&[1, 4, 7, 2, 3])));
-        nine.weights = (7..=9).map(|sid| (sid, 0)).collect();
+        ensemble.weights = (7..=9).map(|sid| (sid, 0)).collect();
+        let nine = Members::of(&ensemble);
         assert!(!nine.is_quorum(&set(&[1, 2])));
         assert!(nine.is_quorum(&set(&[1, 2, 5, 6])));
         assert!(!nine.is_quorum(&set(&[7, 8, 9, 1, 2])));

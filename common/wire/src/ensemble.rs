@@ -13,6 +13,7 @@
 
 mod fault;
 mod host;
+mod quorum;
 
 use std::collections::BTreeMap;
 

@@ -15,7 +15,6 @@ use zk_wire::status::ServerMode;
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::admin::{Report, local_report};
 use crate::ensemble::client_addresses::joined;
-use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{CONFIG, parse_config};
 use crate::ensemble::survey::{Seen, ServerFault, Status, Survey, in_parallel};
@@ -123,7 +122,7 @@ impl Verdict {
         for id in &self.staying {
             if let Some(fault) = reachability.fault_after_stop(*id, &self.staying) {
                 reachable.remove(id);
-                self.safe &= !causes_election || is_quorum(list, &reachable);
+                self.safe &= !causes_election || list.is_quorum(&reachable);
                 self.member_faults.push(format!("{id} {fault}"));
             }
         }
@@ -314,7 +313,7 @@ pub fn of_member(
     }
     let (mut stay, member_faults) = ask();
     stay.retain(|other| *other != id && voters.contains(other));
-    let safe = is_quorum(ensemble, &stay);
+    let safe = ensemble.is_quorum(&stay);
     let basis = VerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
     let staying = stay.into_iter().collect();
     Verdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }

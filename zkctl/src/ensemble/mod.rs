@@ -2,7 +2,6 @@
 
 pub mod client_addresses;
 pub mod survey;
-pub mod quorum;
 pub mod servers;
 pub mod admin;
 pub mod demo_server;

@@ -345,8 +345,8 @@ impl Monitor {
         let sids: BTreeSet<i64> = servers.map(|server| server as i64 + 1).collect();
         let mut groups: BTreeMap<i64, (usize, usize)> = BTreeMap::new();
         for sid in members.voters() {
-            assert!(members.weights.get(&sid).is_none_or(|weight| *weight == 1));
-            let group = members.groups.get(&sid).copied().unwrap_or(0);
+            assert!(members.ensemble().weights.get(&sid).is_none_or(|weight| *weight == 1));
+            let group = members.ensemble().groups.get(&sid).copied().unwrap_or(0);
             let (have, all) = groups.entry(group).or_default();
             *all += 1;
             *have += usize::from(sids.contains(&sid));

@@ -7,7 +7,6 @@ use super::change::{Change, Data, LOOPBACK, confirm, tell, with_list};
 use super::local::Local;
 use super::others::overlap;
 use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::servers::configuration;
 use crate::ensemble::states::states;
 use crate::ensemble::survey::serving;
@@ -48,7 +47,7 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     seen.retain(|seen| seen.id != id);
     // This host's list may be old. A leader that serves without this server has a quorum.
     let has_leader = seen.iter().any(|seen| seen.status.is_leader());
-    if !is_quorum(&list, &serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
+    if !list.is_quorum(&serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
         let faults =
             seen.iter().filter_map(|it| Some(format!("; {} {}", it.id, it.status.fault()?)));
         let what = format!(

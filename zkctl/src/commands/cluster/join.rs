@@ -20,7 +20,6 @@ use super::others::{id_in, overlap};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::tls::{Remote, quoted};
-use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::servers::{CONFIG, configuration};
 use crate::ensemble::states::standalone;
 use crate::ensemble::survey::{Seen, Survey, serving};
@@ -347,7 +346,7 @@ fn enter_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, place: &Place) -> R
     others.remove(&place.id);
     let observes = list.servers.get(&place.id).is_some_and(|own| own.observer);
     // An observer counts for the new quorum only after an edit of its file has made it a voter.
-    if observes && !place.server.observer && !is_quorum(&wanted, &others) {
+    if observes && !place.server.observer && !wanted.is_quorum(&others) {
         for (observer, list) in [(true, &list), (false, &wanted)] {
             let step = Place { server: Server { observer, ..place.server.clone() }, ..*place };
             let local = Local::read(ctx, local.args)?;

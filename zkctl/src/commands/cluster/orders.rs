@@ -18,7 +18,6 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::{Client, Report, local_report};
 use crate::ensemble::demo_server;
-use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::servers::configuration;
 use crate::ensemble::states::{standalone, states, survey};
 use crate::ensemble::survey::{Seen, serving};
@@ -113,7 +112,7 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     }
     let mut serving = serving(&seen);
     serving.remove(&id);
-    if !args.force && !is_quorum(&list, &serving) {
+    if !args.force && !list.is_quorum(&serving) {
         let (others, count) =
             (list.voters().count(), list.voters().filter(|id| serving.contains(id)).count());
         let what = format!(

@@ -14,7 +14,6 @@ use crate::base::{host, zoo_cfg};
 use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::client_addresses::ClientAddresses;
-use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{configuration, limit};
 use crate::ensemble::states::{role, standalone, states, survey};
@@ -140,7 +139,7 @@ fn row(
         others.retain(|id| reachability.fault_after_stop(*id, &staying).is_none());
     }
     let (id, role, spared) = match list {
-        Some(list) => (json!(member.id), role(&list.servers[&member.id]), is_quorum(list, &others)),
+        Some(list) => (json!(member.id), role(&list.servers[&member.id]), list.is_quorum(&others)),
         None => (Value::Null, Value::Null, false),
     };
     let (zxid, remark) = match &member.status {

@@ -1,13 +1,16 @@
 use super::*;
-use crate::members::{Member, Members};
+use crate::members::Members;
 use std::collections::VecDeque;
 
 const SETTLE_MS: i64 = 25;
 
 fn members(voters: Sid, observers: Sid) -> Members {
-    let member = |observer| Member { quorum: Vec::new(), election: Vec::new(), observer };
-    let servers = (1..=voters + observers).map(|sid| (sid, member(sid > voters))).collect();
-    Members { servers, ..Members::default() }
+    let line = |sid: Sid| {
+        let role = if sid > voters { "observer" } else { "participant" };
+        format!("server.{sid}=h{sid}:1:2:{role}")
+    };
+    let lines: Vec<String> = (1..=voters + observers).map(line).collect();
+    Members::parse(&lines.join("\n")).unwrap()
 }
 
 /// Elections that hear each other at once.
