@@ -16,11 +16,40 @@ pub const SIGNATURE: &[u8] = b"BenWasHere";
 pub const END_BYTES: usize = 5 + 4 + SIGNATURE.len();
 /// Number of the open ACL in Apache's form.
 const OPEN_ACL: i64 = -1;
+const NULL_ACL: [u8; 4] = [0xff; 4];
+const EMPTY_ACL: [u8; 4] = [0; 4];
 
 impl DataTree {
+    /// Encodes the sessions, ACLs and znodes in one pass, without the end marker.
+    ///
+    /// # Errors
+    /// Returns the first error from `write`, which is not called again after it has failed.
+    pub fn export<E>(
+        &self,
+        sessions: &[(i64, i32)],
+        mut write: impl FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut buffer = Vec::new();
+        self.put_tables(sessions, &mut buffer);
+        write(&buffer)?;
+
+        let mut stack = vec![ROOT];
+        while let Some(number) = stack.pop() {
+            buffer.clear();
+            self.put_znode(number, &mut buffer);
+            write(&buffer)?;
+            stack.extend(self.children(number));
+        }
+        Ok(())
+    }
+
     /// Begins to send the current state: writes sessions and ACLs.
     pub fn wire_begin(&mut self, sessions: &[(i64, i32)], out: &mut Vec<u8>) {
         self.cursor.begin(self.nodes.slots(), true);
+        self.put_tables(sessions, out);
+    }
+
+    fn put_tables(&self, sessions: &[(i64, i32)], out: &mut Vec<u8>) {
         out.put_int(sessions.len() as i32);
         for (session, timeout_ms) in sessions {
             out.put_long(*session);
@@ -30,7 +59,8 @@ impl DataTree {
         out.put_int(count as i32);
         for (number, list) in self.acls.iter().filter(|(number, _)| *number != OPEN) {
             out.put_long(i64::from(number));
-            out.extend_from_slice(list);
+            // ZooKeeper cannot read a null ACL. An empty ACL has the same meaning.
+            out.extend_from_slice(if list == NULL_ACL { &EMPTY_ACL[..] } else { list });
         }
     }
 
@@ -76,13 +106,18 @@ impl DataTree {
             at = self.nodes.slot(at).parent;
         }
         for number in above.into_iter().rev().chain([number]) {
-            self.put_path(number, out);
-            let node = self.nodes.get(number);
-            out.put_buffer(self.data(number));
-            out.put_long(if node.acl == OPEN { OPEN_ACL } else { i64::from(node.acl) });
-            node.stat.encode(out);
+            self.put_znode(number, out);
             self.nodes.slot_mut(number).generation = generation;
         }
+    }
+
+    #[inline]
+    fn put_znode(&self, number: u32, out: &mut Vec<u8>) {
+        self.put_path(number, out);
+        let node = self.nodes.get(number);
+        out.put_buffer(self.data(number));
+        out.put_long(if node.acl == OPEN { OPEN_ACL } else { i64::from(node.acl) });
+        node.stat.encode(out);
     }
 
     /// Writes a znode's path as a string, from its last name to its first. The root's is empty.
