@@ -3,46 +3,43 @@
 use zk_wire::ensemble::Ensemble;
 
 use crate::client::ClientEndpoints;
+use crate::keys::{self, ZooKeeperSource};
 use crate::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, JAAS_FILE, KRB5_CONF, SASL_USERS};
 use crate::server_config::ServerConfig;
 use crate::servers::ServerList;
 
-/// Keys that ZooKeeper takes only from an option, which has no prefix `zookeeper.`.
-const OPTIONS_ONLY: [&str; 6] = [
-    JAAS_FILE,
-    KRB5_CONF,
-    "java.security.krb5.realm",
-    "jute.maxbuffer",
-    "readonlymode.enabled",
-    "znode.container.",
-];
-
-/// Keys that ZooKeeper takes only from zoo.cfg. An entry that ends with a dot is a prefix.
-const FILE_ONLY: &str = "dataDir dataLogDir dynamicConfigFile server. group. weight. clientPort \
-    clientPortAddress clientPortListenBacklog secureClientPort secureClientPortAddress tickTime \
-    maxClientCnxns minSessionTimeout maxSessionTimeout initLimit syncLimit electionAlg peerType \
-    localSessionsEnabled localSessionsUpgradingEnabled quorumListenOnAllIPs autopurge. oraclePath \
-    standaloneEnabled reconfigEnabled sslQuorum portUnification quorum.auth. metricsProvider.";
-
 /// Keys that only zk-agent has, and that admit somebody.
 const OURS_ONLY: [&str; 1] = [SASL_USERS];
 
-fn is_among<'a>(key: &str, mut keys: impl Iterator<Item = &'a str>) -> bool {
-    keys.any(|it| it == key || it.ends_with('.') && key.starts_with(it))
+/// Returns where ZooKeeper looks for a key.
+///
+/// An unknown name, such as `quorum.auth.other`, follows its family if that has several keys and
+/// they all have the same source.
+fn source_of(name: &str) -> ZooKeeperSource {
+    if let Some(key) = keys::find(name) {
+        return key.zookeeper_source;
+    }
+    let family = keys::all().filter(|key| key.family_contains(name));
+    let sources: Vec<ZooKeeperSource> = family.map(|key| key.zookeeper_source).collect();
+    if sources.len() > 1 && sources.iter().all(|source| *source == sources[0]) {
+        sources[0]
+    } else {
+        ZooKeeperSource::FileOrOption
+    }
 }
 
 /// Whether a key of zoo.cfg has an effect on zk-agent, and none on ZooKeeper.
 pub fn apache_passes_over(key: &str) -> bool {
-    is_among(key, OPTIONS_ONLY.into_iter().chain(OURS_ONLY))
+    source_of(key) == ZooKeeperSource::OptionOnly || OURS_ONLY.contains(&key)
 }
 
 /// The key that `-Dname` sets for ZooKeeper, if it sets one.
 pub fn key_of_option(name: &str) -> Option<&str> {
     match name.strip_prefix("zookeeper.") {
         Some(key) => {
-            (!apache_passes_over(key) && !is_among(key, FILE_ONLY.split(' '))).then_some(key)
+            (!apache_passes_over(key) && source_of(key) != ZooKeeperSource::FileOnly).then_some(key)
         }
-        None => is_among(name, OPTIONS_ONLY.into_iter()).then_some(name),
+        None => (source_of(name) == ZooKeeperSource::OptionOnly).then_some(name),
     }
 }
 
@@ -83,13 +80,23 @@ pub fn client_endpoints(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::keys;
 
     #[test]
-    fn every_listed_key_is_in_the_table() {
-        for name in FILE_ONLY.split(' ').chain(OPTIONS_ONLY) {
-            let is_family = keys::all().any(|key| is_among(key.name, [name].into_iter()));
-            assert!(is_family || keys::find(name).is_some(), "{name}");
+    fn an_option_sets_a_key_only_if_zookeeper_reads_it() {
+        for (option, key) in [
+            ("zookeeper.skipACL", Some("skipACL")),
+            ("skipACL", None),
+            ("jute.maxbuffer", Some("jute.maxbuffer")),
+            ("zookeeper.jute.maxbuffer", None),
+            ("zookeeper.tickTime", None),
+            ("zookeeper.metricsProvider.ssl.keyStore.location", None),
+            ("zookeeper.quorum.auth.unknown", None),
+            ("zookeeper.ssl.unknown", Some("ssl.unknown")),
+            ("znode.container.unknown", Some("znode.container.unknown")),
+            ("java.security.krb5.unknown", None),
+            ("jute.unknown", None),
+        ] {
+            assert_eq!(key_of_option(option), key, "{option}");
         }
     }
 }

@@ -6,7 +6,7 @@ use super::unused::JVM;
 
 #[rustfmt::skip]
 pub const ACCESS: &[Key] = &[
-    text("skipACL").default("no").usual().decides(Access).does(
+    text("skipACL").default("no").usual().decides(Access).permissive().does(
         "Turns off all ACL checks if the value is exactly `yes`"),
     guard("enforce.auth.enabled").decides(Access).strict().does(
         "Requires every client to authenticate with one of the schemes in `enforce.auth.schemes`"),
@@ -15,7 +15,7 @@ pub const ACCESS: &[Key] = &[
          `ip` or `world`. The server refuses to start if a listed scheme is not available"),
     switch("DigestAuthenticationProvider.enabled").default("true").decides(Access).does(
         "Enables the `digest` authentication scheme"),
-    secret("DigestAuthenticationProvider.superDigest").decides(Access).does(
+    secret("DigestAuthenticationProvider.superDigest").decides(Access).permissive().does(
         "The digest identity of the superuser, who bypasses all ACLs. It has the form \
          `super:BASE64`, as printed by `zkctl digest super`"),
     text("DigestAuthenticationProvider.digestAlg").default("SHA1").decides(Access).does(
@@ -29,10 +29,10 @@ pub const ACCESS: &[Key] = &[
         .binds_connections(false).does(
         "Writes an [audit log](SYSTEMD.md#audit-log) entry for each change"),
     text("4lw.commands.whitelist").default("srvr").reloads().decides(Access)
-        .binds_connections(false).does(
+        .binds_connections(false).permissive().does(
         "A comma-separated list of the allowed four-letter words (diagnostic commands such as \
          `mntr`), or `*` to allow all of them. `srvr` and `self` are always allowed"),
-    text("authProvider.*").decides(Access).does(
+    text("authProvider.*").decides(Access).permissive().does(
         "Enables an authentication scheme by its ZooKeeper class name. \
          `EnsembleAuthenticationProvider` adds the `ensemble` scheme, and \
          `SASLAuthenticationProvider` adds the `sasl` scheme"),
@@ -40,18 +40,19 @@ pub const ACCESS: &[Key] = &[
 
 #[rustfmt::skip]
 pub const LOGINS: &[Key] = &[
-    text("java.security.auth.login.config").reloads().decides(Access).does(
+    text("java.security.auth.login.config").reloads().decides(Access)
+        .permissive().option_only().does(
         "The JAAS file that defines the [SASL users](SECURITY.md#users) or names the Kerberos \
          keytab"),
     switch("fips-mode").decides(Access).does(
         "If this is `true`, the server refuses to start when SASL password authentication \
          (DIGEST-MD5) is configured"),
     text("java.security.krb5.conf").derived("`$KRB5_CONFIG` or `/etc/krb5.conf`").decides(Access)
-        .does(
+        .permissive().option_only().does(
         "The Kerberos configuration file. If Kerberos is in use and this setting names a missing \
          file, the server logs a warning and uses the default"),
     text("java.security.krb5.realm").derived("taken from `krb5.conf`").reloads().decides(Access)
-        .does(
+        .permissive().option_only().does(
         "The default Kerberos realm. The `DEFAULT` rule of `security.auth_to_local` maps \
          principals in this realm to short names"),
 ];
@@ -60,52 +61,52 @@ pub const LOGINS: &[Key] = &[
 pub const SASL: &[Key] = &[
     text("sasl.serverconfig").default("Server").reloads().decides(Access).does(
         "The section of the JAAS file that is used to authenticate clients"),
-    text("sasl.users").reloads().decides(Access).ours().does(
+    text("sasl.users").reloads().decides(Access).ours().permissive().does(
         "A file with one `name:password` line for each SASL user. You can use this file with or \
          without a JAAS file. Spaces count as part of the password. The server picks up changes \
          within 5 seconds, unless the file contains an invalid line"),
     guard("sessionRequireClientSASLAuth").decides(Access).strict().does(
         "Requires clients to authenticate with SASL before they send any other request"),
-    switch("allowSaslFailedClients").usual().decides(Access).does(
+    switch("allowSaslFailedClients").usual().decides(Access).permissive().does(
         "Lets a client stay connected, without a SASL identity, after its authentication fails"),
-    text("superUser").decides(Access).does(
+    text("superUser").decides(Access).permissive().does(
         "The name of a SASL user who bypasses all ACLs"),
-    secret("SASLAuthenticationProvider.superPassword").reloads().decides(Access).does(
+    secret("SASLAuthenticationProvider.superPassword").reloads().decides(Access).permissive().does(
         "The password of the SASL user `super`, who matches every ACL entry that uses the `sasl` \
          scheme"),
-    text("letAnySaslUserDoX").decides(Access).does(
+    text("letAnySaslUserDoX").decides(Access).permissive().does(
         "A user name that acts as a wildcard. A `sasl` ACL entry with this name matches every \
          user who has authenticated with SASL"),
-    switch("kerberos.removeHostFromPrincipal").usual().reloads().decides(Access).does(
+    switch("kerberos.removeHostFromPrincipal").usual().reloads().decides(Access).permissive().does(
         "Removes the host from a client's principal, so that `bob/host@REALM` becomes `bob@REALM`"),
-    switch("kerberos.removeRealmFromPrincipal").usual().reloads().decides(Access).does(
+    switch("kerberos.removeRealmFromPrincipal").usual().reloads().decides(Access).permissive().does(
         "Removes the realm from a client's principal, so that `bob@REALM` becomes `bob`"),
     text("security.auth_to_local").default("DEFAULT").reloads().decides(Access).does(
         "The rules that map Kerberos principals to user names. They use [Java regular \
          expressions](AUTHENTICATION.md#patterns)"),
-    text("superUser.*").decides(Access).does(
+    text("superUser.*").decides(Access).permissive().does(
         "The names of additional SASL users who bypass all ACLs"),
 ];
 
 #[rustfmt::skip]
 pub const PEER_SASL: &[Key] = &[
-    flag("quorum.auth.enableSasl").usual().decides(Access).does(
+    flag("quorum.auth.enableSasl").usual().decides(Access).file_only().does(
         "Accepts [SASL authentication from other servers](SECURITY.md#between-servers). The JAAS \
          file must contain the sections for server-to-server authentication"),
-    flag("quorum.auth.learnerRequireSasl").usual().decides(Access).does(
+    flag("quorum.auth.learnerRequireSasl").usual().decides(Access).file_only().does(
         "Makes this server authenticate when it connects to other servers. Requires \
          `quorum.auth.enableSasl`"),
-    flag("quorum.auth.serverRequireSasl").usual().decides(Access).does(
+    flag("quorum.auth.serverRequireSasl").usual().decides(Access).file_only().does(
         "Rejects connections from servers that do not authenticate. Requires \
          `quorum.auth.learnerRequireSasl`"),
     text("quorum.auth.learner.saslLoginContext").default("QuorumLearner").usual().reloads()
-        .decides(Access).does(
+        .decides(Access).file_only().does(
         "The section of the JAAS file for outgoing connections to other servers"),
     text("quorum.auth.server.saslLoginContext").default("QuorumServer").usual().reloads()
-        .decides(Access).does(
+        .decides(Access).file_only().does(
         "The section of the JAAS file for incoming connections from other servers"),
     text("quorum.auth.kerberos.servicePrincipal").default("zkquorum/localhost").usual().reloads()
-        .decides(Access).does(
+        .decides(Access).file_only().does(
         "The Kerberos service principal of the other servers. `_HOST` is replaced with the host \
          name of the server being contacted"),
 ];
@@ -140,20 +141,20 @@ pub const CLIENT_TLS: &[Key] = &[
     switch("netty.server.earlyDropSecureConnectionHandshakes").does(
         "If the server is not ready to serve clients, it closes new TLS connections without \
          performing the handshake"),
-    text("X509AuthenticationProvider.superUser").decides(Access).does(
+    text("X509AuthenticationProvider.superUser").decides(Access).permissive().does(
         "The certificate subject of the superuser, such as `CN=root,O=Example`. A client with \
          this subject bypasses all ACLs"),
 ];
 
 #[rustfmt::skip]
 pub const PEER_TLS: &[Key] = &[
-    flag("sslQuorum").usual().decides(Access).does(
+    flag("sslQuorum").usual().decides(Access).file_only().does(
         "Uses TLS to connect to the other servers. Incoming server connections must also use TLS, \
          unless `portUnification` is on"),
-    flag("portUnification").usual().decides(Access).does(
+    flag("portUnification").usual().decides(Access).file_only().does(
         "Accepts both TLS and plaintext connections on the quorum and election ports. Use this \
          while you roll out TLS"),
-    text("ssl.quorum.members").default("true").decides(Access).ours().does(
+    text("ssl.quorum.members").default("true").decides(Access).ours().permissive().does(
         "Controls whether a member's certificate must name the host in that member's `server.N` \
          line. With `true`, the server rejects a certificate that does not match. With `warn`, \
          the server only logs the mismatch. With `false`, the server accepts any certificate from \
@@ -165,29 +166,29 @@ pub const PEER_TLS: &[Key] = &[
 macro_rules! stores {
     ($family:literal) => {
         &[
-            text(concat!($family, "keyStore.location")).does(
+            text(concat!($family, "keyStore.location")).permissive().does(
                 "The key store that contains this server's certificate and private key, in JKS, \
                  PKCS#12 or PEM format"),
-            secret(concat!($family, "keyStore.password")).does(
+            secret(concat!($family, "keyStore.password")).permissive().does(
                 "The key store password"),
-            text(concat!($family, "keyStore.passwordPath")).does(
+            text(concat!($family, "keyStore.passwordPath")).permissive().does(
                 "A file that contains the key store password. It overrides the \
                  `keyStore.password` setting"),
-            text(concat!($family, "keyStore.type")).does(
+            text(concat!($family, "keyStore.type")).permissive().does(
                 "Not needed, because the server detects the key store format from the file's \
                  contents"),
-            text(concat!($family, "trustStore.location")).does(
+            text(concat!($family, "trustStore.location")).permissive().does(
                 "The file of CA certificates that the server uses to verify the certificates it \
                  receives"),
-            secret(concat!($family, "trustStore.password")).does(
+            secret(concat!($family, "trustStore.password")).permissive().does(
                 "The trust store password"),
-            text(concat!($family, "trustStore.passwordPath")).does(
+            text(concat!($family, "trustStore.passwordPath")).permissive().does(
                 "A file that contains the trust store password. It overrides the \
                  `trustStore.password` setting"),
-            text(concat!($family, "trustStore.type")).does(
+            text(concat!($family, "trustStore.type")).permissive().does(
                 "Not needed, because the server detects the trust store format from the file's \
                  contents"),
-            text(concat!($family, "clientAuth")).default("need").does(
+            text(concat!($family, "clientAuth")).default("need").permissive().does(
                 "Whether a client certificate is required (`need`), optional (`want`) or not \
                  requested (`none`)"),
             text(concat!($family, "protocol")).derived("TLS 1.2 and 1.3").does(
@@ -199,7 +200,7 @@ macro_rules! stores {
                 "A comma-separated list of the allowed cipher suites"),
             switch(concat!($family, "clientHostnameVerification")).does(
                 "Requires a client's certificate to name the host that the client connects from"),
-            text(concat!($family, "hostnameVerification")).default("true").does(
+            text(concat!($family, "hostnameVerification")).default("true").permissive().does(
                 "Setting this to `false` turns off `clientHostnameVerification`. If you set \
                  `ssl.quorum.hostnameVerification=false`, `ssl.quorum.members` also defaults to \
                  `false`"),

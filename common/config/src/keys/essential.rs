@@ -7,38 +7,6 @@ use super::key::{Decides, Support};
 
 const METRICS_HOST: &str = "metricsProvider.httpHost";
 
-/// Access control keys that are safe to ignore. Each one either grants access, has the strictest
-/// value as its default, or supplies credentials that another key has to require.
-const PERMISSIVE_KEYS: [&str; 23] = [
-    "4lw.commands.whitelist",
-    "skipACL",
-    "superUser",
-    "superUser.*",
-    "DigestAuthenticationProvider.superDigest",
-    "SASLAuthenticationProvider.superPassword",
-    "X509AuthenticationProvider.superUser",
-    "allowSaslFailedClients",
-    "letAnySaslUserDoX",
-    "authProvider.*",
-    "sasl.users",
-    "java.security.auth.login.config",
-    "java.security.krb5.conf",
-    "java.security.krb5.realm",
-    "kerberos.removeHostFromPrincipal",
-    "kerberos.removeRealmFromPrincipal",
-    "ssl.quorum.members",
-    "admin.serverAddress",
-    "admin.openRootAcl",
-    "admin.trustedUsers",
-    "admin.console.writes",
-    "metricsProvider.ssl.need.client.auth",
-    "metricsProvider.ssl.want.client.auth",
-];
-
-/// Parts of the names of the permissive keys in every TLS family.
-const PERMISSIVE_TLS_KEYS: [&str; 4] =
-    [".keyStore.", ".trustStore.", ".clientAuth", ".hostnameVerification"];
-
 /// Prefixes of keys, each with the keys that can turn its feature on. The first match applies.
 const FEATURE_SWITCHES: [(&str, &[&str]); 8] = [
     ("ssl.quorum.", &["sslQuorum", "portUnification", "ssl.quorum.keyStore.location"]),
@@ -64,8 +32,7 @@ const FEATURE_SWITCHES: [(&str, &[&str]); 8] = [
 /// Returns whether ignoring `name=value` could lose data, split the ensemble or drop a protection.
 pub fn is_essential(name: &str, value: &str) -> bool {
     let Some(key) = super::find(name) else { return false };
-    let is_default = key.default_value().is_some_and(|it| it.eq_ignore_ascii_case(value));
-    if value.is_empty() || is_default || key.support != Support::Honoured {
+    if value.is_empty() || key.defaults_to(value) || key.support != Support::Honoured {
         return false;
     }
     let is_number = |text: &str| text.trim().parse::<i64>().is_ok();
@@ -80,10 +47,7 @@ pub fn is_essential(name: &str, value: &str) -> bool {
         // A negative number is an attempt to close the plaintext port.
         (_, "clientPort") => value.starts_with('-'),
         (_, "admin.console.enabled") => !value.eq_ignore_ascii_case("true"),
-        (Some(Decides::Access), name) => {
-            !PERMISSIVE_KEYS.contains(&name)
-                && !PERMISSIVE_TLS_KEYS.iter().any(|part| name.contains(part))
-        }
+        (Some(Decides::Access), _) => !key.is_permissive,
         (Some(Decides::Members | Decides::Data), _) => true,
     }
 }
@@ -116,9 +80,6 @@ mod tests {
             for (name, value) in lines.split(' ').map(|line| line.split_once('=').unwrap()) {
                 assert_eq!(is_essential(name, value), expected, "{name}={value}");
             }
-        }
-        for name in PERMISSIVE_KEYS {
-            assert_eq!(crate::keys::find(name).unwrap().name, name);
         }
     }
 }

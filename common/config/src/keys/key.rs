@@ -87,6 +87,16 @@ pub enum Part {
     MetricsStores,
 }
 
+/// Where ZooKeeper looks for a key. zk-agent accepts every key in both places.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ZooKeeperSource {
+    /// In zoo.cfg, or in a Java option with the prefix `zookeeper.`.
+    FileOrOption,
+    FileOnly,
+    /// Only in a Java option, which has no prefix.
+    OptionOnly,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
     /// Its name in the file; the Java property is `zookeeper.` and this name, or just this name. A
@@ -99,6 +109,10 @@ pub struct Key {
     /// A reload applies it, if the server was started with its part.
     pub reloads: bool,
     pub decides: Option<Decides>,
+    /// Marks an access control key that is safe to ignore. Such a key either grants access, has the
+    /// strictest value as its default, or supplies credentials that another key has to require.
+    pub is_permissive: bool,
+    pub zookeeper_source: ZooKeeperSource,
     /// Open plaintext connections depend on it, so a restart keeps them only if it is unchanged.
     pub binds_connections: bool,
     /// With the prefix `zookeeper.`, which has no effect in a file, it is refused.
@@ -120,6 +134,8 @@ const fn key(name: &'static str, value_type: ValueType, preset: Preset) -> Key {
         part: Part::Server,
         reloads: false,
         decides: None,
+        is_permissive: false,
+        zookeeper_source: ZooKeeperSource::FileOrOption,
         binds_connections: false,
         is_strict: false,
         is_usual: false,
@@ -196,6 +212,18 @@ impl Key {
         Key { binds_connections, ..self }
     }
 
+    pub(super) const fn permissive(self) -> Key {
+        Key { is_permissive: true, ..self }
+    }
+
+    pub(super) const fn file_only(self) -> Key {
+        Key { zookeeper_source: ZooKeeperSource::FileOnly, ..self }
+    }
+
+    pub(super) const fn option_only(self) -> Key {
+        Key { zookeeper_source: ZooKeeperSource::OptionOnly, ..self }
+    }
+
     pub(super) const fn strict(self) -> Key {
         Key { is_strict: true, ..self }
     }
@@ -220,6 +248,16 @@ impl Key {
     /// The beginning of its names, if it stands for several.
     pub fn prefix(&self) -> Option<&'static str> {
         self.name.strip_suffix('*')
+    }
+
+    /// Returns whether `name` starts with this key's name up to and including its last dot.
+    pub fn family_contains(&self, name: &str) -> bool {
+        self.name.rfind('.').is_some_and(|dot| name.starts_with(&self.name[..=dot]))
+    }
+
+    /// Returns whether `value` is the default, ignoring case.
+    pub fn defaults_to(&self, value: &str) -> bool {
+        self.default_value().is_some_and(|default| default.eq_ignore_ascii_case(value))
     }
 
     /// Its default, if that is a plain value.

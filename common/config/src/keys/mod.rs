@@ -13,7 +13,7 @@ mod options;
 mod essential;
 
 pub use essential::{is_essential, tunes_disabled_feature};
-pub use key::{Decides, Key, Part, Preset, Support, ValueType};
+pub use key::{Decides, Key, Part, Preset, Support, ValueType, ZooKeeperSource};
 pub use options::{OPTION_VARIABLES, defined, key_in, options, shared_options};
 
 /// The keys with an effect, by their headings in the manual.
@@ -43,8 +43,11 @@ pub fn all() -> impl Iterator<Item = Key> {
     let used = SECTIONS.iter().flat_map(|&(_, part, keys)| {
         keys.iter().map(move |&key| match part {
             // A reload builds TLS anew from all keys of a family.
-            Part::ClientStores | Part::PeerStores | Part::MetricsStores => {
+            Part::ClientStores | Part::PeerStores => {
                 Key { part, ..key.reloads().decides(Decides::Access) }
+            }
+            Part::MetricsStores => {
+                Key { part, ..key.reloads().decides(Decides::Access).file_only() }
             }
             _ => Key { part, ..key },
         })

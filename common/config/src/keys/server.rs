@@ -8,9 +8,10 @@ const EPOCH_TXNS_MAX: i64 = 0xff00_0000;
 
 #[rustfmt::skip]
 pub const DATA: &[Key] = &[
-    text("dataDir").derived("required in a configuration file").decides(Data).strict().does(
+    text("dataDir").derived("required in a configuration file").decides(Data).strict()
+        .file_only().does(
         "The directory that stores snapshots"),
-    text("dataLogDir").derived("same as `dataDir`").decides(Data).strict().does(
+    text("dataLogDir").derived("same as `dataDir`").decides(Data).strict().file_only().does(
         "The directory that stores the transaction log"),
     switch("datadir.autocreate").default("true").does(
         "Creates missing data directories at startup. If this is `false` and a directory is \
@@ -29,10 +30,10 @@ pub const DATA: &[Key] = &[
     text("forceSync").default("yes").usual().does(
         "Syncs each write to disk before acknowledging it. Only the exact value `no` turns \
          syncing off. Without syncing, a power failure can lose acknowledged writes"),
-    int("autopurge.snapRetainCount", INTS).at_least(3).default("3").usual().does(
+    int("autopurge.snapRetainCount", INTS).at_least(3).default("3").usual().file_only().does(
         "The number of snapshots to keep. Unless you set this key, the server keeps as few as \
          one while disk space is low. Values below 3 are treated as 3"),
-    text("autopurge.purgeInterval").derived("enabled").does(
+    text("autopurge.purgeInterval").derived("enabled").file_only().does(
         "Controls whether old snapshots and log files are deleted. With any positive value, the \
          server deletes old files as soon as it no longer needs them. A value of 0 or less keeps \
          all files, which eventually fills the disk. ZooKeeper's default is 0"),
@@ -59,12 +60,12 @@ pub const DATA: &[Key] = &[
     switch("emulate353TTLNodes").does(
         "Recognizes TTL znodes that were written in the encoding of ZooKeeper 3.5.3, regardless \
          of `extendedTypesEnabled`"),
-    int("znode.container.checkIntervalMs", 1..=i64::MAX).default("60000").does(
+    int("znode.container.checkIntervalMs", 1..=i64::MAX).default("60000").option_only().does(
         "How often the server checks for empty container znodes and expired TTL znodes, in \
          milliseconds"),
-    int("znode.container.maxPerMinute", 1..=INT_MAX).default("10000").does(
+    int("znode.container.maxPerMinute", 1..=INT_MAX).default("10000").option_only().does(
         "The maximum number of container and TTL znodes that the server deletes per minute"),
-    int("znode.container.maxNeverUsedIntervalMs", 0..=i64::MAX).default("0").does(
+    int("znode.container.maxNeverUsedIntervalMs", 0..=i64::MAX).default("0").option_only().does(
         "How long to keep a container znode that has never had a child, in milliseconds. A value \
          of 0 keeps it indefinitely"),
     switch("enforceQuota").usual().does(
@@ -78,36 +79,36 @@ pub const DATA: &[Key] = &[
 #[rustfmt::skip]
 pub const CLIENTS: &[Key] = &[
     int("tickTime", 1..=INT_MAX / 20).default("3000").usual()
-        .binds_connections(true).does(
+        .binds_connections(true).file_only().does(
         "The length of a tick, in milliseconds. Session and ensemble timeouts are measured in \
          ticks"),
     int("clientPort", PORTS).derived("required (2181 without a configuration file)").decides(Access)
-        .binds_connections(false).does(
+        .binds_connections(false).file_only().does(
         "The port for client connections. If this is 0, the kernel chooses a free port and the \
          server logs the port number"),
     text("clientPortAddress").derived("all addresses (127.0.0.1 without a configuration file)")
         .decides(Access).strict()
-        .binds_connections(false).does(
+        .binds_connections(false).file_only().does(
         "The local IP address or host name on which the client port listens"),
     int("secureClientPort", PORTS).derived("none").decides(Access)
-        .binds_connections(false).does(
+        .binds_connections(false).file_only().does(
         "The port for client connections over [TLS](SECURITY.md#tls)"),
     text("secureClientPortAddress").derived("all addresses").decides(Access)
-        .binds_connections(false).does(
+        .binds_connections(false).file_only().does(
         "The local IP address or host name on which `secureClientPort` listens"),
     int("maxClientCnxns", INTS).at_least(0).derived("60 (0 without a configuration file)").reloads()
-        .does(
+        .file_only().does(
         "The maximum number of connections from one IP address. A value of 0 or less removes the \
          limit"),
     int("minSessionTimeout", INTS).derived("2 ticks")
-        .binds_connections(true).does(
+        .binds_connections(true).file_only().does(
         "The shortest session timeout that the server grants, in milliseconds. A value of -1 \
          selects the default"),
     int("maxSessionTimeout", INTS).derived("20 ticks")
-        .binds_connections(true).does(
+        .binds_connections(true).file_only().does(
         "The longest session timeout that the server grants, in milliseconds. A value of -1 \
          selects the default"),
-    int("clientPortListenBacklog", INTS).default("-1").usual().does(
+    int("clientPortListenBacklog", INTS).default("-1").usual().file_only().does(
         "The length of the client port's accept queue. A value of 0 or less selects 4096, whereas \
          ZooKeeper uses 50. The kernel caps the length at `net.core.somaxconn`"),
     int("maxCnxns", INTS).at_least(0).default("0").usual().reloads().does(
@@ -135,7 +136,7 @@ pub const CLIENTS: &[Key] = &[
          value of 0 disconnects clients immediately, as ZooKeeper does. A change from 0 to a \
          positive value takes effect after the next leader election"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual()
-        .binds_connections(true).does(
+        .binds_connections(true).option_only().does(
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
          option `-Djute.maxbuffer`"),
     int("nio.sessionlessCnxnTimeout", 1..=INT_MAX).default("10000").usual().does(
@@ -209,26 +210,26 @@ pub const THROTTLE: &[Key] = &[
 
 #[rustfmt::skip]
 pub const ENSEMBLE: &[Key] = &[
-    int("initLimit", INTS).at_least(0).derived("required in an ensemble").does(
+    int("initLimit", INTS).at_least(0).derived("required in an ensemble").file_only().does(
         "How long a member may take to connect to the leader and catch up, in ticks"),
-    int("syncLimit", INTS).at_least(0).derived("required in an ensemble").does(
+    int("syncLimit", INTS).at_least(0).derived("required in an ensemble").file_only().does(
         "How long a member may be unresponsive before it is considered down, in ticks. This \
          setting also limits how long the ensemble tolerates a [stalled \
          disk](#timeouts-between-members)"),
-    text("dynamicConfigFile").decides(Members).strict().does(
+    text("dynamicConfigFile").decides(Members).strict().file_only().does(
         "A separate file that contains the membership. The hexadecimal suffix of the file name is \
          the membership version"),
-    flag("standaloneEnabled").default("true").usual().decides(Members).does(
+    flag("standaloneEnabled").default("true").usual().decides(Members).file_only().does(
         "Runs the server in standalone mode if the configuration lists only one server. If this \
          is `false`, the server forms a one-member ensemble instead"),
-    flag("reconfigEnabled").usual().decides(Members).does(
+    flag("reconfigEnabled").usual().decides(Members).file_only().does(
         "Allows clients to [change the membership](ENSEMBLE.md#reconfiguration-by-clients) with \
          `reconfig` while the ensemble is running. After each change, the server rewrites its own \
          configuration file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
-    text("peerType").default("participant").decides(Members).does(
+    text("peerType").default("participant").decides(Members).file_only().does(
         "This server's role: `participant` or `observer`. If the server's `server.N` line \
          specifies a different role, the server uses that role and logs a warning"),
-    int("electionAlg", LONGS).default("3").does(
+    int("electionAlg", LONGS).default("3").file_only().does(
         "The leader election algorithm. Only 3 is accepted"),
     text("leaderServes").default("yes").usual().does(
         "Whether the leader accepts client connections. If this is `no`, the leader only \
@@ -242,22 +243,22 @@ pub const ENSEMBLE: &[Key] = &[
          unlimited attempts"),
     switch("tcpKeepAlive").does(
         "Enables TCP keepalive on connections between servers"),
-    flag("quorumListenOnAllIPs").usual().does(
+    flag("quorumListenOnAllIPs").usual().file_only().does(
         "Opens the quorum and election ports on all local addresses, instead of only the address \
          in this server's `server.N` line"),
     flag("multiAddress.enabled").does(
         "Allows a `reconfig` request to give a server several addresses. Multiple addresses are \
          always accepted in the configuration file"),
-    flag("localSessionsEnabled").usual().does(
+    flag("localSessionsEnabled").usual().file_only().does(
         "Creates new sessions as local sessions. A local session is known only to the server that \
          created it, and ends when that server stops"),
-    flag("localSessionsUpgradingEnabled").usual().does(
+    flag("localSessionsUpgradingEnabled").usual().file_only().does(
         "Upgrades a local session to a global session when the client first creates an ephemeral \
          znode. If this is `false`, local sessions cannot create ephemeral znodes"),
-    text("oraclePath").decides(Members).does(
+    text("oraclePath").decides(Members).file_only().does(
         "ZooKeeper's quorum oracle (an external tiebreaker) is not supported, because it allows \
          writes without a quorum. An ensemble member refuses to start if this is set"),
-    switch("readonlymode.enabled").usual().does(
+    switch("readonlymode.enabled").usual().option_only().does(
         "Lets a server that has no leader continue to serve read-only clients. This also enables \
          the four-letter word `isro`"),
     switch("db.autocreate").default("true").does(
@@ -287,10 +288,10 @@ pub const ENSEMBLE: &[Key] = &[
         "The number of transactions after which the leader starts a new epoch (leadership term) \
          without an election. This setting applies only if all followers and observers run \
          zk-agent. Smaller values are meant for testing"),
-    text("server.*").decides(Members).strict().does(
+    text("server.*").decides(Members).strict().file_only().does(
         "Defines a member of the ensemble, in the form `server.N=host:2888:3888;2181`"),
-    text("group*").decides(Members).strict().does(
+    text("group*").decides(Members).strict().file_only().does(
         "Assigns members to a group for hierarchical quorums, as in `group.G=1:2:3`"),
-    text("weight*").decides(Members).strict().does(
+    text("weight*").decides(Members).strict().file_only().does(
         "Sets the weight of a member's vote, as in `weight.N=1`"),
 ];

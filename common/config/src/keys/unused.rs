@@ -38,7 +38,7 @@ pub const UNUSED: &[(Support, &[Key])] = &[
         long("jvm.pause.sleep.time.ms"), long("jvm.pause.info-threshold.ms"),
         long("jvm.pause.warn-threshold.ms"), switch("jmx.log4j.disable"), text("jmx.log4j.mbean"),
         long("nio.directBufferBytes"), switch("netty.advancedFlowControl.enabled"),
-        text("ssl.sslProvider"), text("metricsProvider.*")]),
+        text("ssl.sslProvider"), text("metricsProvider.*").file_only()]),
     (NoEffect("throttled requests resume as soon as the limit allows"), &[
         long("request_throttle_stall_time")]),
     (NoEffect("shutdown waits at most 4 seconds for outstanding requests"), &[

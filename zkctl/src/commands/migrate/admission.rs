@@ -36,10 +36,7 @@ const STOP: Duration = Duration::from_secs(10);
 pub fn decides(name: &str) -> bool {
     // Of the keys for members, a server rewrites most itself.
     let counts = |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
-    let is_kin = |key: Key| {
-        let family = key.name.rfind('.').map(|dot| &key.name[..=dot]);
-        family.is_some_and(|family| name.starts_with(family)) && counts(key)
-    };
+    let is_kin = |key: Key| key.family_contains(name) && counts(key);
     keys::find(name).map_or_else(|| keys::all().any(is_kin), counts)
 }
 
@@ -105,8 +102,7 @@ impl Wanted {
 
 /// Whether a setting turns off a switch that zk-agent has off anyway, as `fips-mode=false` does.
 fn is_off_by_default(key: &str, value: &str) -> bool {
-    value.eq_ignore_ascii_case("false")
-        && keys::find(key).and_then(|row| row.default_value()) == Some("false")
+    value.eq_ignore_ascii_case("false") && keys::find(key).is_some_and(|row| row.defaults_to(value))
 }
 
 /// Whether two values of a key name files with the same content.
