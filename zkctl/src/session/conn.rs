@@ -14,13 +14,13 @@ use zk_wire::{Acl, Code, Stat};
 use zkclient::call::{Call, Encode};
 use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
 use zkclient::hosts::{ConnectString, repeated_chroot_warning};
-use zkclient::multi::{Outcome, Write};
+use zkclient::multi::{self, Outcome, Write};
 use zkclient::{Client, Error, Sasl, Settings, State, Tls, WatchEvent, Watcher};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::{interrupt, reasons};
 use crate::session::diagnosis::{Request, explain};
-use crate::session::interruptible::Interruptible;
+use crate::session::interruptible;
 use crate::session::no_session::{self, nobody};
 
 /// The default of `--servers`.
@@ -59,7 +59,7 @@ pub struct Event {
 
 /// A session.
 pub struct Conn {
-    client: Interruptible,
+    client: Client,
     /// The events of watches that have no feed of their own.
     feed: Feed,
     pub(super) target: Target,
@@ -253,7 +253,7 @@ impl Conn {
             Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..wrong(error) }),
         }
         let conn = Conn {
-            client: Interruptible(client),
+            client,
             feed,
             target: target.clone(),
             copy_session: OnceCell::new(),
@@ -268,6 +268,28 @@ impl Conn {
     fn failed(&self, request: Request<'_>, error: &Error) -> Failure {
         let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
         explain(&self.client, self.servers(), &users, request, error)
+    }
+
+    /// Runs a call that changes data, and diagnoses its failure.
+    fn write<R: Send + 'static>(
+        &self,
+        request: Request<'_>,
+        call: Call<'_, R, impl Encode>,
+    ) -> Result<R> {
+        interruptible::write(&self.client, call).map_err(|error| self.failed(request, &error))
+    }
+
+    /// Runs a call that changes no data, and diagnoses its failure. If the call sets a watch, the
+    /// events go to `feed`, or else to the default feed.
+    fn read<R: Send + 'static>(
+        &self,
+        request: Request<'_>,
+        call: Call<'_, R, impl Encode>,
+        feed: Option<&Feed>,
+    ) -> Result<R> {
+        let watcher = feed.map(|feed| feed.watcher.clone());
+        interruptible::read(&self.client, call, watcher)
+            .map_err(|error| self.failed(request, &error))
     }
 
     /// Whether an identity was added to the session.
@@ -318,10 +340,9 @@ impl Conn {
             true => checked(&format!("{path}0")).map(|_| ())?,
             false => checked(path).map(|_| ())?,
         }
-        let made = self.client.create_with(path, data, acl, mode);
         let request =
             Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
-        made.map(|(path, _)| path).map_err(|error| self.failed(request, &error))
+        self.write(request, calls::create(path, data, acl, mode)).map(|(path, _)| path)
     }
 
     /// Creates a znode with a version and a sequence counter.
@@ -342,13 +363,12 @@ impl Conn {
 
     /// Deletes; -1 takes any version.
     pub fn delete(&self, path: &str, version: i32) -> Result<()> {
-        let done = self.client.delete(checked(path)?, version);
-        done.map_err(|error| self.failed(Request::on("delete", path), &error))
+        self.write(Request::on("delete", path), calls::delete(checked(path)?, version))
     }
 
     /// The stat; `None` when there is no such znode.
     pub fn exists(&self, path: &str, watch: bool) -> Result<Option<Stat>> {
-        match self.client.exists(checked(path)?, watch) {
+        match interruptible::read(&self.client, calls::exists(checked(path)?, watch), None) {
             Ok(stat) => Ok(Some(stat)),
             Err(Error::Server(Code::NO_NODE)) => Ok(None),
             Err(error) => Err(self.failed(Request::on("stat", path), &error)),
@@ -363,33 +383,29 @@ impl Conn {
 
     /// Data and stat; null data is `None`.
     pub fn get(&self, path: &str, watch: bool) -> Result<(Option<Vec<u8>>, Stat)> {
-        let got = self.client.get(checked(path)?, watch);
-        got.map_err(|error| self.failed(Request::on("get", path), &error))
+        self.read(Request::on("get", path), calls::get(checked(path)?, watch), None)
     }
 
     /// Sets the data; -1 takes any version.
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
-        let done = self.client.set(checked(path)?, data, version);
-        done.map_err(|error| self.failed(Request::with("set", path, data), &error))
+        self.write(Request::with("set", path, data), calls::set(checked(path)?, data, version))
     }
 
     /// ACL and stat.
     pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
-        let got = self.client.get_acl(checked(path)?);
-        got.map_err(|error| self.failed(Request::on("getAcl", path), &error))
+        self.read(Request::on("getAcl", path), calls::get_acl(checked(path)?), None)
     }
 
     /// Sets the ACL; -1 takes any version of the ACL.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
-        let done = self.client.set_acl(checked(path)?, acl, version);
-        done.map_err(|error| self.failed(Request { acl, ..Request::on("setAcl", path) }, &error))
+        let request = Request { acl, ..Request::on("setAcl", path) };
+        self.write(request, calls::set_acl(checked(path)?, acl, version))
     }
 
     /// Names of the children, sorted, and the stat.
     pub fn children(&self, path: &str, watch: bool) -> Result<(Vec<String>, Stat)> {
-        let got = self.client.children2(checked(path)?, watch);
-        let (mut names, stat) =
-            got.map_err(|error| self.failed(Request::on("ls", path), &error))?;
+        let call = calls::children2(checked(path)?, watch);
+        let (mut names, stat) = self.read(Request::on("ls", path), call, None)?;
         names.sort();
         Ok((names, stat))
     }
@@ -450,13 +466,16 @@ impl Conn {
 
     /// Waits until the server has caught up with the leader.
     pub fn sync(&self, path: &str) -> Result<()> {
-        let done = self.client.sync(checked(path)?);
+        let done = interruptible::read(&self.client, calls::sync(checked(path)?), None);
         done.map_err(|error| Failure::of("sync", path, &error))
     }
 
     /// Adds an identity.
     pub fn auth(&self, scheme: &str, credential: &[u8]) -> Result<()> {
-        self.client.auth(scheme, credential).map_err(|error| refused(scheme, &error))?;
+        let owned_scheme = scheme.to_owned();
+        let secret = credential.to_owned();
+        interruptible::aside(&self.client, move |client| client.auth(&owned_scheme, &secret))
+            .map_err(|error| refused(scheme, &error))?;
         let user = match String::from_utf8_lossy(credential).split_once(':') {
             Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
             _ => scheme.to_owned(),
@@ -467,18 +486,18 @@ impl Conn {
 
     /// Sets a persistent watch.
     pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
-        let done = self.client.add_watch(checked(path)?, mode);
-        done.map_err(|error| self.failed(Request::on("watch", path), &error))
+        self.read(Request::on("watch", path), calls::add_watch(checked(path)?, mode), None)
     }
 
     pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
-        let done = self.client.remove_watches(checked(path)?, kind);
-        done.map_err(|error| Failure::of("removewatches", path, &error))
+        let watched = checked(path)?.to_owned();
+        interruptible::aside(&self.client, move |client| client.remove_watches(&watched, kind))
+            .map_err(|error| Failure::of("removewatches", path, &error))
     }
 
     /// The ephemerals of this session below a path, sorted.
     pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
-        let got = self.client.ephemerals(checked(prefix)?);
+        let got = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
         let mut list = got.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
         list.sort();
         Ok(list)
@@ -486,19 +505,20 @@ impl Conn {
 
     /// The number of all znodes below a path.
     pub fn all_children_number(&self, path: &str) -> Result<i32> {
-        let got = self.client.all_children_number(checked(path)?);
+        let got =
+            interruptible::read(&self.client, calls::all_children_number(checked(path)?), None);
         got.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
     }
 
     /// Scheme and user of each identity.
     pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
-        let got = self.client.who_am_i();
+        let got = interruptible::read(&self.client, calls::who_am_i(), None);
         got.map_err(|error| Failure::of("whoami", "", &error))
     }
 
     /// Changes the members. Returns the new configuration and its stat.
     pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
-        let got = self.client.reconfig(request);
+        let got = interruptible::write(&self.client, calls::reconfig(request));
         let (data, stat) = got.map_err(|error| Failure::of("reconfig", "", &error))?;
         Ok((data.unwrap_or_default(), stat))
     }
@@ -515,8 +535,9 @@ impl Conn {
             };
             bytes += checked(path)?.len() + data.map_or(0, <[u8]>::len);
         }
-        let done = self.client.multi(writes);
-        done.map_err(|error| self.failed(Request { bytes, ..Request::on("multi", "") }, &error))
+        let request = Request { bytes, ..Request::on("multi", "") };
+        multi::check_writes(&self.client, writes).map_err(|error| self.failed(request, &error))?;
+        self.write(request, multi::multi(writes))
     }
 
     /// The next event of watches without a feed of their own; see [`Conn::next_of`].
@@ -538,20 +559,22 @@ impl Conn {
     /// Sets a persistent watch with its own feed.
     pub fn follow(&self, path: &str, mode: AddWatchMode) -> Result<Feed> {
         let feed = Feed::default();
-        let done = self.client.watch(checked(path)?, mode, feed.watcher.clone());
-        done.map_err(|error| self.failed(Request::on("watch", path), &error))?;
+        self.read(Request::on("watch", path), calls::add_watch(checked(path)?, mode), Some(&feed))?;
         Ok(feed)
     }
 
     /// Removes a watch that [`Conn::follow`] has set.
     pub fn unfollow(&self, path: &str, mode: AddWatchMode, feed: &Feed) -> Result<()> {
-        let done = self.client.unwatch(path, mode, &feed.watcher);
-        done.map_err(|error| self.failed(Request::on("watch", path), &error))
+        let watched = path.to_owned();
+        let watcher = feed.watcher.clone();
+        interruptible::aside(&self.client, move |client| client.unwatch(&watched, mode, &watcher))
+            .map_err(|error| self.failed(Request::on("watch", path), &error))
     }
 
     /// Whether a znode exists; its next change comes to the feed.
     pub fn exists_watched(&self, path: &str, feed: &Feed) -> Result<bool> {
-        match self.client.exists_w(checked(path)?, feed.watcher.clone()) {
+        let call = calls::exists(checked(path)?, true);
+        match interruptible::read(&self.client, call, Some(feed.watcher.clone())) {
             Ok(_) => Ok(true),
             Err(Error::Server(Code::NO_NODE)) => Ok(false),
             Err(error) => Err(self.failed(Request::on("stat", path), &error)),
@@ -560,15 +583,15 @@ impl Conn {
 
     /// The data of a znode; its next change comes to the feed.
     pub fn get_watched(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
-        let got = self.client.get_w(checked(path)?, feed.watcher.clone());
-        got.map(|(data, _)| data.unwrap_or_default())
-            .map_err(|error| self.failed(Request::on("get", path), &error))
+        let call = calls::get(checked(path)?, true);
+        let (data, _) = self.read(Request::on("get", path), call, Some(feed))?;
+        Ok(data.unwrap_or_default())
     }
 
     /// The number of children; its next change comes to the feed.
     pub fn children_watched(&self, path: &str, feed: &Feed) -> Result<usize> {
-        let got = self.client.children_w(checked(path)?, feed.watcher.clone());
-        got.map(|names| names.len()).map_err(|error| self.failed(Request::on("ls", path), &error))
+        let call = calls::children(checked(path)?, true);
+        Ok(self.read(Request::on("ls", path), call, Some(feed))?.len())
     }
 
     /// Closes the session, which deletes its ephemerals. A session that has already ended is no

@@ -3,12 +3,12 @@
 //! It only reads, and only after a failure. If that fails too, the general reason stays.
 
 use zk_wire::{Acl, Code};
-use zkclient::Error;
+use zkclient::{Client, Error, calls};
 
 use crate::base::failure::Failure;
 use crate::base::reasons::{self, REQUEST_BYTES_MAX};
 use crate::output::acl_text;
-use crate::session::interruptible::Interruptible;
+use crate::session::interruptible;
 
 /// What was asked of the server.
 #[derive(Clone, Copy)]
@@ -39,7 +39,7 @@ impl<'a> Request<'a> {
 
 /// The failure of a request of the session `client`, which has the identities `users`.
 pub fn explain(
-    client: &Interruptible,
+    client: &Client,
     servers: &str,
     users: &[String],
     request: Request<'_>,
@@ -47,7 +47,10 @@ pub fn explain(
 ) -> Failure {
     let Request { verb, path, bytes, acl, ttl_ms } = request;
     let failure = Failure::of(verb, path, error);
-    let lacks_root = || client.exists("/", false).is_err_and(|e| e.code() == Code::NO_NODE);
+    let lacks_root = || {
+        interruptible::read(client, calls::exists("/", false), None)
+            .is_err_and(|e| e.code() == Code::NO_NODE)
+    };
     let why = match (error.of_server(), error.code()) {
         // zk-agent answers with this code. Apache's server closes the connection.
         (Some(Code::CONNECTION_LOSS), _) => Some(reasons::too_large(bytes)),
@@ -62,7 +65,8 @@ pub fn explain(
             let by_parent = matches!(verb, "create" | "delete");
             let guard = if by_parent { reasons::parent(path) } else { path };
             let entries = |(acl, _): (Vec<Acl>, _)| acl.iter().map(acl_text::entry).collect();
-            let acl: Option<Vec<String>> = client.get_acl(guard).ok().map(entries);
+            let acl: Option<Vec<String>> =
+                interruptible::read(client, calls::get_acl(guard), None).ok().map(entries);
             Some(reasons::not_permitted(guard, acl.map(|acl| acl.join(",")).as_deref(), users))
         }
         (Some(Code::INVALID_ACL), _) => reasons::of_acl(acl),
