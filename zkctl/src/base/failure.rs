@@ -102,14 +102,7 @@ impl Failure {
             Error::Cancelled { .. } => exit::INTERRUPTED,
             _ => exit::FAILED,
         };
-        let why = match error {
-            Error::SessionExpired => reasons::EXPIRED.to_owned(),
-            Error::Cancelled { maybe_executed: false } => "interrupted".to_owned(),
-            Error::Cancelled { .. } => "interrupted; the server may still apply it".to_owned(),
-            Error::BadArgument { .. } | Error::AuthFailed => error.to_string(),
-            _ => format!("{error}; check the server with zkctl health"),
-        };
-        Failure::new(exit, "").because(verb, path, &why)
+        Failure::new(exit, "").because(verb, path, &reasons::of_client_error(error))
     }
 
     /// An error code that the server returned for `verb` on `path`.

@@ -70,6 +70,19 @@ pub fn of_code(verb: &str, path: &str, code: Code) -> String {
     fixed.to_owned()
 }
 
+/// Describes an error that arose in the client library, rather than in a server's reply.
+pub fn of_client_error(error: &zkclient::Error) -> String {
+    use zkclient::Error::{AuthFailed, BadArgument, Cancelled, SessionExpired};
+
+    match error {
+        SessionExpired => EXPIRED.to_owned(),
+        Cancelled { maybe_executed: false } => "interrupted".to_owned(),
+        Cancelled { .. } => "interrupted; the server may still apply it".to_owned(),
+        BadArgument { .. } | AuthFailed => error.to_string(),
+        _ => format!("{error}; check the server with zkctl health"),
+    }
+}
+
 /// A server resets a new connection.
 pub const AT_LIMIT: &str = "closes new connections at once: this host may have maxClientCnxns of \
     them, or the port needs TLS (--ca); the server's log has the reason";

@@ -12,9 +12,9 @@ use clap::CommandFactory;
 use rustyline::ExternalPrinter;
 
 use crate::base::failure::{Failure, Result, exit};
-use crate::base::interrupt;
 use crate::base::lines::each_line;
 use crate::base::quoting::split;
+use crate::base::{interrupt, reasons};
 use crate::cli::args::{Command, Line, limit};
 use crate::cli::parse::{Parsed, of_shell};
 use crate::cli::prompt::{Prompt, is_interactive};
@@ -124,17 +124,16 @@ impl Shell {
                 Ok(Some(event)) if self.print_watches => print_event(ctx, &event, None)?,
                 Ok(Some(_)) => {}
                 Ok(None) => return Ok(()),
-                Err(failure) => {
+                Err(error) => {
                     drop(conn);
-                    return self.lost(ctx, &failure);
+                    return self.lost(ctx, &reasons::of_client_error(&error));
                 }
             }
         }
     }
 
-    fn lost(&mut self, ctx: &mut Context<'_>, failure: &Failure) -> Result<()> {
+    fn lost(&mut self, ctx: &mut Context<'_>, why: &str) -> Result<()> {
         ctx.drop_conn();
-        let why = failure.what.trim_start_matches("watching: ");
         complain(&format!("{why}; the next command opens a new session"));
         Ok(())
     }
@@ -193,7 +192,7 @@ impl Shell {
             Err(failure) => {
                 self.failed(&failure);
                 if failure.exit == exit::NOT_REACHED && ctx.connected() {
-                    self.lost(ctx, &failure)?;
+                    self.lost(ctx, &failure.what)?;
                 }
             }
         }

@@ -104,7 +104,7 @@ impl Default for Feed {
 
 impl Feed {
     /// The next event within `wait`. Fails if the session is lost, or disconnected for `bearable`.
-    fn next(&self, wait: Duration, bearable: Duration) -> Result<Option<Event>> {
+    fn next(&self, wait: Duration, bearable: Duration) -> zkclient::Result<Option<Event>> {
         let until = Instant::now() + wait;
         loop {
             match self.events.recv_timeout(until.saturating_duration_since(Instant::now())) {
@@ -113,25 +113,21 @@ impl Feed {
                 }
                 Ok(WatchEvent::Session(state)) => self.moved(state)?,
                 Err(RecvTimeoutError::Timeout) => break,
-                Err(RecvTimeoutError::Disconnected) => {
-                    return Err(Failure::of("watching", "", &Error::Closing));
-                }
+                Err(RecvTimeoutError::Disconnected) => return Err(Error::Closing),
             }
         }
         match self.away.get().is_some_and(|since| since.elapsed() >= bearable) {
-            true => Err(Failure::of("watching", "", &Error::SessionExpired)),
+            true => Err(Error::SessionExpired),
             false => Ok(None),
         }
     }
 
-    fn moved(&self, state: State) -> Result<()> {
+    fn moved(&self, state: State) -> zkclient::Result<()> {
         match state {
             State::Connected | State::ReadOnly => self.away.set(None),
-            State::Expired => {
-                return Err(Failure::of("watching", "", &Error::SessionExpired));
-            }
-            State::AuthFailed => return Err(Failure::of("watching", "", &Error::AuthFailed)),
-            State::Closed => return Err(Failure::of("watching", "", &Error::Closing)),
+            State::Expired => return Err(Error::SessionExpired),
+            State::AuthFailed => return Err(Error::AuthFailed),
+            State::Closed => return Err(Error::Closing),
             _ if self.away.get().is_none() => self.away.set(Some(Instant::now())),
             _ => {}
         }
@@ -541,8 +537,8 @@ impl Conn {
     }
 
     /// The next event of watches without a feed of their own; see [`Conn::next_of`].
-    pub fn next_event(&self, wait: Duration) -> Result<Option<Event>> {
-        self.next_of(&self.feed, wait)
+    pub fn next_event(&self, wait: Duration) -> zkclient::Result<Option<Event>> {
+        self.feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
     }
 
     /// Passes the events of the default feed to `tap` as they arrive; `None` queues them again.
@@ -554,6 +550,7 @@ impl Conn {
     /// disconnected for longer than its timeout.
     pub fn next_of(&self, feed: &Feed, wait: Duration) -> Result<Option<Event>> {
         feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
+            .map_err(|error| Failure::of("watching", "", &error))
     }
 
     /// Sets a persistent watch with its own feed.
