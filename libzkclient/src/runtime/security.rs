@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 pub use zk_secure::sasl::ClientStep;
 use zk_secure::sasl::{digest, gssapi};
-use zk_secure::store::{self, Loaded, StoreError};
+use zk_secure::store::{self, KeyError, Loaded, StoreError};
 use zk_secure::tls::{self, Names, Settings};
 pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 
@@ -85,7 +85,7 @@ impl Tls {
         }
     }
 
-    fn open(&self) -> Result<tls::Client> {
+    fn open(&self) -> std::result::Result<tls::Client, SecurityError> {
         let trusted =
             load("tls.ca", &[&self.ca], |bytes| store::trusted(bytes, &self.ca_password))?;
         let mut settings = Settings { trusted, ..Settings::default() };
@@ -94,7 +94,7 @@ impl Tls {
         }
         if self.key.is_some() && self.certificate.is_none() {
             let why = "a private key without a certificate; give the certificate too";
-            return Err(Error::argument("tls.key", why));
+            return Err(Error::argument("tls.key", why).into());
         }
         if let Some(certificate) = &self.certificate {
             let sources: Vec<&Source> = self.key.iter().chain([certificate]).collect();
@@ -102,7 +102,7 @@ impl Tls {
             let identity = load("tls.certificate", &sources, read)?;
             (settings.chain, settings.key) = (identity.chain, Some(identity.key));
         }
-        tls::Client::new(&settings).map_err(|refusal| Error::argument("tls", refusal))
+        tls::Client::new(&settings).map_err(|refusal| Error::argument("tls", refusal).into())
     }
 }
 
@@ -123,7 +123,7 @@ fn load<T>(
     name: &'static str,
     sources: &[&Source],
     read: impl FnOnce(&[u8]) -> std::result::Result<Loaded<T>, StoreError>,
-) -> Result<T> {
+) -> std::result::Result<T, SecurityError> {
     let mut bytes = Vec::new();
     for source in sources {
         match source {
@@ -144,8 +144,16 @@ fn load<T>(
     bytes.pop();
     let place =
         sources.iter().map(|source| format!("{source:?}")).collect::<Vec<_>>().join(" and ");
-    let loaded =
-        read(&bytes).map_err(|error| Error::argument(name, format!("{place}: {error}")))?;
+    let loaded = read(&bytes).map_err(|cause| {
+        let error = Error::argument(name, format!("{place}: {cause}"));
+        match cause {
+            StoreError::WrongPassword
+            | StoreError::Key(KeyError::NoPassword | KeyError::PasswordOfItsOwn) => {
+                SecurityError::StoreLocked(error)
+            }
+            _ => SecurityError::Other(error),
+        }
+    })?;
     loaded.warnings.iter().for_each(|warning| log::warn!("{name}: {place}: {warning}"));
     Ok(loaded.value)
 }
@@ -199,6 +207,30 @@ enum Mechanism {
     },
 }
 
+/// Why [`Security::load`] failed.
+#[derive(Debug)]
+pub enum SecurityError {
+    /// The password of a key store or trust store is missing or wrong.
+    StoreLocked(Error),
+    /// A setting or a file is unusable for another reason.
+    Other(Error),
+}
+
+impl SecurityError {
+    /// Returns the error as the rest of the library reports it.
+    pub fn into_error(self) -> Error {
+        match self {
+            SecurityError::StoreLocked(error) | SecurityError::Other(error) => error,
+        }
+    }
+}
+
+impl From<Error> for SecurityError {
+    fn from(error: Error) -> SecurityError {
+        SecurityError::Other(error)
+    }
+}
+
 /// TLS and SASL of one handle, ready for its connections. The default is neither.
 #[derive(Clone, Default)]
 pub struct Security {
@@ -215,6 +247,14 @@ impl fmt::Debug for Security {
 impl Security {
     /// Reads the files and checks everything that can be checked without a server.
     pub fn open(tls: Option<&Tls>, sasl: Option<&Sasl>) -> Result<Security> {
+        Security::load(tls, sasl).map_err(SecurityError::into_error)
+    }
+
+    /// Like [`Security::open`], but the error shows whether a store needs a different password.
+    pub fn load(
+        tls: Option<&Tls>,
+        sasl: Option<&Sasl>,
+    ) -> std::result::Result<Security, SecurityError> {
         let tls = tls.map(Tls::open).transpose()?;
         let sasl = sasl.map(Mechanism::open).transpose()?;
         Ok(Security { tls, sasl })

@@ -8,9 +8,8 @@ use std::sync::Mutex;
 
 use clap::builder::FalseyValueParser;
 use zk_config::password::{PasswordExtent, PasswordFile};
-use zk_secure::store::{self, KeyError, StoreError};
-use zkclient::security::Security;
-use zkclient::{Sasl, Source, Tls};
+use zkclient::security::{Security, SecurityError};
+use zkclient::{Sasl, Tls};
 
 use crate::base::failure::{Failure, Result};
 
@@ -91,11 +90,11 @@ impl Secure {
     pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
         let (tls, sasl) = self.of_java.clone();
         let (tls, sasl) = (self.tls()?.or(tls), self.sasl()?.or(sasl));
-        let opened = Security::open(tls.as_ref(), sasl.as_ref());
-        let opened = opened.map_err(|error| {
-            let options = "; give it by --key-password-file or --ca-password-file";
-            let is_locked = self.ca.is_some() && tls.as_ref().is_some_and(needs_password);
-            Failure::usage(format!("{error}{}", if is_locked { options } else { "" }))
+        let opened = Security::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
+            SecurityError::StoreLocked(error) if self.ca.is_some() => Failure::usage(format!(
+                "{error}; give it by --key-password-file or --ca-password-file"
+            )),
+            other => Failure::usage(other.into_error().to_string()),
         })?;
         // A second call would have the same options.
         SECURITY.lock().expect(NO_PANIC).get_or_insert(opened);
@@ -153,36 +152,6 @@ impl Secure {
     }
 }
 
-/// Returns whether a store fails to open because its password is missing or wrong.
-///
-/// The client library reports the cause only as text, so this reads the stores again.
-fn needs_password(tls: &Tls) -> bool {
-    let trust_error =
-        read_again(&tls.ca).and_then(|bytes| store::trusted(&bytes, &tls.ca_password).err());
-    let error = trust_error.or_else(|| {
-        let parts: Option<Vec<Vec<u8>>> =
-            tls.key.iter().chain(&tls.certificate).map(read_again).collect();
-        store::identity(&parts?.join(&b'\n'), &tls.password).err()
-    });
-    matches!(
-        error,
-        Some(
-            StoreError::WrongPassword
-                | StoreError::Key(KeyError::NoPassword | KeyError::PasswordOfItsOwn)
-        )
-    )
-}
-
-/// Returns the content of a store, unless it is too large or is a pipe that can be read only once.
-fn read_again(source: &Source) -> Option<Vec<u8>> {
-    let Source::File(path) = source else { return None };
-    let metadata = path.metadata().ok()?;
-    if !metadata.is_file() || metadata.len() > store::BYTES_MAX as u64 {
-        return None;
-    }
-    std::fs::read(path).ok()
-}
-
 /// The system's CA bundle.
 pub fn system_cas() -> Option<PathBuf> {
     SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.is_file())
@@ -215,6 +184,9 @@ mod tests {
     #[test]
     fn only_a_locked_store_needs_a_password() {
         let store = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/corpus/key_store/java.p12");
+        let needs_password = |tls: &Tls| {
+            matches!(Security::load(Some(tls), None), Err(SecurityError::StoreLocked(_)))
+        };
         assert!(needs_password(&Tls { ca_password: "wrong".to_owned(), ..Tls::new(store) }));
         assert!(!needs_password(&Tls::new("/missing/password/ca.pem")));
     }
