@@ -1,5 +1,7 @@
 //! Calendar dates in UTC. Pure arithmetic; no time zone database.
 
+use zk_secure::calendar::{days_since_1970, year_month_day};
+
 /// A moment taken apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Date {
@@ -19,19 +21,11 @@ impl Date {
     pub fn from_ms(wall_ms: i64) -> Date {
         let seconds = wall_ms.div_euclid(1000);
         let days = seconds.div_euclid(86_400);
-        // Years begin in March here, so that the leap day is the last one.
-        let since_0000 = days + 719_468;
-        let era = since_0000.div_euclid(146_097);
-        let day_of_era = since_0000.rem_euclid(146_097);
-        let year_of_era =
-            (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let march_month = (5 * day_of_year + 2) / 153;
-        let month = (march_month + 2) % 12;
+        let (year, month, day) = year_month_day(days);
         Date {
-            year: era * 400 + year_of_era + i64::from(month < 2),
-            month: month as usize,
-            day: day_of_year - (153 * march_month + 2) / 5 + 1,
+            year,
+            month: month as usize - 1,
+            day,
             weekday: days.rem_euclid(7) as usize,
             second_of_day: seconds.rem_euclid(86_400),
         }
@@ -80,10 +74,7 @@ pub fn parse_rfc3339(text: &str) -> Option<i64> {
     };
     let (local, rest) = text.split_at_checked(19)?;
     let [month, day, hour, minute, second] = [5, 8, 11, 14, 17].map(|at| number(local, at, 2));
-    // Years begin in March, as in `Date::from_ms`.
-    let year = number(local, 0, 4)? - i64::from(month? < 3);
-    let day_of_year = (153 * ((month? + 9) % 12) + 2) / 5 + day? - 1;
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + day_of_year - 719_468;
+    let days = days_since_1970(number(local, 0, 4)?, month?, day?);
     let local_ms = (((days * 24 + hour?) * 60 + minute?) * 60 + second?) * 1000;
     // This checks the separators, and that the day and the time exist.
     Date::from_ms(local_ms).seconds().starts_with(local).then_some(())?;

@@ -8,6 +8,7 @@
 
 #[allow(unsafe_code, reason = "the one room for it")]
 mod sys;
+pub mod calendar;
 pub mod certificate;
 mod crypto;
 pub mod trust;

@@ -13,6 +13,7 @@ mod problem;
 use std::fmt;
 use std::net::IpAddr;
 
+use crate::calendar::{days_since_1970, year_month_day};
 use der::Reader;
 pub(crate) use name::has_keyword;
 pub use name::print as name;
@@ -244,36 +245,14 @@ pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malfo
     Ok(days_since_1970(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
 }
 
-/// Days of the Gregorian calendar. A year is counted from March, so that a leap day is its last.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    // Months from March have 31, 30, 31, 30, 31 days, twice and a half.
-    let days = year * 365 + leap_days + (month * 153 + 2) / 5 + day - 1;
-    // What the same sum gives for 1 January 1970.
-    days - 719_468
-}
-
 /// The day of a time in seconds since 1970, in UTC: `2026-11-02`.
 pub fn day(unix_s: i64) -> String {
-    let days = unix_s.div_euclid(86_400);
-    // The mean length of a year, 365.2425 days, gives the year to within one.
-    let mut year = 1970 + (days as i128 * 10_000 / 3_652_425) as i64;
+    let (year, month, day) = year_month_day(unix_s.div_euclid(86_400));
     // Only dates that a certificate can hold are printed as such.
     if !(0..=9999).contains(&year) {
         return format!("{unix_s} s");
     }
-    while days_since_1970(year, 1, 1) > days {
-        year -= 1;
-    }
-    while days_since_1970(year + 1, 1, 1) <= days {
-        year += 1;
-    }
-    let mut month = 1;
-    while month < 12 && days_since_1970(year, month + 1, 1) <= days {
-        month += 1;
-    }
-    format!("{year:04}-{month:02}-{:02}", days - days_since_1970(year, month, 1) + 1)
+    format!("{year:04}-{month:02}-{day:02}")
 }
 
 /// True when a DNS name or IP address of the certificate is `host`, a name or an address as text.
