@@ -10,8 +10,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt::SLICE;
 use crate::output::encoding::{Show, hex_dump, put_data, to_base64};
 use crate::output::printer::{Failures, Output, remark, stat_fields};
-use crate::session::conn::{Conn, Feed};
+use crate::session::conn::Conn;
 use crate::session::context::Context;
+use crate::session::feed::Feed;
 use crate::tree::znode::print_stat;
 
 /// Prints the data of znodes. A file or a pipe gets the exact bytes of a single znode.

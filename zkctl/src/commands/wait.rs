@@ -2,8 +2,9 @@
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::commands::watch::SLICE;
-use crate::session::conn::{Conn, Feed};
+use crate::session::conn::Conn;
 use crate::session::context::Context;
+use crate::session::feed::Feed;
 
 /// Waits until a znode exists, or is gone, or has some data or number of children; or for servers.
 #[derive(Clone, Debug, clap::Args)]

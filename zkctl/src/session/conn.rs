@@ -3,10 +3,10 @@
 //! All commands use [`Conn`]. Paths are validated before they are sent. Watch events are queued
 //! until [`Conn::next_event`] takes them, which also reports a lost session.
 
-use std::cell::{Cell, OnceCell, RefCell};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Arc, Mutex, Once};
-use std::time::{Duration, Instant};
+use std::cell::{OnceCell, RefCell};
+use std::sync::Once;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 
 use zk_wire::path::check;
 use zk_wire::request::ReconfigRequest;
@@ -15,11 +15,12 @@ use zkclient::call::{Call, Encode};
 use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
 use zkclient::hosts::{ConnectString, repeated_chroot_warning};
 use zkclient::multi::{self, Outcome, Write};
-use zkclient::{Client, Error, Sasl, Settings, State, Tls, WatchEvent, Watcher};
+use zkclient::{Client, Error, Sasl, Settings, Tls};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::{interrupt, reasons};
 use crate::session::diagnosis::{Request, explain};
+use crate::session::feed::{Event, Feed, Tap};
 use crate::session::interruptible;
 use crate::session::no_session::{self, nobody};
 
@@ -46,17 +47,6 @@ pub struct Target {
     pub sasl: Option<Sasl>,
 }
 
-/// A change that was watched for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
-    /// See `zk_wire::watch::event`.
-    pub kind: i32,
-    /// The znode.
-    pub path: String,
-    /// The zxid of the change; -1 if the server sent none.
-    pub zxid: i64,
-}
-
 /// A session.
 pub struct Conn {
     client: Client,
@@ -69,70 +59,6 @@ pub struct Conn {
     users: RefCell<Vec<String>>,
     /// The id of a login by password. The server is not asked: before 3.7 it would close the connection.
     login: Option<String>,
-}
-
-/// Receives events on the library's callback thread, instead of queueing them.
-pub type Tap = Box<dyn FnMut(&Event) + Send>;
-
-/// A queue of watch events.
-pub struct Feed {
-    watcher: Watcher,
-    events: Receiver<WatchEvent>,
-    tap: Arc<Mutex<Option<Tap>>>,
-    /// When the connection was lost.
-    away: Cell<Option<Instant>>,
-}
-
-impl Default for Feed {
-    fn default() -> Feed {
-        let (tell, events) = channel();
-        let tap: Arc<Mutex<Option<Tap>>> = Arc::default();
-        let open = Arc::clone(&tap);
-        let watcher = Watcher::new(move |event| {
-            let mut tap = open.lock().expect("a tap does not panic");
-            match (event, &mut *tap) {
-                (WatchEvent::Node { kind, path, zxid }, Some(take)) => {
-                    take(&Event { kind: *kind, path: path.clone(), zxid: *zxid });
-                }
-                // The receiver is gone once the command has ended.
-                _ => drop(tell.send(event.clone())),
-            }
-        });
-        Feed { watcher, events, tap, away: Cell::new(None) }
-    }
-}
-
-impl Feed {
-    /// The next event within `wait`. Fails if the session is lost, or disconnected for `bearable`.
-    fn next(&self, wait: Duration, bearable: Duration) -> zkclient::Result<Option<Event>> {
-        let until = Instant::now() + wait;
-        loop {
-            match self.events.recv_timeout(until.saturating_duration_since(Instant::now())) {
-                Ok(WatchEvent::Node { kind, path, zxid }) => {
-                    return Ok(Some(Event { kind, path, zxid }));
-                }
-                Ok(WatchEvent::Session(state)) => self.moved(state)?,
-                Err(RecvTimeoutError::Timeout) => break,
-                Err(RecvTimeoutError::Disconnected) => return Err(Error::Closing),
-            }
-        }
-        match self.away.get().is_some_and(|since| since.elapsed() >= bearable) {
-            true => Err(Error::SessionExpired),
-            false => Ok(None),
-        }
-    }
-
-    fn moved(&self, state: State) -> zkclient::Result<()> {
-        match state {
-            State::Connected | State::ReadOnly => self.away.set(None),
-            State::Expired => return Err(Error::SessionExpired),
-            State::AuthFailed => return Err(Error::AuthFailed),
-            State::Closed => return Err(Error::Closing),
-            _ if self.away.get().is_none() => self.away.set(Some(Instant::now())),
-            _ => {}
-        }
-        Ok(())
-    }
 }
 
 /// An outstanding reply.

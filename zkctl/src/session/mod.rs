@@ -5,6 +5,7 @@ pub mod secure;
 pub mod four_letter;
 pub mod no_session;
 pub mod diagnosis;
+pub mod feed;
 pub mod conn;
 mod copy_login;
 pub mod context;

@@ -23,7 +23,8 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt::{self, Second};
 use crate::cli::prompt::{Prompt, is_interactive};
 use crate::output::printer::Harmless;
-use crate::session::conn::{Conn, Event, Target};
+use crate::session::conn::{Conn, Target};
+use crate::session::feed::Event;
 pub use java::security;
 use options::{Options, Spec};
 
