@@ -88,13 +88,7 @@ fn dispatch(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Man => manual::man(ctx),
         // `main` starts the shell, so this was typed inside it.
         Command::Shell => Err(Failure::usage("shell: already in the shell")),
-        other => run_zkcli(ctx, other),
-    }
-}
-
-/// The commands that exist for compatibility with zkCli.
-fn run_zkcli(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
-    match command {
+        // The remaining commands exist for compatibility with zkCli.
         Command::Sync(args) => {
             let path = ctx.path(&args.path)?;
             ctx.conn()?.sync(&path)
@@ -102,17 +96,7 @@ fn run_zkcli(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Whoami => acl::who_am_i(ctx),
         Command::Version => ctx.printer.list(vec![json!(env!("CARGO_PKG_VERSION"))]),
         Command::Delete(args) => rm::delete(ctx, args),
-        Command::Deleteall(args) => {
-            let all = rm::Rm {
-                paths: vec![args.path.clone()],
-                recursive: true,
-                version: -1,
-                yes: true,
-                limit: 0,
-                dry_run: false,
-            };
-            rm::rm(ctx, &all)
-        }
+        Command::Deleteall(args) => delete_all(ctx, &args.path),
         Command::GetAcl(args) => acl::get(ctx, args),
         Command::SetAcl(args) => acl::set(ctx, args),
         Command::Setquota(args) => quota::set(ctx, args),
@@ -133,8 +117,28 @@ fn run_zkcli(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Removewatches(args) => watch::remove_watches(ctx, args),
         Command::Close => ctx.close(),
         Command::Quit => Ok(()),
-        _ => Err(Failure::usage("this command works only in the shell; run zkctl shell")),
+        Command::Connect(_)
+        | Command::Cd(_)
+        | Command::Pwd
+        | Command::Source(_)
+        | Command::Redo(_)
+        | Command::Printwatches(_) => {
+            Err(Failure::usage("this command works only in the shell; run zkctl shell"))
+        }
     }
+}
+
+/// Runs zkCli's `deleteall`, which never asks for confirmation.
+fn delete_all(ctx: &mut Context<'_>, path: &str) -> Result<()> {
+    let all = rm::Rm {
+        paths: vec![path.to_owned()],
+        recursive: true,
+        version: -1,
+        yes: true,
+        limit: 0,
+        dry_run: false,
+    };
+    rm::rm(ctx, &all)
 }
 
 /// False for commands that clean up after an interrupt, or that act on a server's silence. These
