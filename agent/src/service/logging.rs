@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use env_logger::{Builder, Target};
 use log::{Level, LevelFilter, Record};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use zk_wire::tool_output::ERROR_PREFIX;
 use zk_wire::wording::without_errno;
 
 use crate::log_events::{LINES_LOST, PANIC, START_FAILED};
@@ -102,7 +103,7 @@ pub fn log_failure(why: &str, exit_code: i32) {
 
 /// Prints a line on stderr, for the user of a command or before logging has started.
 pub fn say(line: &str) {
-    let _ = writeln!(io::stderr(), "zk-agent: {}", without_errno(line));
+    let _ = writeln!(io::stderr(), "{ERROR_PREFIX}{}", without_errno(line));
 }
 
 /// Makes a panic log its location, call `before`, and abort the process.

@@ -7,6 +7,8 @@ use std::path::Path;
 
 use crate::zxid::Zxid;
 
+/// Starts the error message that zk-agent prints before it exits.
+pub const ERROR_PREFIX: &str = "zk-agent: ";
 /// Starts the line for a passed check in the piped output of `verify`.
 pub const VERIFIED_GOOD: &str = "good";
 /// Precedes the newest zxid of ZooKeeper's files in the output of `verify`.
@@ -119,6 +121,11 @@ pub fn certificate_refusal(output: &str) -> Option<&str> {
     output[output.find(CERTIFICATE_REFUSED)?..].lines().next()
 }
 
+/// Returns the error output of a command without [`ERROR_PREFIX`].
+pub fn error_message(stderr: &str) -> &str {
+    stderr.trim_start_matches(ERROR_PREFIX)
+}
+
 /// Returns the zxid in the output of `export`.
 pub fn exported_zxid(output: &str) -> Option<Zxid> {
     leading_zxid(output.split_once(EXPORTED_ZXID)?.1)
@@ -163,6 +170,7 @@ mod tests {
         assert_eq!(exported_zxid("exported zxid=0xa znodes=5 sessions=0 to /x\n"), Some(Zxid(10)));
         assert_eq!(exported_zxid("done\n"), None);
         assert_eq!(aside_directory("recovered\naside=/a b\n"), Some("/a b"));
+        assert_eq!(error_message("zk-agent: no data"), "no data");
         assert!(is_no_session("there is no session 0x1; it may have ended"));
         let refusal = "other servers refuse this certificate: it names a";
         let output = format!("tickTime=2000\n# warning: zoo.cfg:3: key: {refusal}\n");

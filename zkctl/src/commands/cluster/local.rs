@@ -15,6 +15,7 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, HostPort};
 use zk_wire::properties::Document;
 use zk_wire::status::ServerMode;
+use zk_wire::tool_output::error_message;
 
 use super::args::LocalServer;
 use crate::base::failure::{Failure, Result, exit};
@@ -241,7 +242,7 @@ impl<'a> Local<'a> {
             command.arg(format!("-DdataDir={}", self.data.display()));
         }
         let ran = host::run(&mut command)?;
-        let why = ran.error.trim_start_matches("zk-agent: ");
+        let why = error_message(&ran.error);
         match ran.code {
             0 => Ok(ran.out),
             code => Err(Failure::new(exit::FAILED, format!("{why} (zk-agent: exit code {code})"))),

@@ -17,7 +17,7 @@ use crate::ensemble::admin::client::Client;
 use crate::ensemble::client_addresses::ClientAddresses;
 use crate::ensemble::servers::{CONFIG, limit, parse_config};
 use crate::ensemble::survey::in_parallel;
-use crate::output::printer::printable;
+use crate::output::printer::{harmless, printable};
 use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, remedy};
@@ -68,8 +68,7 @@ impl Source {
     }
 
     fn add(&mut self, name: &'static str, text: &str) {
-        let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
-        self.files.push((name, text.lines().map(|text| line(text) + "\n").collect()));
+        self.files.push((name, text.lines().map(|line| harmless(line) + "\n").collect()));
     }
 
     fn miss(&mut self, what: &'static str, why: &str) {
@@ -172,8 +171,7 @@ fn of_client_port(server: &str, limit: Duration) -> Source {
 
 fn of_admin_port(client: &Client) -> Source {
     let mut source = Source::new("admin", &client.address.to_string());
-    let own_prefix = format!("admin port {}: ", source.address);
-    let why = |failure: &Failure| failure.what.trim_start_matches(&own_prefix).to_owned();
+    let client = client.clone().without_address_in_errors();
     let wanted: &[_] = match client.probe(checks::READY) {
         Ok(response) if checks::parse(&response).is_some() => {
             source.add("health.txt", &response.body);
@@ -185,14 +183,14 @@ fn of_admin_port(client: &Client) -> Source {
         }
         other => {
             let refused = |response| client.refused(checks::READY, &response);
-            source.miss("everything", &why(&other.map_or_else(|failure| failure, refused)));
+            source.miss("everything", &other.map_or_else(|failure| failure, refused).what);
             return source;
         }
     };
     for (name, path) in wanted {
-        match fetch(client, path) {
+        match fetch(&client, path) {
             Ok(text) => source.add(name, &text),
-            Err(failure) => source.miss(name, &why(&failure)),
+            Err(failure) => source.miss(name, &failure.what),
         }
     }
     let status = source.file("status.json").and_then(|text| serde_json::from_str(text).ok());

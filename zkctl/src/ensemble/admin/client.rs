@@ -39,6 +39,7 @@ pub struct Client {
     /// `user:password` of `--user`, if this port may receive it. See [`sasl_login`].
     user: Option<Vec<u8>>,
     limit: Duration,
+    names_address_in_errors: bool,
 }
 
 /// The head of a request.
@@ -80,7 +81,7 @@ impl Client {
         let limit = limit(ctx).max(Duration::from_millis(1));
         let client = |address: Address| {
             let user = sasl_login(ctx.target.sasl.as_ref(), &address, is_named);
-            Client { address, digest: digest.clone(), user, limit }
+            Client { address, digest: digest.clone(), user, limit, names_address_in_errors: true }
         };
         Ok(addresses.into_iter().map(client).collect())
     }
@@ -88,7 +89,8 @@ impl Client {
     /// The client of a unix socket.
     pub fn of_socket(path: &Path, limit: Duration) -> Client {
         let address = Address::Socket(path.to_owned());
-        Client { address, digest: None, user: None, limit }.with_limit(limit)
+        Client { address, digest: None, user: None, limit, names_address_in_errors: true }
+            .with_limit(limit)
     }
 
     /// The response to a GET, whatever its status.
@@ -124,6 +126,11 @@ impl Client {
     /// The same client with another time limit.
     pub fn with_limit(self, limit: Duration) -> Client {
         Client { limit: limit.max(Duration::from_millis(1)), ..self }
+    }
+
+    /// Leaves the address out of error messages, for a caller that already displays it.
+    pub fn without_address_in_errors(self) -> Client {
+        Client { names_address_in_errors: false, ..self }
     }
 
     /// Copies the body of a successful response to `to`. Returns its header `last_zxid`.
@@ -187,7 +194,11 @@ impl Client {
     }
 
     fn failure(&self, code: u8, why: &str) -> Failure {
-        Failure::new(code, printable(&format!("admin port {}: {why}", self.address)))
+        if self.names_address_in_errors {
+            Failure::new(code, printable(&format!("admin port {}: {why}", self.address)))
+        } else {
+            Failure::new(code, printable(why))
+        }
     }
 
     /// A thread does the work, because sockets have no time limit for resolving a name, for
