@@ -231,13 +231,13 @@ fn probe((host, port): &HostPort) -> Option<Seen> {
     let Some(address) = hosts::look_up(host, *port).into_iter().next() else {
         return Some(Seen::because(NO_NAME));
     };
-    let mut socket =
-        match TcpStream::connect_timeout(&address, PATIENCE).map_err(|error| error.kind()) {
-            Ok(socket) => socket,
-            Err(ErrorKind::ConnectionRefused) => return Some(Seen::because(REFUSED)),
-            Err(ErrorKind::TimedOut) => return Some(Seen::because(SILENT)),
-            Err(_) => return Some(Seen::because(NO_ROUTE)),
-        };
+    let mut socket = match TcpStream::connect_timeout(&address, PATIENCE) {
+        Ok(socket) => socket,
+        Err(error) => {
+            let failure = DialFailure::from_connect_error(error.kind());
+            return Some(Seen::because(cause_of_dial(&failure)));
+        }
+    };
     socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.write_all(b"srvr")).ok()?;
     let (mut text, mut piece, began) = (String::new(), [0; 1024], Instant::now());
     while text.len() < 4096 && began.elapsed() < PATIENCE {

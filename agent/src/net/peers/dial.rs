@@ -173,12 +173,8 @@ impl Peers {
             }
         }
         if dialing.tries.is_empty() && dialing.lookups.is_empty() {
-            let why = match dialing.failed {
-                None => DialFailure::UnknownHost,
-                Some(ErrorKind::ConnectionRefused) => DialFailure::Refused,
-                Some(ErrorKind::TimedOut) => DialFailure::Timeout,
-                Some(_) => DialFailure::NoRoute,
-            };
+            let why =
+                dialing.failed.map_or(DialFailure::UnknownHost, DialFailure::from_connect_error);
             self.note_unreachable(peer, &why);
             self.drop_link(peer);
         }

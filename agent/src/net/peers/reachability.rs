@@ -4,13 +4,13 @@
 //! checks that would show only when it is needed as the next leader.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::time::Duration;
 
 use zk_core::Replica;
 use zk_core::replica::PeerPorts;
 
+use super::unreachable::DialFailure;
 use crate::net::resolver::{self, HostPort};
 use crate::worker::{Pool, Wake};
 
@@ -73,20 +73,17 @@ fn voters(core: &Replica) -> Vec<PeerPorts> {
 
 fn check(voter: PeerPorts) -> CheckResult {
     let ports = [("election", &voter.election), ("quorum", &voter.quorum)];
-    let cause = ports
-        .into_iter()
-        .find_map(|(port, names)| why_unreachable(names).map(|why| format!("{port} port: {why}")));
+    let cause = ports.into_iter().find_map(|(port, names)| {
+        why_unreachable(names).map(|why| format!("{port} port: {}", why.description()))
+    });
     (voter, cause)
 }
 
-fn why_unreachable(names: &[HostPort]) -> Option<&'static str> {
-    let mut why = "no such host";
+fn why_unreachable(names: &[HostPort]) -> Option<DialFailure> {
+    let mut why = DialFailure::UnknownHost;
     for address in resolver::look_up(names) {
-        why = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?.kind() {
-            ErrorKind::ConnectionRefused => "connection refused",
-            ErrorKind::TimedOut => "timeout",
-            _ => "no route to host",
-        };
+        let error = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?;
+        why = DialFailure::from_connect_error(error.kind());
     }
     Some(why)
 }

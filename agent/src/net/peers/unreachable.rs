@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io::ErrorKind;
 
 use crate::net::resolver::HostPort;
 
@@ -27,6 +28,26 @@ pub enum DialFailure {
     NoRoute,
     /// Another failure, such as one of TLS or SASL, with its message.
     Other(String),
+}
+
+impl DialFailure {
+    /// Classifies the error of a failed TCP connection attempt.
+    pub fn from_connect_error(kind: ErrorKind) -> DialFailure {
+        match kind {
+            ErrorKind::ConnectionRefused => DialFailure::Refused,
+            ErrorKind::TimedOut => DialFailure::Timeout,
+            _ => DialFailure::NoRoute,
+        }
+    }
+
+    /// Returns the cause for status reports. Log lines use the shorter `Display` form.
+    pub fn description(&self) -> String {
+        match self {
+            DialFailure::Refused => "connection refused".to_owned(),
+            DialFailure::NoRoute => "no route to host".to_owned(),
+            other => other.to_string(),
+        }
+    }
 }
 
 impl fmt::Display for DialFailure {
