@@ -354,11 +354,7 @@ fn take_data(
         // The copy gets the owner of the data directory.
         hand_over(&copied, data)?;
         let found = must(Command::new(agent()?).arg("verify").arg(data))?;
-        let VerifyReport { history_end, mut problems } = VerifyReport::parse(&found);
-        let logs = log_files(&copied).map_err(|error| of_file(&copied, &error))?;
-        if history_end.is_none() && !logs.is_empty() {
-            return Err(missing_zxid("verify"));
-        }
+        let VerifyReport { history_end, mut problems } = parse_verify_output(&found, &copied)?;
         // Files that a start would skip are reported, but do not stop the migration.
         problems.extend(compare_digests(data, &plan.file)?);
         if !problems.is_empty() {
@@ -376,6 +372,16 @@ fn take_data(
         return Ok(history_end);
     }
     Ok(None)
+}
+
+/// Parses the output of `zk-agent verify`, which must report a zxid if `directory` has log files.
+fn parse_verify_output(output: &str, directory: &Path) -> Result<VerifyReport> {
+    let report = VerifyReport::parse(output);
+    let logs = log_files(directory).map_err(|error| of_file(directory, &error))?;
+    if report.history_end.is_none() && !logs.is_empty() {
+        return Err(missing_zxid("verify"));
+    }
+    Ok(report)
 }
 
 /// Copies the files of a folder into another, which may hold those of the other directory already.
@@ -514,6 +520,20 @@ mod tests {
         let failure = undo.because(Failure::new(exit::FAILED, "no start"), Program::ZkAgent);
         assert!(failure.what.ends_with("everything is as it was before"), "{failure}");
         assert!([data, log].iter().all(|folder| folder.join("version-2/old").exists()));
+    }
+
+    #[test]
+    fn a_copy_with_logs_is_refused_if_verify_reports_no_zxid() {
+        let copy = tempfile::tempdir().unwrap();
+        let without_zxid = "good snapshot.5: good, 4 znodes\n";
+        assert_eq!(parse_verify_output(without_zxid, copy.path()).unwrap().history_end, None);
+
+        std::fs::write(copy.path().join("log.6"), "").unwrap();
+        let failure = parse_verify_output(without_zxid, copy.path()).unwrap_err();
+        assert_eq!(failure, missing_zxid("verify"));
+
+        let with_zxid = "good version-2 makes one history up to 0x7\n";
+        assert_eq!(parse_verify_output(with_zxid, copy.path()).unwrap().history_end, Some(Zxid(7)));
     }
 
     #[test]
