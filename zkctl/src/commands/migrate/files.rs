@@ -61,12 +61,17 @@ pub fn check_super_user(plan: &mut Plan, found: &Found) {
 
 /// The server's section of the JAAS file. `check-config` reports an invalid file.
 fn section(file: &Document, found: &Found) -> Option<Section> {
-    let mut bytes = Vec::new();
-    let jaas = File::open(path_of(JAAS, &file.path(JAAS)?)).ok()?;
-    jaas.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
-    let property = |name: &str| found.property(name).map(str::to_owned);
-    let jaas = jaas::parse(&String::from_utf8_lossy(&bytes), &property).ok()?;
+    let jaas = read_jaas(&file.path(JAAS)?, found)?;
     jaas.section(file.value("sasl.serverconfig").unwrap_or("Server")).cloned()
+}
+
+/// Parses the JAAS file at `location`. Returns `None` if it is unreadable or invalid.
+pub fn read_jaas(location: &str, found: &Found) -> Option<jaas::File> {
+    let mut bytes = Vec::new();
+    let file = File::open(path_of(JAAS, location)).ok()?;
+    file.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    let property = |name: &str| found.property(name).map(str::to_owned);
+    jaas::parse(&String::from_utf8_lossy(&bytes), &property).ok()
 }
 
 #[cfg(test)]

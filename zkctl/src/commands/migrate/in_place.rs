@@ -12,6 +12,7 @@ use clap::builder::NonEmptyStringValueParser;
 use zk_wire::status::ServerMode;
 
 use super::admission::{Admission, Wanted, line};
+use super::fips;
 use super::found::{Found, apache_passes_over};
 use super::newest::{Both, Program};
 use super::plan::Disposition;
@@ -224,6 +225,11 @@ fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
         eprintln!(
             "zkctl: Apache's server needs the option -D{key}={value}; it does not read this key"
         );
+    }
+    // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
+    let zookeeper = Found { file: old.found.file.clone(), ..Found::default() };
+    if let Some(warning) = fips::warning(&old.found, &zookeeper, &args.start) {
+        eprintln!("zkctl: {warning}");
     }
     Ok(Wanted { settings, ..Wanted::default() })
 }

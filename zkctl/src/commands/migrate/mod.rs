@@ -15,6 +15,7 @@ mod admission;
 mod changes;
 mod plan;
 mod files;
+mod fips;
 mod source;
 mod args;
 mod copy_check;
@@ -25,7 +26,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use zk_config::keys::{self, Decides};
-use zk_wire::properties::is_secret;
+use zk_wire::properties::{Document, is_secret};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{self, agent};
@@ -33,6 +34,7 @@ use crate::base::readable::Reader;
 use crate::session::context::Context;
 use admission::{Admission, Wanted};
 use args::{Back, Common, From};
+use found::Found;
 use newest::Program;
 use plan::{Destination, Disposition, Plan, Row};
 use source::{Search, Source, Waived};
@@ -200,6 +202,16 @@ fn wanted_back(apaches: &Source, ours: &Common) -> Result<Option<Wanted>> {
     Ok(agent.unknown.is_none().then_some(wanted))
 }
 
+fn warn_about_fips_mode(zookeeper: &Source, ours: &Common) {
+    // Later steps report an unreadable configuration file.
+    let file = std::fs::read(&ours.to).ok().and_then(|bytes| Document::parse(&bytes).ok());
+    let agent = Found { file: file.unwrap_or_default(), ..Found::default() };
+    let start_command = ours.start.as_deref().unwrap_or_default();
+    if let Some(warning) = fips::warning(&agent, &zookeeper.found, start_command) {
+        eprintln!("zkctl: {warning}");
+    }
+}
+
 fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     let ours = &args.ours;
     let conf = steps::origin(&ours.to)?;
@@ -208,6 +220,7 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     steps::both(&source, ours)?
         .check_is_behind(Program::Apache, before.as_ref().map(|told| told.program))
         .map_err(unchanged)?;
+    warn_about_fips_mode(&source, ours);
     let wanted = if args.options_taken { None } else { wanted_back(&source, ours)? };
     let aside = source.data.join("version-2");
     let rows = vec![

@@ -1,0 +1,87 @@
+//! Warns before a rollback if ZooKeeper's FIPS mode would reject SASL passwords.
+//!
+//! This is never a refusal, because the version of a stopped ZooKeeper is unknown, and so are some
+//! of its Java options.
+
+use zk_config::keys;
+use zk_config::names::SASL_USERS;
+use zk_secure::sasl::jaas::Mechanism;
+
+use super::files::read_jaas;
+use super::found::{Found, JAAS};
+use super::newest::Program;
+
+const WARNING: &str = "ZooKeeper 3.9.6 and later reject SASL passwords (DIGEST-MD5) in FIPS mode, \
+    which is on by default; add fips-mode=false to ZooKeeper's zoo.cfg";
+
+/// Returns a warning if either server uses SASL passwords, unless ZooKeeper's settings or its start
+/// command turn FIPS mode off.
+pub fn warning(agent: &Found, zookeeper: &Found, start_command: &str) -> Option<&'static str> {
+    let is_off = match zookeeper.in_force(Program::Apache).get("fips-mode") {
+        Some(value) => value.eq_ignore_ascii_case("false"),
+        None => start_command.contains("-Dzookeeper.fips-mode=false"),
+    };
+    let has_passwords =
+        uses_passwords(agent, Program::ZkAgent) || uses_passwords(zookeeper, Program::Apache);
+    (has_passwords && !is_off).then_some(WARNING)
+}
+
+/// Returns whether clients or other servers log in with DIGEST-MD5.
+fn uses_passwords(found: &Found, program: Program) -> bool {
+    let settings = found.in_force(program);
+    if settings.contains_key(SASL_USERS) {
+        return true;
+    }
+    let Some(jaas) = settings.get(JAAS).and_then(|location| read_jaas(location, found)) else {
+        return false;
+    };
+    let names_digest_section = |key: &str| {
+        let default = keys::find(key).and_then(|row| row.default_value());
+        let name = settings.get(key).map(String::as_str).or(default);
+        name.and_then(|name| jaas.section(name)?.mechanism()) == Some(Mechanism::DigestMd5)
+    };
+    let has_quorum_sasl = settings
+        .get("quorum.auth.enableSasl")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    names_digest_section("sasl.serverconfig")
+        || (has_quorum_sasl && names_digest_section("quorum.auth.server.saslLoginContext"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::migrate::found::tests::found;
+
+    #[test]
+    fn only_password_logins_cause_the_warning() {
+        let jaas = tempfile::NamedTempFile::new().unwrap();
+        let option = format!("-D{JAAS}={}", jaas.path().display());
+        let plain = found("", "");
+        assert_eq!(warning(&plain, &plain, ""), None);
+        for (section, module, config, warns) in [
+            ("Server", "Digest", "", true),
+            ("Server", "Krb5", "", false),
+            ("Other", "Digest", "", false),
+            ("Other", "Digest", "sasl.serverconfig=Other", true),
+            ("QuorumServer", "Digest", "", false),
+            ("QuorumServer", "Digest", "quorum.auth.enableSasl=true", true),
+        ] {
+            let text = format!("{section} {{ org.example.{module}LoginModule required; }};");
+            std::fs::write(jaas.path(), &text).unwrap();
+            let secured = found(config, &option);
+            assert_eq!(warning(&secured, &plain, "").is_some(), warns, "{text} {config}");
+            assert_eq!(warning(&plain, &secured, "").is_some(), warns, "{text} {config}");
+        }
+    }
+
+    #[test]
+    fn only_zookeepers_own_fips_setting_silences_the_warning() {
+        let agent = found("sasl.users=/users\nfips-mode=false", "");
+        let option = "-Dzookeeper.fips-mode=false";
+        assert_eq!(warning(&agent, &found("", ""), ""), Some(WARNING));
+        assert_eq!(warning(&agent, &found("fips-mode=true", ""), option), Some(WARNING));
+        assert_eq!(warning(&agent, &found("fips-mode=false", ""), ""), None);
+        assert_eq!(warning(&agent, &found("", option), ""), None);
+        assert_eq!(warning(&agent, &found("", ""), option), None);
+    }
+}
