@@ -1,5 +1,7 @@
 //! Splits lines into words and quotes words, as a shell does.
 
+use std::path::Path;
+
 use crate::base::failure::{Failure, Result};
 
 /// Splits a line into words: blanks separate, quotes of both kinds keep together, a backslash takes
@@ -43,6 +45,20 @@ pub fn quoted(word: &str) -> String {
         true => word.to_owned(),
         false => format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"")),
     }
+}
+
+/// Quotes text as one word for `sh`.
+///
+/// No backslashes are added, because login shells disagree about their meaning inside quotes.
+pub fn sh_quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "'\"'\"'"))
+}
+
+/// Formats a path for a suggested `sh` command, with quotes only if it needs them.
+pub fn sh_path(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+@,".contains(c);
+    if text.chars().all(is_plain) { text } else { sh_quoted(&text) }
 }
 
 #[cfg(test)]

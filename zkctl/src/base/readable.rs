@@ -11,6 +11,7 @@ use nix::unistd::{Group, Uid, User, geteuid};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
+use crate::base::quoting::sh_path;
 
 /// Folders that our unit hides from the server (`ProtectHome=`, `PrivateTmp=`).
 const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
@@ -74,7 +75,7 @@ impl Reader {
             return Ok(Some(format!(
                 "the unit of zk-agent hides {folder}; install -g {name} -m 640 {} /etc/zk-agent/, and \
                  name that file",
-                quoted(path)
+                sh_path(path)
             )));
         }
         if self.may("-r", path)? {
@@ -96,7 +97,7 @@ impl Reader {
 
     /// The command that grants the user access.
     fn remedy(&self, path: &Path, letter: char, bit: u32) -> String {
-        let (name, shown) = (&self.user.name, quoted(path));
+        let (name, shown) = (&self.user.name, sh_path(path));
         let group = Group::from_gid(self.user.gid).ok().flatten();
         let group = group.map_or_else(|| self.user.gid.to_string(), |group| group.name);
         if let Ok(meta) = std::fs::metadata(path)
@@ -111,13 +112,6 @@ impl Reader {
         }
         format!("chgrp {group} {shown} && chmod g+{letter} {shown}")
     }
-}
-
-/// A path as a word of the shell.
-fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+@,".contains(c);
-    if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 #[cfg(test)]
@@ -136,6 +130,6 @@ mod tests {
         let hidden = tempfile::NamedTempFile::new_in("/tmp").unwrap();
         let why = reader.trouble(hidden.path()).unwrap().unwrap();
         assert!(why.starts_with("the unit of zk-agent hides /tmp;"), "{why}");
-        assert_eq!(quoted(Path::new("/a b'c")), "'/a b'\\''c'");
+        assert_eq!(sh_path(Path::new("/a b'c")), "'/a b'\"'\"'c'");
     }
 }

@@ -12,7 +12,8 @@ use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
-use crate::commands::tls::{self, quoted};
+use crate::base::quoting::sh_quoted;
+use crate::commands::tls;
 use crate::ensemble::demo_server::HEADING;
 use crate::output::printer::remark;
 use crate::session::context::Context;
@@ -297,7 +298,7 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
             .dir
             .dir
             .as_ref()
-            .map(|_| format!(" --dir {}", quoted(&top.to_string_lossy())))
+            .map(|_| format!(" --dir {}", sh_quoted(&top.to_string_lossy())))
             .unwrap_or_default();
         eprintln!("zkctl: point zkctl at it with: eval \"$(zkctl demo env{dir})\"");
         if let Some(url) = &nodes[0].admin {
@@ -335,7 +336,7 @@ fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
             .value(&variables.into_iter().map(|(name, value)| (name, json!(value))).collect());
     }
     variables.into_iter().try_for_each(|(name, value)| match value {
-        Some(value) => ctx.printer.line(&format!("export {name}={}", quoted(&value))),
+        Some(value) => ctx.printer.line(&format!("export {name}={}", sh_quoted(&value))),
         None => ctx.printer.line(&format!("unset {name}")),
     })
 }

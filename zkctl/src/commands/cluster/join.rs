@@ -18,8 +18,9 @@ use super::local::{Local, is_loopback, is_wildcard, patience};
 use super::orders::{free_id, no_such_member, reconfig};
 use super::others::{id_in, overlap};
 use crate::base::failure::{Failure, Result, exit};
+use crate::base::quoting::sh_quoted;
 use crate::base::{host, zoo_cfg};
-use crate::commands::tls::{Remote, quoted};
+use crate::commands::tls::Remote;
 use crate::ensemble::servers::{CONFIG, configuration};
 use crate::ensemble::states::standalone;
 use crate::ensemble::survey::{Seen, Survey, serving};
@@ -310,7 +311,7 @@ fn be_admitted(args: &Join, list: &Ensemble, seen: &[Seen], place: &Place) -> Re
     let first = serving(seen).into_iter().chain(list.voters()).next().expect("a list has a voter");
     let mut words = vec![place.server.addresses[0].host.clone(), format!("--id={}", place.id)];
     words.extend(args.ports.words());
-    let script: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+    let script: Vec<String> = words.iter().map(|word| sh_quoted(word)).collect();
     let remote =
         Remote::new(&list.servers[&first].addresses[0].host, args.ssh.as_deref(), args.sudo)?;
     let ran = remote.run(&format!("zkctl cluster admit {}", script.join(" ")), b"");

@@ -8,8 +8,9 @@ use std::path::Path;
 
 use zk_wire::properties::Document;
 
-use super::remote::{Remote, quoted};
+use super::remote::Remote;
 use crate::base::failure::{Failure, Result, exit};
+use crate::base::quoting::sh_quoted;
 
 /// The settings of a server, on its host.
 #[derive(Clone, Debug)]
@@ -33,7 +34,7 @@ impl Conf {
     pub fn read(remote: &Remote, path: &str) -> Result<Conf> {
         let script = format!(
             "f=$(readlink -f {}) && t=$(cat \"$f\" && echo .) && echo \"$f\" && printf %s \"$t\"",
-            quoted(path)
+            sh_quoted(path)
         );
         let answer = remote.run(&script, b"")?;
         let wrong =
@@ -58,7 +59,7 @@ impl Conf {
              {{ [ \"$(stat -c %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || \
              {{ echo \"$f belongs to another user: run it as root, or with --sudo\" >&2; false; }}; }} && \
              zk-agent check-config \"$n\" > /dev/null && sync \"$n\" && mv -f \"$n\" \"$f\"",
-            quoted(&self.path),
+            sh_quoted(&self.path),
             taken(bytes.len())
         );
         self.remote.run(&script, &bytes)?;
@@ -71,8 +72,8 @@ impl Conf {
         let script = format!(
             "umask 077 && f={} && n=$f.new && u=$(stat -c %u {}) && rm -f \"$n\" && {} && \
              chown \"$u\" \"$n\" && sync \"$n\" && mv -f \"$n\" \"$f\"",
-            quoted(path),
-            quoted(data),
+            sh_quoted(path),
+            sh_quoted(data),
             taken(bytes.len())
         );
         self.remote.run(&script, bytes).map(|_| ())
@@ -80,8 +81,9 @@ impl Conf {
 
     /// Writes the CA's certificate. Fails if the file holds another CA: other programs may use it.
     pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
-        let there =
-            self.remote.run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", quoted(path)), b"")?;
+        let there = self
+            .remote
+            .run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", sh_quoted(path)), b"")?;
         if there == bytes {
             return Ok(());
         }
@@ -94,7 +96,7 @@ impl Conf {
         }
         let script = format!(
             "umask 022 && f={} && n=$f.new && rm -f \"$n\" && {} && sync \"$n\" && mv -f \"$n\" \"$f\"",
-            quoted(path),
+            sh_quoted(path),
             taken(bytes.len())
         );
         self.remote.run(&script, bytes).map(|_| ())

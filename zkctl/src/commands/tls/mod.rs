@@ -35,7 +35,7 @@ use authority::{Authority, Subject};
 use crl::RevocationList;
 
 pub use configured::refused_in;
-pub use remote::{Remote, quoted};
+pub use remote::Remote;
 
 /// Certificates for TLS.
 #[derive(Clone, Debug, clap::Subcommand)]

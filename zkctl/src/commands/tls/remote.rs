@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
+use crate::base::quoting::sh_quoted;
 
 /// Longest answer of a script, in bytes: a file with settings.
 const ANSWER_BYTES_MAX: u64 = 4 << 20;
@@ -29,11 +30,6 @@ pub struct Remote {
     sudo: bool,
 }
 
-/// A text as one word of a shell.
-pub fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "'\"'\"'"))
-}
-
 impl Remote {
     /// A host by its name; `transport` instead of `ssh`, for this host too.
     pub fn new(name: &str, transport: Option<&str>, sudo: bool) -> Result<Remote> {
@@ -53,7 +49,7 @@ impl Remote {
 
     fn command(&self, script: &str) -> Command {
         let mut command = Command::new("/bin/sh");
-        let run = format!("{}sh -c {}", if self.sudo { "sudo -n " } else { "" }, quoted(script));
+        let run = format!("{}sh -c {}", if self.sudo { "sudo -n " } else { "" }, sh_quoted(script));
         match &self.transport {
             None => command.args(["-c", &run]),
             Some(transport) => {
