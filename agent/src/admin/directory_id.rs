@@ -20,7 +20,7 @@ pub struct DirectoryId {
 impl DirectoryId {
     /// Returns `None` if the directory has no readable identity.
     pub fn read(folders: &Folders) -> Option<DirectoryId> {
-        let random = Identity::load(&folders.data.join("identity")).ok()??.cluster;
+        let random = Identity::load(&folders.identity_path()).ok()??.cluster;
         let inode = folders.data.metadata().ok()?.ino();
         Some(DirectoryId { public: random as u64 ^ inode, backup_token: (random >> 64) as i64 })
     }

@@ -152,7 +152,7 @@ fn search<T>(
     let (folders, dir) = (&folders(settings), settings.data_dir.display());
     let runs = is_locked(&folders.data.join(LOCK));
     let through = runs.then(|| committed(settings)).flatten();
-    match Identity::load(&folders.data.join("identity"))? {
+    match Identity::load(&folders.identity_path())? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => say(&format!(
             "warning: the member of {dir} does not serve, or cannot be asked: it may lack txns, and its \
              newest ones may not be committed"

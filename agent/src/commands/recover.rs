@@ -132,7 +132,7 @@ fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
     if (least..EPOCH_MAX).contains(&new_epoch) {
         return Ok(());
     }
-    Err(DiskError::History {
+    Err(DiskError::Refused {
         detail: format!("epoch {new_epoch} cannot follow {epoch}, the highest that is known here"),
         remedy: format!("give --epoch from {least} to {}", EPOCH_MAX - 1),
     })
@@ -149,13 +149,13 @@ fn json(values: [String; FIELDS.len()]) -> String {
 /// The list in force and the ensemble's id, if this server has stored them and they can be read.
 fn membership(folders: &Folders) -> (Option<String>, Cluster) {
     let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
-    let identity = Identity::load(&folders.data.join("identity")).ok().flatten();
+    let identity = Identity::load(&folders.identity_path()).ok().flatten();
     let (id, agreed) = identity.and_then(|it| it.ensemble).unwrap_or_default();
     (list.map(|list| list.committed.text), Cluster { id, agreed })
 }
 
 fn load(own: &Folders, config: &Config, options: &Options) -> Result<Stored> {
-    let nothing = |dir: &Path| DiskError::History {
+    let nothing = |dir: &Path| DiskError::Refused {
         detail: format!("{} holds no data", dir.display()),
         remedy: "name a backup with --from, or start empty after `zk-agent set-aside`".into(),
     };
@@ -221,7 +221,7 @@ fn highest_epoch(folders: &Folders) -> i64 {
 /// Whether this command has made the directory with that epoch, and no server has started on it. Then
 /// the same command may be repeated.
 fn is_unused(folders: &Folders, epoch: i64) -> bool {
-    let identity = Identity::load(&folders.data.join("identity")).ok().flatten();
+    let identity = Identity::load(&folders.identity_path()).ok().flatten();
     identity.is_some_and(|identity| identity.recovered_epoch == Some(epoch))
         && matches!(Extent::load(&folders.data), Ok(Some(Extent { has_log: false, .. })))
 }

@@ -58,6 +58,12 @@ pub enum DiskError {
         /// What an operator can do.
         remedy: String,
     },
+    /// An operator's command cannot be carried out, for example because an argument is wrong.
+    Refused {
+        detail: String,
+        /// The suggested fix.
+        remedy: String,
+    },
     /// Our segments or snapshots are damaged so that they make no history.
     Damaged {
         /// What is damaged.
@@ -122,7 +128,9 @@ impl DiskError {
                  fine",
                 path.display()
             ),
-            DiskError::History { detail, .. } | DiskError::Damaged { detail, .. } => detail.clone(),
+            DiskError::History { detail, .. }
+            | DiskError::Refused { detail, .. }
+            | DiskError::Damaged { detail, .. } => detail.clone(),
             DiskError::Replay { path, detail } => {
                 format!("{} cannot be loaded: {detail}", path.display())
             }
@@ -147,7 +155,9 @@ impl std::fmt::Display for DiskError {
                 path.display()
             ),
             DiskError::Corrupt { .. } => f.write_str("; restore the file from a copy"),
-            DiskError::History { remedy, .. } | DiskError::Damaged { remedy, .. } => {
+            DiskError::History { remedy, .. }
+            | DiskError::Refused { remedy, .. }
+            | DiskError::Damaged { remedy, .. } => {
                 write!(f, "; {remedy}")
             }
             DiskError::Io { .. } | DiskError::Identity { .. } | DiskError::Replay { .. } => Ok(()),

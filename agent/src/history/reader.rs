@@ -54,7 +54,7 @@ fn following(zxid: Zxid) -> Zxid {
 }
 
 fn refusal(detail: String, remedy: &str) -> HistoryError {
-    DiskError::History { detail, remedy: remedy.to_owned() }.into()
+    DiskError::Refused { detail, remedy: remedy.to_owned() }.into()
 }
 
 impl Search<'_> {
@@ -76,7 +76,7 @@ impl Search<'_> {
 impl<'a> History<'a> {
     fn open(search: Search<'a>) -> Result<History<'a>> {
         let (folders, dir) = (search.folders, search.folders.data_dir.display());
-        let Some(identity) = Identity::load(&folders.data.join("identity"))? else {
+        let Some(identity) = Identity::load(&folders.identity_path())? else {
             let remedy = "name the server's settings with --config";
             return Err(refusal(format!("{dir} holds no data of zk-agent"), remedy));
         };

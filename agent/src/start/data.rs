@@ -102,7 +102,7 @@ fn may_repair_log(folders: &Folders, config: &Config, wall_ms: i64) -> Result<bo
     if !has_new_log_disk(folders)? {
         return Ok(false);
     }
-    let epochs = load_epochs(&folders.data.join("epochs"))?.unwrap_or_default();
+    let epochs = load_epochs(&folders.epochs_path())?.unwrap_or_default();
     Ok(provenance::load(&folders.data)?.on_damage(config, epochs, wall_ms).is_ok())
 }
 

@@ -175,7 +175,7 @@ fn check_copy(
 }
 
 fn refusal(detail: String, remedy: &str) -> DiskError {
-    DiskError::History { detail, remedy: remedy.to_owned() }
+    DiskError::Refused { detail, remedy: remedy.to_owned() }
 }
 
 /// Returns the state, and the server's id if it is a member.
@@ -185,7 +185,7 @@ fn read(
     config: &Config,
 ) -> Result<(Stored, Option<i64>)> {
     let folders = Folders::new(wanted.data_dir, Some(wanted.log_dir));
-    let Some(identity) = Identity::load(&folders.data.join("identity"))? else {
+    let Some(identity) = Identity::load(&folders.identity_path())? else {
         return Err(refusal(
             format!("{} holds no data of zk-agent", wanted.data_dir.display()),
             "name the settings of a server that has run",

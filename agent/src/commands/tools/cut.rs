@@ -19,10 +19,10 @@ use crate::sys::file::{sync_dir, try_lock};
 /// Returns what was set aside. The txns from there on are lost unless a snapshot holds them.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while a server runs; [`DiskError::History`] when the file is not one of
+/// [`DiskError::Locked`] while a server runs; [`DiskError::Refused`] when the file is not one of
 /// our segments or no record can begin at the offset.
 pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
-    let refuse = |detail: String| DiskError::History {
+    let refuse = |detail: String| DiskError::Refused {
         detail,
         remedy: "name the file and the offset that the error message gave".into(),
     };

@@ -138,7 +138,7 @@ fn find(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
 
 fn no_log(detail: String) -> DiskError {
     let remedy = "name a log file, a dataDir, or a version-2 directory".into();
-    DiskError::History { detail, remedy }
+    DiskError::Refused { detail, remedy }
 }
 
 fn is_ours(path: &Path) -> io::Result<bool> {

@@ -182,7 +182,7 @@ pub fn run(
         Tool::Snapshot if given.export => {
             let place = stored::newest_backup(&place?);
             let tree = load_snapshot(&place, &config)?.tree;
-            if Folders::named(&place, None).data.join("identity").exists() {
+            if Folders::named(&place, None).identity_path().exists() {
                 let remedy = "zk-agent history PATH --before 0s --export prints the newest state";
                 say(&format!("warning: this snapshot ends at {}; {remedy}", tree.last_zxid()));
             }

@@ -91,7 +91,7 @@ fn newest(dir: &Path) -> Result<std::path::PathBuf> {
             return Ok(path);
         }
     }
-    Err(DiskError::History {
+    Err(DiskError::Refused {
         detail: format!("{} holds no snapshot", dir.display()),
         remedy:
             "name a snapshot file, a dataDir, or a version-2 directory; if the server has taken \
@@ -227,13 +227,13 @@ pub struct Source<'a> {
 /// - `out`: gets a `version-2`, which must be empty.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while a server runs; [`DiskError::History`] when Apache's server would
+/// [`DiskError::Locked`] while a server runs; [`DiskError::Refused`] when Apache's server would
 /// delete some of it; else the errors of a start, or of writing.
 pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exported> {
     let Source { data_dir, log_dir, ttls } = source;
     let identity = data_dir.join("zk-agent/identity");
     let Some(identity) = Identity::load(&identity)? else {
-        return Err(DiskError::History {
+        return Err(DiskError::Refused {
             detail: format!("{} holds no data of zk-agent", data_dir.display()),
             remedy: "name the dataDir of a server that has run".into(),
         });
@@ -244,7 +244,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     let state = load.loader.finish();
     let endangered = if ttls == Ttls::Known { None } else { ttls_of(&state.tree) };
     if let (Ttls::Refused, Some(detail)) = (ttls, endangered.as_ref()) {
-        return Err(DiskError::History {
+        return Err(DiskError::Refused {
             detail: format!("nothing is exported: {detail}"),
             remedy: "start Apache's server with -Dzookeeper.extendedTypesEnabled=true and confirm \
                      that with --extended-types, or delete these znodes before"
@@ -253,7 +253,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     }
     let limits = state.tree.limits_that_break_apache();
     if !limits.is_empty() {
-        return Err(DiskError::History {
+        return Err(DiskError::Refused {
             detail: format!(
                 "nothing is exported: Apache's server ends with these limits: {}",
                 limits.join(", ")

@@ -67,7 +67,7 @@ pub fn last_complete(folders: &Folders, config: &Config) -> Result<Stored> {
     let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
     salvage::salvage(folders, &mut load)?;
     // The new history begins far above the epoch of the newest transaction in any case.
-    let epochs = load_epochs(&folders.data.join("epochs")).ok().flatten().unwrap_or_default();
+    let epochs = load_epochs(&folders.epochs_path()).ok().flatten().unwrap_or_default();
     finish(load, epochs, Some(refusal))
 }
 

@@ -179,10 +179,10 @@ fn a_cut_makes_a_damaged_log_start_again() {
         panic!("the damage must be refused");
     };
     assert_eq!((said, last_good), (offset, Zxid(13)));
-    assert!(matches!(cut(&segment(&test, 2), offset + 4), Err(DiskError::History { .. })));
+    assert!(matches!(cut(&segment(&test, 2), offset + 4), Err(DiskError::Refused { .. })));
     assert!(matches!(
         cut(&test.path().join("zk-agent/identity"), 0),
-        Err(DiskError::History { .. })
+        Err(DiskError::Refused { .. })
     ));
     let uncut = fs::read(segment(&test, 2)).unwrap();
     let aside = cut(&segment(&test, 2), offset).unwrap();

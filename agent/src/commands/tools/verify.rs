@@ -171,8 +171,8 @@ impl Check<'_> {
     }
 
     fn small_files(&mut self, dirs: &Folders) {
-        let identity = dirs.data.join("identity");
-        let epochs = dirs.data.join("epochs");
+        let identity = dirs.identity_path();
+        let epochs = dirs.epochs_path();
         for (path, exists) in [
             (&identity, Identity::load(&identity).map(|found| found.is_some())),
             (&epochs, load_epochs(&epochs).map(|found| found.is_some())),

@@ -18,6 +18,14 @@ pub const LOG_PREFIX: &str = "log-";
 pub const SNAPSHOT_PREFIX: &str = "snapshot-";
 /// The name of the file that is locked.
 pub const LOCK: &str = "lock";
+/// The name of the file that identifies a data directory.
+pub const IDENTITY: &str = "identity";
+/// The name of the file that stores the accepted and current epochs.
+pub const EPOCHS: &str = "epochs";
+/// The name of the file that records an unfinished log truncation or data replacement.
+pub const REWRITE: &str = "rewrite";
+/// The name of a snapshot that is about to replace all of the server's data.
+pub const RECEIVED: &str = "received";
 
 /// Where the files of one server are.
 #[derive(Clone, Debug)]
@@ -68,6 +76,15 @@ impl Folders {
         all
     }
 
+    /// Returns the path of the identity file in the data directory.
+    pub fn identity_path(&self) -> PathBuf {
+        self.data.join(IDENTITY)
+    }
+
+    pub fn epochs_path(&self) -> PathBuf {
+        self.data.join(EPOCHS)
+    }
+
     /// Whether the log has a folder of its own.
     pub fn is_split(&self) -> bool {
         !is_same(&self.data, &self.logs)
@@ -107,7 +124,7 @@ pub fn number_in(name: &str, prefix: &str) -> Option<u64> {
 fn holds_our_files(dir: &Path) -> bool {
     let is_ours =
         |name: &String| number_in(name, LOG_PREFIX).or(number_in(name, SNAPSHOT_PREFIX)).is_some();
-    dir.join("identity").is_file() || names(dir).is_ok_and(|names| names.iter().any(is_ours))
+    dir.join(IDENTITY).is_file() || names(dir).is_ok_and(|names| names.iter().any(is_ours))
 }
 
 /// A name such as `damaged-20260706T100101Z`.

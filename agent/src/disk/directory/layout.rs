@@ -25,8 +25,9 @@ use zk_wire::Zxid;
 
 use super::aside;
 use super::extent::{Extent, WAS_CUT};
-use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, number_in};
+use super::folders::{Folders, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, number_in};
 use super::identity::Identity;
+use super::provenance::PROVENANCE;
 use super::whole::{check_folders, has_new_log_disk};
 use crate::disk::error::{Context, DiskError, Result};
 pub use crate::disk::files::temporary_path;
@@ -88,7 +89,7 @@ impl DataDir {
         aside::finish(&folders)?;
         check(&folders)?;
         let Folders { data, logs, .. } = &folders;
-        let path = data.join("identity");
+        let path = data.join(IDENTITY);
         let found = Identity::load(&path)?;
         let mut identity = match found {
             Some(identity) => identity,
@@ -114,12 +115,12 @@ impl DataDir {
             );
             return Err(DiskError::Identity { path, detail });
         }
-        if folders.is_split() && !exists(&logs.join("identity"))? {
-            identity.save(&logs.join("identity"))?;
+        if folders.is_split() && !exists(&logs.join(IDENTITY))? {
+            identity.save(&logs.join(IDENTITY))?;
         }
         if exists(&logs.join(WAS_CUT))? {
             // The operator has given up txns that this file calls committed.
-            remove(&data.join("provenance"))?;
+            remove(&data.join(PROVENANCE))?;
         }
         remove_temporaries(data)?;
         remove_temporaries(logs)?;
@@ -210,7 +211,7 @@ impl DataDir {
     }
 
     fn save(&mut self, identity: Identity) -> Result<()> {
-        identity.save(&self.data().join("identity"))?;
+        identity.save(&self.folders.identity_path())?;
         self.identity = identity;
         Ok(())
     }
@@ -218,8 +219,8 @@ impl DataDir {
     /// Writes the identity and takes the lock again, where another program has removed these files.
     pub(crate) fn restore_removed_files(&mut self) -> Result<()> {
         for dir in [&self.folders.data, &self.folders.logs] {
-            if !exists(&dir.join("identity"))? {
-                self.identity.save(&dir.join("identity"))?;
+            if !exists(&dir.join(IDENTITY))? {
+                self.identity.save(&dir.join(IDENTITY))?;
             }
             if !exists(&dir.join(LOCK))? {
                 self.locks.retain(FileLock::is_linked);
@@ -231,7 +232,7 @@ impl DataDir {
 
     /// The file of the epochs.
     pub fn epochs_path(&self) -> PathBuf {
-        self.data().join("epochs")
+        self.folders.epochs_path()
     }
 }
 

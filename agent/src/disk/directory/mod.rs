@@ -2,10 +2,10 @@
 
 pub mod folders;
 pub mod identity;
+pub mod provenance;
 pub mod extent;
 pub mod whole;
 pub mod aside;
 pub mod layout;
 pub mod past;
 pub mod moving;
-pub mod provenance;

@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 
 use super::aside;
 use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT};
-use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
+use super::folders::{EPOCHS, Folders, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
 use super::identity::{Identity, replace};
-use super::layout::{list_segments, list_snapshots, remove_temporaries};
+use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
 use super::whole::{MOVING, check_folders};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files::{
@@ -139,7 +139,7 @@ fn read_marker(new: &Folders, named: &Folders) -> Result<Option<(PathBuf, Vec<u8
 }
 
 fn refuse<T>(detail: String, remedy: &str) -> Result<T> {
-    Err(DiskError::History { detail, remedy: remedy.to_owned() })
+    Err(DiskError::Refused { detail, remedy: remedy.to_owned() })
 }
 
 /// The four directories, separated by zeros.
@@ -185,7 +185,7 @@ fn source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Opti
     const REMEDY: &str = "name the old dataDir with --from, and the old dataLogDir with --from-log";
     let data = Folders::new(data_dir, None).data;
     let cluster =
-        |dir: &Path| Identity::load(&dir.join("identity")).map(|found| found.map(|it| it.cluster));
+        |dir: &Path| Identity::load(&dir.join(IDENTITY)).map(|found| found.map(|it| it.cluster));
     let ours @ Some(_) = cluster(&data)? else {
         return refuse(format!("{} holds no data of zk-agent", data_dir.display()), REMEDY);
     };
@@ -224,13 +224,13 @@ fn make_like(dir: &Path, model: &Path) -> Result<()> {
 fn check_target(old: &Folders, new: &Folders) -> Result<()> {
     const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, run `zk-agent \
                           set-aside` with the new settings first";
-    let ours = Identity::load(&old.data.join("identity"))?.map(|found| found.cluster);
+    let ours = Identity::load(&old.identity_path())?.map(|found| found.cluster);
     for (from, to, prefixes) in [
-        (&old.data, &new.data, &[SNAPSHOT_PREFIX, EXTENT, "epochs", MOVING][..]),
+        (&old.data, &new.data, &[SNAPSHOT_PREFIX, EXTENT, EPOCHS, MOVING][..]),
         (&old.logs, &new.logs, &[LOG_PREFIX, MOVING]),
     ] {
         let is_others =
-            Identity::load(&to.join("identity"))?.is_some_and(|found| Some(found.cluster) != ours);
+            Identity::load(&to.join(IDENTITY))?.is_some_and(|found| Some(found.cluster) != ours);
         let is_taken = names(to)?.iter().any(|name| begins(name, prefixes));
         if !is_same(from, to) && (is_others || is_taken) {
             return refuse(format!("{} holds data already", to.display()), REMEDY);
@@ -270,7 +270,7 @@ fn check_space(old: &Folders, new: &Folders) -> Result<()> {
 
 fn needs_apaches(old: &Folders) -> Result<bool> {
     Ok(list_snapshots(&old.data)?.is_empty()
-        && (Identity::load(&old.data.join("identity"))?
+        && (Identity::load(&old.identity_path())?
             .is_some_and(|found| found.imported_zxid.is_some())
             || list_segments(&old.logs)?.is_empty() && !names(&old.apache_data)?.is_empty()))
 }
@@ -281,24 +281,24 @@ fn begins(name: &str, prefixes: &[&str]) -> bool {
 
 fn is_of_log(name: &str) -> bool {
     let name = super::past::parse_name(name).map_or(name, |(_, former)| former);
-    begins(name, &[LOG_PREFIX, "spare-", "cut-log-", "tail-", GENERATION, WAS_CUT])
+    begins(name, &[LOG_PREFIX, SPARE_PREFIX, "cut-log-", "tail-", GENERATION, WAS_CUT])
 }
 
 fn move_files(old: &Folders, new: &Folders) -> Result<()> {
     if !is_same(&old.logs, &new.logs) {
-        if !exists(&new.logs.join("identity"))? {
-            copy(&old.data.join("identity"), &new.logs.join("identity"))?;
+        if !exists(&new.logs.join(IDENTITY))? {
+            copy(&old.identity_path(), &new.logs.join(IDENTITY))?;
         }
         move_all(&old.logs, &new.logs, is_of_log)?;
     }
     if !is_same(&old.data, &new.data) {
-        copy(&old.data.join("identity"), &new.data.join("identity"))?;
+        copy(&old.identity_path(), &new.identity_path())?;
         let [myid, new_myid] = [old, new].map(|folders| folders.data_dir.join("myid"));
         if exists(&myid)? && !exists(&new_myid)? {
             copy(&myid, &new_myid)?;
             own_like(&new_myid, &myid)?;
         }
-        let stays = |name: &str| begins(name, &[LOCK, MOVING, "identity", TEMPORARY_PREFIX]);
+        let stays = |name: &str| begins(name, &[LOCK, MOVING, IDENTITY, TEMPORARY_PREFIX]);
         move_all(&old.data, &new.data, |name| !is_of_log(name) && !stays(name))?;
     }
     Extent::load(&new.data)?.map_or(Ok(()), |mut extent| extent.save_in(new))

@@ -8,7 +8,7 @@ use std::path::Path;
 use zk_wire::Zxid;
 
 use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT, generation_of, mount_depth};
-use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX};
+use super::folders::{EPOCHS, Folders, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
 use super::identity::Identity;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, names};
@@ -47,19 +47,18 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
     let (data, logs) = (names(&folders.data)?, names(&folders.logs)?);
     let extent = Extent::load(&folders.data)?;
     let is_split = folders.is_split();
-    let Some(identity) = Identity::load(&folders.data.join("identity"))? else {
+    let Some(identity) = Identity::load(&folders.identity_path())? else {
         let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has(&data, prefix))
-            || [LOG_PREFIX, "identity"].iter().any(|prefix| has(&logs, prefix))
+            || [LOG_PREFIX, IDENTITY].iter().any(|prefix| has(&logs, prefix))
             || extent.is_some_and(|extent| extent.has_log);
         return if was_used { without_data(folders) } else { check_depth(folders) };
     };
-    let path = folders.logs.join("identity");
+    let path = folders.logs.join(IDENTITY);
     if is_split && Identity::load(&path)?.is_some_and(|found| found.cluster != identity.cluster) {
         let detail = "these logs belong to another data directory; set the right dataLogDir".into();
         return Err(DiskError::Identity { path, detail });
     }
-    let is_data =
-        |names| [EXTENT, SNAPSHOT_PREFIX, "epochs"].iter().any(|prefix| has(names, prefix));
+    let is_data = |names| [EXTENT, SNAPSHOT_PREFIX, EPOCHS].iter().any(|prefix| has(names, prefix));
     if is_data(&logs) && !is_data(&data) && has(&data, LOG_PREFIX) {
         let detail = format!(
             "dataDir {} holds the log, and dataLogDir the rest",
@@ -70,7 +69,7 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
     if has(&logs, GENERATION) && !has(&data, EXTENT) {
         return without_data(folders);
     }
-    let is_rewritten = has(&data, "rewrite");
+    let is_rewritten = has(&data, REWRITE);
     let had_log = match &extent {
         Some(extent) => extent.has_log,
         // An older release made a segment at its first start, unless it refused Apache's files.
@@ -109,19 +108,19 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
 pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
     let extent = Extent::load(&folders.data)?.unwrap_or_default();
     let Some(recorded) = extent.log_dir.filter(|_| extent.has_log) else { return Ok(false) };
-    let Some(identity) = Identity::load(&folders.data.join("identity"))? else { return Ok(false) };
+    let Some(identity) = Identity::load(&folders.identity_path())? else { return Ok(false) };
     // An interrupted repair has left the identity there.
-    let found = Identity::load(&folders.logs.join("identity"))?;
+    let found = Identity::load(&folders.logs.join(IDENTITY))?;
     Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
         && mount_depth(&recorded) >= extent.mount_depth
-        && names(&folders.logs)?.iter().all(|name| name == LOCK || name == "identity")
+        && names(&folders.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
         && found.is_none_or(|found| found.cluster == identity.cluster)
         && !exists(&folders.data.join(MOVING))?)
 }
 
 /// Refuses our own folder as `dataDir`.
 fn check_depth(folders: &Folders) -> Result<()> {
-    if !matches!(Identity::load(&folders.data_dir.join("identity")), Ok(Some(_))) {
+    if !matches!(Identity::load(&folders.data_dir.join(IDENTITY)), Ok(Some(_))) {
         return Ok(());
     }
     refuse(
@@ -173,7 +172,7 @@ pub fn if_lost(folders: &Folders) -> String {
 /// # Errors
 /// An error of the operating system.
 pub fn stored_zxid(folders: &Folders) -> Result<Zxid> {
-    if exists(&folders.logs.join(WAS_CUT))? || exists(&folders.data.join("rewrite"))? {
+    if exists(&folders.logs.join(WAS_CUT))? || exists(&folders.data.join(REWRITE))? {
         return Ok(Zxid::ZERO);
     }
     Ok(Extent::load(&folders.data)?.unwrap_or_default().zxid)
@@ -217,7 +216,7 @@ mod tests {
         for dir in [&folders.data, &folders.logs] {
             std::fs::create_dir_all(dir).unwrap();
         }
-        Identity::draw(1, 0).unwrap().save(&folders.data.join("identity")).unwrap();
+        Identity::draw(1, 0).unwrap().save(&folders.identity_path()).unwrap();
         Extent::renew(&folders, Zxid(1), true).unwrap();
         std::fs::remove_dir_all(&folders.logs).unwrap();
         assert!(has_new_log_disk(&folders).unwrap());

@@ -22,7 +22,7 @@ use crate::sys::clock;
 /// # Errors
 /// When a file cannot be read, or the stored identity is damaged.
 pub fn identity(folders: &Folders) -> Result<Identity> {
-    match Identity::load(&folders.data.join("identity"))? {
+    match Identity::load(&folders.identity_path())? {
         Some(identity) => Ok(identity),
         None => Ok(implied_identity(folders)?.unwrap_or_default()),
     }
@@ -53,13 +53,13 @@ pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
 /// When a file cannot be read or written.
 pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     whole::check_no_move(folders)?;
-    let identity_path = folders.data.join("identity");
+    let identity_path = folders.identity_path();
     let lacks_identity = !exists(&identity_path)?;
     let generation = generation_of(&folders.logs)?;
     // Older releases write neither `extent` nor `generation`.
     let lacks_extent =
         !exists(&folders.data.join(EXTENT))? && (lacks_identity || generation.is_some());
-    let lacks_epochs = config.ensemble.is_some() && !exists(&folders.data.join("epochs"))?;
+    let lacks_epochs = config.ensemble.is_some() && !exists(&folders.epochs_path())?;
     if !(lacks_identity || lacks_extent || lacks_epochs) {
         return Ok(());
     }

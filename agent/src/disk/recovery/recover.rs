@@ -130,7 +130,7 @@ pub fn read(
     replay: &mut dyn Replay,
 ) -> Result<(Zxid, Epochs)> {
     let identity = &lost_files::identity(dir)?;
-    let stored = load_epochs(&dir.data.join("epochs"))?;
+    let stored = load_epochs(&dir.epochs_path())?;
     let rewrite = Rewrite::load_in(&dir.data)?;
     if let Some(Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = rewrite {
         let received = received_path(&dir.data);

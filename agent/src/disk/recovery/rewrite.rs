@@ -10,12 +10,15 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 
 use crate::disk::directory::extent::Extent;
-use crate::disk::directory::folders::{LOG_PREFIX, SNAPSHOT_PREFIX, dated};
+use crate::disk::directory::folders::{
+    EPOCHS, IDENTITY, LOG_PREFIX, RECEIVED, REWRITE, SNAPSHOT_PREFIX, dated,
+};
 use crate::disk::directory::identity::{Fields, read, replace, seal};
 use crate::disk::directory::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
 use crate::disk::directory::past::{keep_as_past, list_past, remove_past};
+use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files::{copy, exists, make_dir, move_all, remove};
 use crate::disk::log::allocator::SegmentDir;
@@ -41,12 +44,12 @@ pub enum Rewrite {
 }
 
 fn path(dir: &DataDir) -> PathBuf {
-    dir.data().join("rewrite")
+    dir.data().join(REWRITE)
 }
 
 /// Where a database that is received is written.
 pub fn received_path(dir: &Path) -> PathBuf {
-    dir.join("received")
+    dir.join(RECEIVED)
 }
 
 impl Rewrite {
@@ -60,7 +63,7 @@ impl Rewrite {
 
     /// As [`Rewrite::load`], from a data folder that need not be locked.
     pub(super) fn load_in(data: &Path) -> Result<Option<Rewrite>> {
-        let path = data.join("rewrite");
+        let path = data.join(REWRITE);
         let Some(text) = read(&path)? else { return Ok(None) };
         let refuse = |detail: String| DiskError::Identity { path: path.clone(), detail };
         let fields = Fields::parse(&text, TITLE, REMEDY).map_err(refuse)?;
@@ -208,7 +211,7 @@ fn keep_damaged(dir: &DataDir, name: &str) -> Result<()> {
     for (from, prefix) in [(dir.data(), SNAPSHOT_PREFIX), (dir.logs(), LOG_PREFIX)] {
         let to = from.join(name);
         make_dir(&to)?;
-        for file in ["identity", "epochs", "provenance", "members"] {
+        for file in [IDENTITY, EPOCHS, PROVENANCE, MEMBERS] {
             if !exists(&to.join(file))? {
                 copy(&from.join(file), &to.join(file))?;
             }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use zk_core::Now;
 
 use crate::disk::directory::extent::{EXTENT, GENERATION};
-use crate::disk::directory::folders::{Folders, LOCK};
+use crate::disk::directory::folders::{EPOCHS, Folders, IDENTITY, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::snapshots::purge::{Kept, Retention, Room};
 use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
@@ -56,9 +56,9 @@ pub struct Housekeeping {
 
 impl Housekeeping {
     pub fn new(folders: &Folders, retention: Retention) -> Housekeeping {
-        let of_data = ["identity", "epochs", LOCK, EXTENT, PROVENANCE, MEMBERS]
+        let of_data = [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS]
             .map(|name| folders.data.join(name));
-        let of_log = ["identity", LOCK, GENERATION].map(|name| folders.logs.join(name));
+        let of_log = [IDENTITY, LOCK, GENERATION].map(|name| folders.logs.join(name));
         Housekeeping {
             retention,
             clock: SteadyClock::new(clock::now()),

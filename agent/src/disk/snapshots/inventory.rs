@@ -7,7 +7,7 @@ use zk_wire::Zxid;
 use super::bases::Base;
 use super::budget::Usage;
 use super::snapshot::looks_complete;
-use crate::disk::directory::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX, number_in};
+use crate::disk::directory::folders::{Folders, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, number_in};
 use crate::disk::directory::layout::{SPARE_PREFIX, list_segments, list_snapshots};
 use crate::disk::directory::past::{list_past, parse_name};
 use crate::disk::error::Result;
@@ -93,7 +93,7 @@ pub struct Inventory {
 impl Inventory {
     /// Measures the files, and reads their headers again if any has changed.
     pub fn refresh(&mut self, folders: &Folders) -> Result<()> {
-        let snapshots = measure(&folders.data, &[SNAPSHOT_PREFIX, "received"])?;
+        let snapshots = measure(&folders.data, &[SNAPSHOT_PREFIX, RECEIVED])?;
         let segments = measure(&folders.logs, &[LOG_PREFIX, SPARE_PREFIX])?;
         let total = |files: &[(String, u64)]| files.iter().map(|(_, size)| size).sum();
         self.used = Usage { snapshot_bytes: total(&snapshots), log_bytes: total(&segments) };
