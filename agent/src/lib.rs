@@ -6,6 +6,8 @@
 
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod search_size;
 pub mod log_events;
 #[allow(unsafe_code, reason = "the only module with system calls")]
 pub mod sys;

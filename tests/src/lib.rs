@@ -7,6 +7,8 @@
 #![forbid(unsafe_code)]
 
 pub mod rng;
+#[path = "../../agent/src/search_size.rs"]
+pub mod search_size;
 pub mod scratch;
 pub mod tools;
 pub mod wait;

@@ -455,7 +455,8 @@ mod tests {
         };
         let values = ["", "0", "-1", "true", "yes", "9999999999", "0x", "a,b", "*", "\\u00e9"];
         let (names, mut read) = (keys::all().map(|key| key.name).collect::<Vec<_>>(), 0);
-        for _ in 0..3000 {
+        let rounds = crate::search_size::search_size(300, 3000);
+        for _ in 0..rounds {
             let mut text = String::from("dataDir=/d\nclientPort=1\n");
             for _ in 0..random(4) {
                 let key = names[random(names.len())];
@@ -467,7 +468,7 @@ mod tests {
             text.push_str(["", "server.1=x", "\\", "=", "group.1=1"][random(5)]);
             read += usize::from(load_bytes(Path::new("zoo.cfg"), text.as_bytes()).is_ok());
         }
-        assert!(read > 300, "only {read} files were read");
+        assert!(read > rounds / 10, "only {read} files were read");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_tests::drive::{Driver, Stimulus, chaos};
 use zk_tests::rng::Rng;
+use zk_tests::search_size::search_size;
 use zk_wire::frame::{self, Cut};
 use zk_wire::request::{encode_create, encode_path_watch, encode_set_data, flags};
 use zk_wire::{Acl, Code, Op, Reader, Stat};
@@ -456,14 +457,16 @@ fn run(seed: u64) -> (Vec<(usize, String)>, [usize; 4]) {
 #[test]
 fn every_request_has_one_true_end_and_no_watch_is_lost() {
     let mut sums = [0; 4];
-    for seed in 1..=500 {
+    let scale = search_size(1, 5);
+    for seed in 1..=100 * scale as u64 {
         for (sum, value) in sums.iter_mut().zip(run(seed).1) {
             *sum += value;
         }
     }
     let [replies, losses, events, expiries] = sums;
     println!("{replies} replies, {losses} losses, {events} events, {expiries} expiries");
-    assert!(replies > 100_000 && losses > 10_000 && events > 10_000 && expiries > 200, "{sums:?}");
+    assert!(replies > 20_000 * scale && losses > 2_000 * scale, "{sums:?}");
+    assert!(events > 2_000 * scale && expiries > 40 * scale, "{sums:?}");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use zk_tests::drive::chaos::{self, Chaos};
 use zk_tests::drive::{Driver, Portrait};
+use zk_tests::search_size::search_size;
 
 const STEPS: usize = 40_000;
 
@@ -40,7 +41,7 @@ fn twins(seed: u64) {
 
 #[test]
 fn same_events_give_same_effects() {
-    (1..=4).for_each(twins);
+    (1..=search_size(1, 4)).for_each(twins);
 }
 
 /// Goal: the events decide; another seed gives another run, so that the test above compares

@@ -4,6 +4,7 @@ use zk_core::{Config, Effect};
 use zk_tests::drive::{Driver, Portrait, Stimulus, chaos, expansion};
 use zk_tests::raw::{Reply, request};
 use zk_tests::record;
+use zk_tests::search_size::search_size;
 use zk_wire::{Acl, Code, Op};
 
 const LARGE: usize = 900_000;
@@ -48,8 +49,9 @@ fn identities_do_not_grow_a_txn_without_bound() {
 /// Goal: a write of any shape is refused if its txn is above the limit, and only then.
 #[test]
 fn txns_near_the_limit_stay_below_it() {
-    let accepted = (1..=20).filter(|seed| expansion::run(*seed).unwrap()).count();
-    assert!((1..20).contains(&accepted), "{accepted} are accepted");
+    let seeds = search_size(6, 20);
+    let accepted = (1..=seeds as u64).filter(|seed| expansion::run(*seed).unwrap()).count();
+    assert!((1..seeds).contains(&accepted), "{accepted} are accepted");
 }
 
 /// Goal: a learner can send all identities of a client to its leader.

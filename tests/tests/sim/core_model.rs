@@ -8,12 +8,11 @@ use zk_tests::drive::{Driver, Portrait, Stimulus, chaos, load};
 use zk_tests::raw::{Reply, request};
 use zk_tests::record;
 use zk_tests::rng::Rng;
+use zk_tests::search_size::search_size;
 use zk_wire::multi::{encode_end, encode_error, encode_header};
 use zk_wire::{Acl, Code, Op, Reader, Writer, Zxid};
 
 const CONNS: usize = 4;
-const REQUESTS: usize = 100_000;
-
 /// What must come back: header and record.
 type Expected = (i32, Zxid, Code, Vec<u8>);
 
@@ -300,7 +299,8 @@ impl Test {
 fn the_tree_is_what_a_simple_map_says() {
     let mut test = Test::new(2026);
     let mut newest = None;
-    while test.changes < REQUESTS {
+    let requests = search_size(20_000, 100_000);
+    while test.changes < requests {
         for _ in 0..1 + test.rng.below(12) {
             let conn = test.rng.below(CONNS);
             if test.rng.one_in(6) {

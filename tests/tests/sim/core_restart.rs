@@ -3,6 +3,7 @@
 use zk_core::Loader;
 use zk_tests::drive::chaos::{self, Chaos};
 use zk_tests::drive::{Driver, Portrait, Snapshot, Stimulus, load};
+use zk_tests::search_size::search_size;
 
 const LIVES: usize = 25;
 const STEPS_MAX: usize = 2_500;
@@ -67,7 +68,7 @@ fn lives(seed: u64) {
 
 #[test]
 fn what_is_loaded_is_what_was_running() {
-    (1..=4).for_each(lives);
+    (1..=search_size(1, 4)).for_each(lives);
 }
 
 /// Goal: a snapshot that is not whole is refused, wherever it ends.

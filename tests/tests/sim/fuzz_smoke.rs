@@ -1,13 +1,14 @@
-//! The fuzz targets on their corpus and on a few thousand seeded mutations of it each. Longer runs
-//! are made with cargo-fuzz in `tests/fuzz/`, which shares targets and corpus, or here: `FUZZ_ROUNDS` and `FUZZ_SEED` set
-//! the number of mutations and the seed.
+//! Runs each fuzz target on its corpus and on seeded mutations of the corpus.
+//!
+//! `FUZZ_ROUNDS` and `FUZZ_SEED` set the number of mutations and the seed. For coverage-guided
+//! fuzzing of the same targets, use cargo-fuzz in `tests/fuzz/`.
 
 use std::path::Path;
 
 use zk_tests::fuzz::{TARGETS, corpus, mutate};
 use zk_tests::rng::Rng;
+use zk_tests::search_size::search_size;
 
-const MUTATIONS: u64 = 3000;
 const SEED: u64 = 0x5eed;
 
 fn number(name: &str, default: u64) -> u64 {
@@ -39,7 +40,7 @@ fn smoke(target: &str) {
     println!("seed {seed}");
     let mut rng = Rng::new(seed);
     let mut input = Vec::new();
-    for round in 0..number("FUZZ_ROUNDS", MUTATIONS) {
+    for round in 0..number("FUZZ_ROUNDS", search_size(500, 3000)) {
         if round % 8 == 0 || input.len() > 4096 {
             input.clone_from(rng.pick(&corpus));
         }

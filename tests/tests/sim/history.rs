@@ -8,6 +8,7 @@ use zk_tests::history::mutate::{PLANTS, plant};
 use zk_tests::history::search::{Searched, search};
 use zk_tests::history::{Event, History, Promises, Reply, Request, Summary, check};
 use zk_tests::rng::Rng;
+use zk_tests::search_size::search_size;
 
 const STRICT: Promises =
     Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: Some(0) };
@@ -21,22 +22,27 @@ fn history(seed: u64) -> History {
 #[test]
 fn correct_histories_pass() {
     let mut all = Summary::default();
-    for seed in 0..1000 {
+    let seeds = search_size(200, 1000);
+    for seed in 0..seeds as u64 {
         match check(&history(seed), &STRICT) {
             Ok(summary) => all += summary,
             Err(found) => panic!("seed {seed}: {} anomalies, first {}", found.len(), found[0]),
         }
     }
     println!("{all:?}");
-    assert!(all.reads > 50_000 && all.watches > 5_000 && all.unknown > 5_000, "{all:?}");
+    assert!(
+        all.reads > 50 * seeds && all.watches > 5 * seeds && all.unknown > 5 * seeds,
+        "{all:?}"
+    );
 }
 
 /// Goal: whatever is wrong is found, and by the rule that is for it.
-/// Method: one anomaly is planted in a correct history, 10,000 times, every kind many times.
+/// Method: one anomaly is planted in a correct history, many times for every kind.
 #[test]
 fn planted_anomalies_are_found() {
     let mut planted: BTreeMap<String, usize> = BTreeMap::new();
-    for seed in 0..500 {
+    let scale = search_size(1, 10);
+    for seed in 0..50 * scale as u64 {
         let good = history(seed);
         let mut rng = Rng::new(seed);
         for (kind, rule) in PLANTS {
@@ -49,10 +55,10 @@ fn planted_anomalies_are_found() {
     }
     let total: usize = planted.values().sum();
     println!("{total}: {planted:#?}");
-    assert!(total >= 10_000, "{total} planted only");
+    assert!(total >= 1000 * scale, "{total} planted only");
     for (kind, _) in PLANTS {
         let count = planted.get(&format!("{kind:?}")).copied().unwrap_or(0);
-        assert!(count >= 30, "{kind:?} was planted {count} times only");
+        assert!(count >= 3 * scale, "{kind:?} was planted {count} times only");
     }
 }
 
@@ -137,7 +143,8 @@ fn plant_an_old_read(history: &mut History, rng: &mut Rng) -> bool {
 #[test]
 fn old_reads_have_no_order() {
     let (mut planted, mut found) = (0, 0);
-    for seed in 0..300 {
+    let seeds = search_size(45, 300);
+    for seed in 0..seeds {
         let (servers, clients) = (1 + seed as usize % 5, 2 + seed as usize % 3);
         let mut bad = generate(seed, Size { servers, clients, steps: 8000 });
         if !plant_an_old_read(&mut bad, &mut Rng::new(seed)) {
@@ -150,5 +157,5 @@ fn old_reads_have_no_order() {
         }
     }
     println!("{found} of {planted}");
-    assert!(planted >= 200 && found * 100 >= planted * 90, "{found} of {planted}");
+    assert!(planted >= seeds * 2 / 3 && found * 100 >= planted * 90, "{found} of {planted}");
 }

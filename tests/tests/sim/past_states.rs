@@ -21,6 +21,7 @@ use zk_core::tree::DataTree;
 use zk_core::{Config, Loader};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
+use zk_tests::search_size::search_size;
 use zk_tests::sim::disk::{Disk, Logged, Saved};
 use zk_tests::sim::{Plan, World};
 use zk_wire::{StatPersisted, Zxid};
@@ -145,9 +146,11 @@ fn compare(world: &World, search: Search<'_>, gap: HistoryGap, seed: u64) -> usi
 
 #[test]
 fn the_state_before_each_zxid_is_the_one_that_was_served() {
-    let seeds = std::env::var("HISTORY_SEEDS").map_or(100, |count| count.parse().unwrap());
+    let seeds =
+        std::env::var("HISTORY_SEEDS").map_or(search_size(1, 100), |count| count.parse().unwrap());
     let (mut states, mut cut, mut received) = (0, 0, 0);
-    for seed in 1..=seeds {
+    // A short search ends as soon as it has seen every kind of disk.
+    for seed in 1..=seeds.max(100) {
         let mut world =
             World::new(Plan { logs_authors: true, ..Plan::without_operator(seed) }, seed);
         world.run();
@@ -166,7 +169,11 @@ fn the_state_before_each_zxid_is_the_one_that_was_served() {
         let search = Search { folders: dir.folders(), through, go_on: &|_| true };
         states +=
             compare(&world, search, HistoryGap { after, through: base.unwrap_or_default() }, seed);
-        (cut, received) = (cut + cuts(disk), received + usize::from(base.is_some()));
+        cut += cuts(disk);
+        received += usize::from(base.is_some());
+        if seed >= seeds && states > 500 && cut > 0 && received > 0 {
+            break;
+        }
     }
     println!("{states} states, {cut} cuts, {received} received databases");
     assert!(states > 500 && cut > 0 && received > 0, "{states}, {cut}, {received}");

@@ -2,6 +2,7 @@
 //!
 //! `cargo run -p zk-tests -- sim SEED 1 -v` shows one run in full.
 
+use zk_tests::search_size::search_size;
 use zk_tests::sim::plan::{Fault, Plan, Story};
 use zk_tests::sim::{Counts, HOLD_EVENTS, World, trial};
 
@@ -17,12 +18,14 @@ fn passes(seed: u64) {
 /// each seed has its own subset of the faults. Invariants are checked after every step, the history
 /// of the clients is compared with the committed txns at the end.
 #[test]
-fn four_hundred_ensembles_keep_their_promises() {
+fn random_ensembles_keep_their_promises() {
     let (mut counts, mut reads, mut watches, mut unknown) = (Counts::default(), 0, 0, 0);
-    let plain = (1..=200)
+    let scale = search_size(1, 4);
+    let occurrences_min = search_size(1, 11);
+    let plain = (1..=50 * scale as u64)
         .map(|seed| (Plan::without_operator(seed).with_holds(seed).with_other_hosts(seed), seed));
     let operated = (1..).map(|seed| (Plan::of(seed), seed)).filter(|it| it.0.story != Story::None);
-    for (plan, seed) in plain.chain(operated.take(200)) {
+    for (plan, seed) in plain.chain(operated.take(50 * scale)) {
         let outcome = trial::run_plan(plan, seed, false);
         match outcome.result {
             Ok(summary) => {
@@ -39,10 +42,10 @@ fn four_hundred_ensembles_keep_their_promises() {
     let rare = [Fault::NoRoom, Fault::DamagedCut];
     for fault in Fault::ALL.into_iter().filter(|fault| !rare.contains(fault)) {
         let came = counts.0.get(fault.name()).copied().unwrap_or(0);
-        assert!(came > 10, "{} hardly came: {:?}", fault.name(), counts.0);
+        assert!(came >= occurrences_min, "{} hardly came: {:?}", fault.name(), counts.0);
     }
-    assert!(HOLD_EVENTS.iter().all(|event| counts.0[event] > 10), "{:?}", counts.0);
-    assert!(reads > 10_000 && watches > 1_000 && unknown > 100);
+    assert!(HOLD_EVENTS.iter().all(|event| counts.0[event] >= occurrences_min), "{:?}", counts.0);
+    assert!(reads > 2_500 * scale && watches > 250 * scale && unknown > 25 * scale);
 }
 
 /// Goal: a leader is elected although a joiner stood for election once, and a server with an empty

@@ -434,7 +434,8 @@ fn verify_and_a_start_agree_on_damaged_directories() {
     let [model, foreign] = [written(), written()];
     let names = crate::disk::files::names(&model.path().join("zk-agent")).unwrap();
     let mut refusals = 0;
-    for seed in 0..60 {
+    let seeds = crate::search_size::search_size(12, 60);
+    for seed in 0..seeds {
         let mut rng = zk_core::hash::Rng::new(seed);
         let test = tempfile::tempdir().unwrap();
         let path = |dir: &TempDir, name: &str| dir.path().join("zk-agent").join(name);
@@ -464,7 +465,7 @@ fn verify_and_a_start_agree_on_damaged_directories() {
         let started = recover_all(test.path()).map(|(_, recovery, _)| recovery.last);
         assert_eq!(is_good, started.is_ok(), "seed {seed}: {lines:?} {started:?}");
         assert!(started.is_err() || started.ok() == last, "seed {seed}");
-        refusals += usize::from(!is_good);
+        refusals += u64::from(!is_good);
     }
-    assert!((10..55).contains(&refusals), "{refusals}");
+    assert!((seeds / 6..seeds * 11 / 12).contains(&refusals), "{refusals}");
 }

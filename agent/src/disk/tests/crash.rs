@@ -20,6 +20,7 @@ use crate::disk::log::scan::{End, Outcome, scan_log};
 use crate::disk::log::segment::{Header, RECORDS_START};
 use crate::disk::log::writer::{LogPosition, LogWriter};
 use crate::disk::testing::{Log, txn};
+use crate::search_size::search_size;
 
 const PAGE: usize = 4096;
 /// What a disk writes wholly or not at all.
@@ -159,6 +160,14 @@ fn recover_with(
     found.len()
 }
 
+/// Returns subsets of `count` items as bit masks. A long search has all of them. A short search has
+/// every prefix and about 64 others.
+fn subsets(count: usize) -> impl Iterator<Item = u32> {
+    let prefixes = (0..=count).map(|length| (1 << length) - 1);
+    let stride = search_size((1 << count) / 64 + 1, 1);
+    prefixes.chain((0..1 << count).step_by(stride))
+}
+
 fn small_bytes(zxid: i64) -> usize {
     [300, 64, 1, 1500, 8, 470, 1100][zxid as usize % 7]
 }
@@ -178,7 +187,7 @@ fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
         let first = &synced[blocks[0] * PAGE..sectors[0] * SECTOR];
         assert!(first.iter().any(|byte| *byte != 0), "the batch must begin within a block");
         let mut seen = [false; 19];
-        for subset in 0..1u32 << sectors.len() {
+        for subset in subsets(sectors.len()) {
             let kept = sectors.iter().enumerate().filter(|(i, _)| subset >> i & 1 != 0);
             let kept = kept.map(|(_, sector)| *sector);
             seen[recover_with((synced, written), kept, SECTOR, (9, &batches[1]))] = true;
@@ -198,7 +207,7 @@ fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged()
     // The last pages of a longer batch are either all there or all missing.
     let rest = pages.split_off(pages.len().min(11));
     let mut seen = [false; 43];
-    for subset in 0..1u32 << (pages.len() + 1) {
+    for subset in subsets(pages.len() + 1) {
         let rest = rest.iter().filter(|_| subset >> pages.len() != 0);
         let kept = pages.iter().enumerate().filter(|(i, _)| subset >> i & 1 != 0);
         let kept = kept.map(|(_, page)| *page).chain(rest.copied());
@@ -209,7 +218,7 @@ fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged()
     assert!(sectors.len() > 40, "{} sectors", sectors.len());
     let mut seen = [false; 43];
     let mut state = 0x2545_f491_4f6c_dd1du64;
-    for round in 0..4000u64 {
+    for round in 0..search_size(150, 4000u64) {
         // From nearly all of the sectors to few of them, in random choice.
         let lost_of_64 = [1, 2, 4, 8, 16, 32][round as usize % 6];
         let kept = sectors.iter().copied().filter(|_| {
@@ -232,7 +241,7 @@ fn every_prefix_of_an_unsynced_batch_keeps_what_was_acknowledged() {
     let first = (0..synced.len()).find(changed).unwrap();
     let last = (0..synced.len()).rev().find(changed).unwrap();
     let mut counts = Vec::new();
-    for length in (first..=last + 1).step_by(7).chain([last + 1]) {
+    for length in (first..=last + 1).step_by(search_size(61, 7)).chain([last + 1]) {
         let mut image = synced.clone();
         image[first..length].copy_from_slice(&written[first..length]);
         let (found, outcome) = scan(&image).unwrap();
@@ -248,11 +257,19 @@ fn short(_: i64) -> usize {
     100
 }
 
-/// Flips each bit; txns up to `watermark` must survive. Counts unchanged, cut and refused results.
+/// Returns the number of bits that are flipped in each 64-bit word, one at a time.
+fn flips_per_word() -> u64 {
+    search_size(1, 64)
+}
+
+/// Flips single bits, and checks that the transactions up to `watermark` survive. Returns how often
+/// the log was unchanged, truncated and refused.
 fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
     let (mut same, mut cut, mut refused) = (0, 0, 0);
     let mut bad = image.to_vec();
-    for bit in 0..image.len() * 8 {
+    let stride = 64 / flips_per_word() as usize;
+    for flip in 0..image.len() * 8 / stride {
+        let bit = flip * stride + flip % stride;
         bad[bit / 8] ^= 1 << (bit % 8);
         match scan(&bad) {
             Err(_) => refused += 1,
@@ -270,12 +287,12 @@ fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
 fn every_flipped_bit_of_a_log_is_harmless_or_a_cut_above_the_watermark_or_refused() {
     let batches: [Batch; 3] = [(1, 4, short), (5, 9, short), (10, 14, short)];
     let images = write(8 << 10, &batches);
-    let record = crate::disk::log::record::bytes_for(100) as u64 * 8;
-    let header = crate::disk::log::segment::HEADER_BYTES as u64 * 8;
+    let record = crate::disk::log::record::bytes_for(100) as u64 / 8 * flips_per_word();
+    let header = crate::disk::log::segment::HEADER_BYTES as u64 / 8 * flips_per_word();
     // The process was killed: the last batch proves only that 9 was durable.
     let [same, cut, refused] = flip_all(&images[3], 14, 9);
     assert_eq!((cut, refused), (5 * record, header + 9 * record));
-    assert_eq!(same, (8 << 10) * 8 - cut - refused);
+    assert_eq!(same, (8 << 10) / 8 * flips_per_word() - cut - refused);
     // A clean stop leaves a mark: nothing at all can be lost in silence but the mark itself.
     let [_, cut, refused] = flip_all(&images[4], 14, 14);
     assert_eq!((cut, refused), (0, header + 14 * record));

@@ -22,9 +22,7 @@ use crate::disk::recovery::rewrite::{Rewrite, received_path, replace_history};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{Collect, Log};
 use crate::disk::{DataDir, DiskError, LogPosition, Recovery};
-
-/// `ZK_DISK_SEEDS` asks for more.
-const SEEDS: u64 = 6;
+use crate::search_size::search_size;
 
 struct World {
     top: tempfile::TempDir,
@@ -260,7 +258,8 @@ fn search(seed: u64, keeps_import: bool) {
 
 #[test]
 fn a_start_has_all_acknowledged_txns_or_is_refused() {
-    let count = std::env::var("ZK_DISK_SEEDS").map_or(SEEDS, |count| count.parse().unwrap());
+    let count =
+        std::env::var("ZK_DISK_SEEDS").map_or(search_size(1, 6), |count| count.parse().unwrap());
     (0..count).for_each(|seed| search(seed, false));
 }
 
