@@ -44,17 +44,19 @@ class Run:
         (self.logs / "failed").mkdir(parents=True, exist_ok=True)
 
     def all(self, stages: list[Stage]) -> list[Result]:
-        """Runs the stages. Downloads run beside builds, and nothing runs beside a test."""
+        """Runs the stages. Downloads run beside builds, and idle stages beside the tests of the gate."""
         with ThreadPoolExecutor(1) as background:
-            downloads: dict[str, Future[None]] = {}
+            queued: list[tuple[Stage, Future[None]]] = []
             for stage in stages:
-                if stage.tier == "download":
-                    downloads[stage.name] = background.submit(self.one, stage)
+                if stage.tier == "download" or stage.idle:
+                    queued.append((stage, background.submit(self.one, stage)))
                     continue
-                for name, download in downloads.items():
-                    if stage.tier != "build" or name in stage.needs:
-                        download.result()
+                for earlier, future in queued:
+                    if not may_overlap(earlier, stage):
+                        future.result()
                 self.one(stage)
+            for _, future in queued:
+                future.result()
         return [self.results[stage.name] for stage in stages]
 
     def interrupt(self, *_: object) -> None:
@@ -93,6 +95,11 @@ class Run:
         is_full = stage.tier == "full"
         programs = self.target / ("dist" if is_full else "debug")
         defaults = {"CI_SEED": str(self.fresh_seed if is_full else FIXED_SEED), "ZKPEER": "/opt/zkpeer"}
+        # Incremental compilation makes the first build of a clone slower.
+        defaults["CARGO_INCREMENTAL"] = "0"
+        if is_full:
+            # Unlike the tests of the gate, many of these start several JVMs.
+            defaults["RUST_TEST_THREADS"] = str(os.cpu_count())
         return {
             **defaults,
             **os.environ,
@@ -106,6 +113,8 @@ class Run:
     def execute(self, stage: Stage, environment: dict[str, str], log: Path) -> str:
         """Runs the stage's command. Returns what went wrong, or nothing."""
         command = ["bash", "-euo", "pipefail", "-c", stage.command]
+        if stage.idle:
+            command = ["nice", "-n", "19", *command]
         if stage.root and os.geteuid() != 0:
             command = ["sudo", "--non-interactive", "--preserve-env", "env", f"PATH={environment['PATH']}", *command]
         with log.open("wb") as out:
@@ -135,6 +144,12 @@ class Run:
         print(f"{'all':29} {time.monotonic() - self.began:7.0f}")
         passed, failed, left = (sum(r.outcome == word for r in results) for word in ("passed", "FAILED", "skipped"))
         print(f"stages: {passed} passed, {failed} failed" + (f", {left} skipped" if left else ""))
+
+
+def may_overlap(background: Stage, stage: Stage) -> bool:
+    """Returns whether a stage may begin while a background stage is still running."""
+    tiers = ("gate", "both") if background.idle else ("build",)
+    return stage.tier in tiers and background.name not in stage.needs
 
 
 def signal_group(process: subprocess.Popen[bytes], number: int) -> bool:

@@ -26,6 +26,7 @@ class Stage:
     needs: Sequence[str] = ()
     part: str = ""
     root: bool = False
+    idle: bool = False
 
 
 class Table:

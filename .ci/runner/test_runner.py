@@ -23,7 +23,7 @@ def names(stages):
 
 
 def minutes(stages):
-    return sum(stage.budget for stage in stages if stage.tier != "download") / 60
+    return sum(stage.budget for stage in stages if stage.tier != "download" and not stage.idle) / 60
 
 
 class RealTable(unittest.TestCase):
@@ -73,6 +73,11 @@ class Runs(unittest.TestCase):
         download = Stage("a", "until [ -e built ]; do sleep 0.01; done; sleep 0.2; touch got", "download", 1)
         found = self.outcomes(download, Stage("b", "touch built", "build", 1), Stage("c", "test -e got", "gate", 1))
         self.assertEqual(found, ["passed"] * 3)
+
+    def test_idle_stages_run_beside_the_gate_and_end_before_the_full_run(self):
+        idle = Stage("a", "until [ -e b ]; do sleep 0.01; done; sleep 0.2; touch a; false", "both", 1, idle=True)
+        found = self.outcomes(idle, Stage("b", "touch b", "gate", 1), Stage("c", "test -e a", "full", 1))
+        self.assertEqual(found, ["FAILED", "passed", "passed"])
 
     def test_a_stage_that_hangs_fails(self):
         with mock.patch.object(execute, "HANG_EXTRA_S", 0):
