@@ -9,9 +9,9 @@ pub fn bare(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
-/// Whether a host is `0.0.0.0` or `::`.
+/// Whether a host is `0.0.0.0` or `::`, with or without brackets.
 pub fn is_wildcard(host: &str) -> bool {
-    bare(host).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+    zk_wire::ensemble::is_wildcard(bare(host))
 }
 
 /// The first character that cannot occur in a host name or address.

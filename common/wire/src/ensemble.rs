@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use crate::properties;
 
 pub use fault::{ConfigError, Fault};
-pub use host::HostPort;
+pub use host::{HostPort, is_wildcard};
 
 /// Longest text that is accepted, in bytes: what fits into a notification.
 pub const TEXT_BYTES_MAX: usize = 512 << 10;

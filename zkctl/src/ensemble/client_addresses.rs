@@ -4,7 +4,7 @@
 //! A member's line names its plain port, but rarely a TLS port, which servers before 3.10 refuse.
 //! If the line names no port, the port of `-s` is used.
 
-use zk_wire::ensemble::{HostPort, Server};
+use zk_wire::ensemble::{HostPort, Server, is_wildcard};
 
 use crate::session::four_letter::host;
 use crate::session::secure;
@@ -29,8 +29,7 @@ pub fn joined(host: &str, port: &str) -> String {
 /// The host for clients. A wildcard address is replaced by the host of the quorum port.
 fn host_of<'a>(server: &'a Server, place: Option<&'a HostPort>) -> &'a str {
     let place = place.map(|place| place.host.as_str());
-    let everywhere = |host: &&str| ["0.0.0.0", "::", "0:0:0:0:0:0:0:0", ""].contains(host);
-    place.filter(|host| !everywhere(host)).unwrap_or(&server.addresses[0].host)
+    place.filter(|host| !host.is_empty() && !is_wildcard(host)).unwrap_or(&server.addresses[0].host)
 }
 
 /// The plain client address in a server's line, if any.

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Writer;
+use zk_wire::ensemble::is_wildcard;
 use zk_wire::jute::Reader;
 
 use super::{Sid, notification};
@@ -351,11 +352,6 @@ pub fn hello(reader: &mut Reader<'_>) -> Hello {
     let several: Result<Vec<_>, String> = text.split('|').map(address).collect();
     let usable = several?.into_iter().filter(|(host, _)| !is_wildcard(host));
     Ok(Some((sid, usable.collect())))
-}
-
-/// Whether a host is the wildcard address, which cannot be dialed. Java writes it in full.
-fn is_wildcard(host: &str) -> bool {
-    host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 fn address(text: &str) -> Result<(String, u16), String> {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use zk_core::replica::{Overview, ServerRole};
 use zk_wire::Zxid;
+use zk_wire::ensemble::is_wildcard;
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use super::ensemble::place;
@@ -195,9 +196,7 @@ impl Own {
         let host_of = |sid| Some(&members.servers.get(&sid)?.quorum.first()?.0);
         let (host, own_host) = (host_of(sid)?.clone(), host_of(self.overview.me));
         match members.clients.get(&sid) {
-            Some(listed) if listed.host == "0.0.0.0" || listed.host == "::" => {
-                Some((host, listed.port))
-            }
+            Some(listed) if is_wildcard(&listed.host) => Some((host, listed.port)),
             Some(listed) => Some((listed.host.clone(), listed.port)),
             None if Some(&host) == own_host => None,
             None => Some((host, u16::try_from(self.client_port).ok()?)),

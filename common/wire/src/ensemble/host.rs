@@ -1,7 +1,7 @@
 //! Hosts and ports in the texts of servers, as Java reads and prints them.
 
 use std::fmt;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::fault::Fault;
 use super::split;
@@ -30,6 +30,11 @@ impl fmt::Display for HostPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", bracketed(&self.host), self.port)
     }
+}
+
+/// Returns whether a host without brackets is `0.0.0.0` or any spelling of `::`.
+pub fn is_wildcard(host: &str) -> bool {
+    host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 /// The fields between colons; a host in brackets may have colons of its own.
