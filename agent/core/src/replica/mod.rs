@@ -58,20 +58,22 @@ impl Replica {
         let ensemble = member.map(|member| {
             Box::new(Ensemble::new(&config, member, epochs, history, &mut pipeline, now))
         });
-        let (clients, measures) = (Clients::new(&config, now), Measures::default());
+        let clients = Clients::new(&config, now);
+        let measures = Measures::default();
         Replica { config, pipeline, clients, ensemble, measures }
     }
 
     /// Takes one event and appends its effects to `effects`, in order.
     ///
     /// The same state and the same event always give the same effects.
-    #[inline(never)] // `tests/bench/instructions` counts by this symbol.
+    #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn step(&mut self, now: Now, event: Event<'_>, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let first_effect = effects.list.len();
         let cx = &mut Cx { now, config, effects, measures };
         pipeline.sessions_mut().advance(now);
         clients.advance(now);
+
         match event {
             Event::ClientRequest { conn, frame } => {
                 with_server(cx, pipeline, ensemble, |server| clients.on_frame(server, conn, frame));
@@ -95,9 +97,10 @@ impl Replica {
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
             Event::SettingsRead { hold_ms, logs_authors } => {
-                (config.hold_ms, config.logs_authors) = (hold_ms, logs_authors);
+                config.hold_ms = hold_ms;
+                config.logs_authors = logs_authors;
             }
-            Event::Adopted { head, conns } => self.on_adopted(now, (head, conns), effects),
+            Event::Adopted { head, conns } => self.on_adopted(now, head, conns, effects),
             Event::HandingOver if ensemble.is_none() => {
                 let contact = Contact { epoch: 0, confirmed_ms: now.mono_ms };
                 clients.on_role_ended(cx, pipeline, Some(contact), Forwarded::default());
@@ -110,13 +113,13 @@ impl Replica {
             Event::SnapshotLost => pipeline.on_snapshot_lost(),
             Event::SnapshotTaken { zxid } => {
                 let was_received = pipeline.on_snapshot_taken(cx, zxid);
-                if let Some(ensemble) = ensemble.as_mut().filter(|_| was_received) {
+                if was_received && let Some(ensemble) = ensemble {
                     ensemble.step(cx, pipeline, clients, event);
                 }
             }
             Event::SnapshotFailed => {
                 let was_received = pipeline.on_snapshot_failed(now);
-                if let Some(ensemble) = ensemble.as_mut().filter(|_| was_received) {
+                if was_received && let Some(ensemble) = ensemble {
                     ensemble.step(cx, pipeline, clients, event);
                 }
             }
@@ -130,6 +133,7 @@ impl Replica {
                 with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
             }
         }
+
         self.end_step(now, first_effect, effects);
     }
 
@@ -150,6 +154,7 @@ impl Replica {
                 clients.enforce_leases(server, first_effect)
             });
         }
+
         pipeline.check();
         clients.check(pipeline);
     }
@@ -166,6 +171,7 @@ impl Replica {
             let upstream = &mut Duty::Standalone;
             clients.apply_committed(&mut ServerContext { cx, pipeline, upstream });
         }
+
         with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
         if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
             pipeline.begin_snapshot_if_idle(cx);
@@ -182,11 +188,16 @@ impl Replica {
             ensemble.step(cx, pipeline, clients, Event::Tick);
         }
         clients.on_tick(cx, pipeline);
-        if pipeline.disk_has_room() && ensemble.as_ref().is_none_or(|it| it.leads().is_some()) {
-            clients.count_expired(with_role(ensemble, |up| pipeline.expire_sessions(cx, up)));
-            with_role(ensemble, |up| pipeline.continue_ending(cx, up));
-            with_role(ensemble, |up| pipeline.reap(cx, up));
+
+        if pipeline.disk_has_room()
+            && ensemble.as_ref().is_none_or(|ensemble| ensemble.leads().is_some())
+        {
+            let expired = with_role(ensemble, |upstream| pipeline.expire_sessions(cx, upstream));
+            clients.count_expired(expired);
+            with_role(ensemble, |upstream| pipeline.continue_ending(cx, upstream));
+            with_role(ensemble, |upstream| pipeline.reap(cx, upstream));
         }
+
         pipeline.end_snapshot_pause(now);
         if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
             pipeline.begin_snapshot_if_idle(cx);
@@ -239,9 +250,12 @@ fn with_server(
     with_role(ensemble, |upstream| action(&mut ServerContext { cx, pipeline, upstream }));
 }
 
-fn with_role<T>(of: &mut Option<Box<Ensemble>>, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {
-    match of {
-        Some(ensemble) => ensemble.with_role(act),
-        None => act(&mut Duty::Standalone),
+fn with_role<T>(
+    ensemble: &mut Option<Box<Ensemble>>,
+    action: impl FnOnce(&mut dyn Upstream) -> T,
+) -> T {
+    match ensemble {
+        Some(ensemble) => ensemble.with_role(action),
+        None => action(&mut Duty::Standalone),
     }
 }

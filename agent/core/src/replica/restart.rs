@@ -34,17 +34,17 @@ struct Head {
 }
 
 impl Head {
-    fn decode(from: &mut Reader<'_>) -> Result<Head, DecodeError> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Head, DecodeError> {
         Ok(Head {
-            is_member: from.boolean("Head.member")?,
-            applied: Zxid(from.long("Head.applied")?),
-            last_txn: Zxid(from.long("Head.lastTxn")?),
-            digest: from.long("Head.digest")? as u64,
+            is_member: reader.boolean("Head.member")?,
+            applied: Zxid(reader.long("Head.applied")?),
+            last_txn: Zxid(reader.long("Head.lastTxn")?),
+            digest: reader.long("Head.digest")? as u64,
             contact: Contact {
-                epoch: from.long("Head.epoch")?,
-                confirmed_ms: from.long("Head.confirmed")?,
+                epoch: reader.long("Head.epoch")?,
+                confirmed_ms: reader.long("Head.confirmed")?,
             },
-            stopped_ms: from.long("Head.stopped")?,
+            stopped_ms: reader.long("Head.stopped")?,
         })
     }
 }
@@ -89,9 +89,11 @@ impl Replica {
         if self.pipeline.applied() > self.pipeline.durable() {
             return Err("the last transactions did not reach the disk in time");
         }
+
         let mut out = Vec::new();
         out.put_boolean(self.ensemble.is_some());
-        let (applied, digest) = (self.pipeline.applied().0, self.tree().digest() as i64);
+        let applied = self.pipeline.applied().0;
+        let digest = self.tree().digest() as i64;
         let Contact { epoch, confirmed_ms } = contact;
         for number in [applied, self.applied_txn().0, digest, epoch, confirmed_ms, stopped_ms] {
             out.put_long(number);
@@ -110,7 +112,7 @@ impl Replica {
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
         let until_ms = now.mono_ms + self.restart_ms();
-        self.clients.encode_held(conn, (self.config.hold_ms, until_ms), out)
+        self.clients.encode_held(conn, self.config.hold_ms, until_ms, out)
     }
 
     /// Verifies that the loaded state is the one which the last process has served.
@@ -123,14 +125,13 @@ impl Replica {
             head.applied.counter() == 0 && head.applied > loaded && head.applied.epoch() <= entered;
         let is_same = (loaded == head.applied || (loaded == head.last_txn && begins_epoch))
             && head.digest == self.tree().digest();
+        let is_past = |time_ms: i64| (0..=now.mono_ms).contains(&time_ms);
+
         if head.is_member != self.ensemble.is_some() {
             Err("the server has joined or left an ensemble".to_owned())
         } else if !is_same && !bugs::on(Bug::AdoptedAbove) {
             Err(format!("the clients have seen {}, and {loaded} was loaded", head.applied))
-        } else if ![head.contact.confirmed_ms, head.stopped_ms]
-            .iter()
-            .all(|ms| (0..=now.mono_ms).contains(ms))
-        {
+        } else if !is_past(head.contact.confirmed_ms) || !is_past(head.stopped_ms) {
             Err("the state is from before the host has started".to_owned())
         } else {
             Ok(head)
@@ -140,26 +141,33 @@ impl Replica {
     pub(super) fn on_adopted(
         &mut self,
         now: Now,
-        (head, conns): (&[u8], &[(ConnId, &[u8])]),
+        head: &[u8],
+        conns: &[(ConnId, &[u8])],
         effects: &mut Effects,
     ) {
         let checked = self.check_head(now, head);
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
         assert_eq!(clients.count(), 0, "connections are adopted before others are opened");
+
         let head = match checked {
             Ok(head) => head,
-            Err(why) => {
-                conns.iter().for_each(|(conn, _)| cx.push(Effect::Close { conn: *conn }));
-                let line = format!("{NOT_ADOPTED} connections={} reason={why:?}", conns.len());
-                return cx.log(Level::Warn, line);
+            Err(reason) => {
+                for (conn, _) in conns {
+                    cx.push(Effect::Close { conn: *conn });
+                }
+                let line = format!("{NOT_ADOPTED} connections={} reason={reason:?}", conns.len());
+                cx.log(Level::Warn, line);
+                return;
             }
         };
+
         if head.applied > pipeline.applied() {
             pipeline.begin_epoch(head.applied);
         }
         let count = clients.adopt(cx, pipeline, head.contact, conns);
-        let (closed, paused_ms) = (conns.len() - count, now.mono_ms - head.stopped_ms);
+        let closed = conns.len() - count;
+        let paused_ms = now.mono_ms - head.stopped_ms;
         let line = format!("{ADOPTED} connections={count} closed={closed} paused_ms={paused_ms}");
         cx.log(Level::Info, line);
         if ensemble.is_none() {

@@ -115,7 +115,9 @@ impl Replica {
 
     /// Resets a leader's counts of its observers' packets.
     pub fn reset_observer_counts(&mut self) {
-        self.ensemble.iter_mut().for_each(|ensemble| ensemble.reset_observer_counts());
+        if let Some(ensemble) = &mut self.ensemble {
+            ensemble.reset_observer_counts();
+        }
     }
 
     /// Bytes of memory for the txns that are kept for learners.
@@ -126,7 +128,8 @@ impl Replica {
     /// The current figures.
     pub fn status(&self) -> Status {
         let Replica { pipeline, clients, .. } = self;
-        let (tree, watches) = (pipeline.tree(), clients.watches().counts());
+        let tree = pipeline.tree();
+        let watches = clients.watches().counts();
         Status {
             stats: clients.stats().clone(),
             zxid: pipeline.applied(),
@@ -173,7 +176,7 @@ impl Replica {
     pub fn ephemerals(&self) -> Vec<(i64, Vec<String>)> {
         let tree = self.tree();
         tree.owners()
-            .map(|(session, list)| (session, list.map(|n| tree.path(n)).collect()))
+            .map(|(session, znodes)| (session, znodes.map(|znode| tree.path(znode)).collect()))
             .collect()
     }
 

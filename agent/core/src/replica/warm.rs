@@ -9,14 +9,17 @@ use super::Replica;
 use crate::tree::Warmer;
 
 /// Passes on the paths of a request, as bytes. It is not decoded: a malformed one is refused later.
-fn paths_of(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
+fn visit_paths(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
     let reader = &mut Reader::new(body);
     match RequestHeader::decode(reader)?.op {
         Op::GET_DATA | Op::SET_DATA | Op::EXISTS | Op::CREATE | Op::CREATE2 | Op::DELETE => {
             add(reader.buffer("path")?.unwrap_or_default());
         }
         Op::MULTI => loop {
-            let (op, _, _) = (Op(reader.int("type")?), reader.byte("done")?, reader.int("err")?);
+            let op = Op(reader.int("type")?);
+            reader.byte("done")?;
+            reader.int("err")?;
+
             let is_create = matches!(op, Op::CREATE | Op::CREATE2);
             if !is_create && !matches!(op, Op::SET_DATA | Op::DELETE | Op::CHECK) {
                 break;
@@ -38,7 +41,7 @@ fn paths_of(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
 impl Replica {
     /// Prefetches for requests that are about to be stepped, and changes nothing. Each item holds the
     /// frames of one client, with their lengths; the last frame may be incomplete.
-    #[inline(never)] // `tests/bench/instructions` counts by this symbol.
+    #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn warm<'a>(&self, clients: impl Iterator<Item = &'a [u8]>) {
         let mut warmer = Warmer::new(self.tree());
         for frames in clients {
@@ -46,7 +49,7 @@ impl Replica {
             while let frame::Cut::Frame { length } = frame::cut(rest, frames.len()) {
                 let (body, after) = rest[4..].split_at(length);
                 rest = after;
-                let _malformed = paths_of(body, |path| warmer.add(path));
+                let _malformed = visit_paths(body, |path| warmer.add(path));
             }
         }
         warmer.finish();
@@ -73,7 +76,7 @@ mod tests {
         }
         encode_end(&mut body);
         let mut paths = Vec::new();
-        paths_of(&body, |path| paths.extend_from_slice(path)).unwrap();
+        visit_paths(&body, |path| paths.extend_from_slice(path)).unwrap();
         assert_eq!(paths, b"/a/b/c/d");
     }
 }

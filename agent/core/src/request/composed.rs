@@ -30,9 +30,9 @@ impl Parts<'_> {
         self.count += 1;
         self.out[self.start..][..4].copy_from_slice(&self.count.to_be_bytes());
         self.out.put_int(op.0);
-        let at = zk_wire::frame::begin(self.out);
+        let frame_start = zk_wire::frame::begin(self.out);
         let result = body(self.out);
-        zk_wire::frame::end(self.out, at);
+        zk_wire::frame::end(self.out, frame_start);
         result
     }
 }
@@ -45,7 +45,7 @@ impl Preparer<'_> {
         znodes: impl Iterator<Item = u32>,
         out: &mut Vec<u8>,
     ) -> i32 {
-        let mut parts = Parts::begin(out);
+        let mut multi = Parts::begin(out);
         for number in znodes {
             if !self.tree.is_ephemeral_of(number, self.session) {
                 continue;
@@ -53,35 +53,38 @@ impl Preparer<'_> {
             let path = self.tree.path(number);
             // A pending txn may have deleted or replaced it.
             if let Some(view) =
-                self.view(&path).filter(|it| it.stat.ephemeral_owner == self.session)
+                self.view(&path).filter(|view| view.stat.ephemeral_owner == self.session)
             {
-                parts.add(Op::DELETE, |out| out.put_string(&path));
+                multi.add(Op::DELETE, |out| out.put_string(&path));
                 self.put_delete(&path, &view);
             }
-            if parts.out.len() - parts.start > DELETES_BYTES_MAX {
+            if multi.out.len() - multi.start > DELETES_BYTES_MAX {
                 break;
             }
         }
-        parts.count
+        multi.count
     }
 
     /// restoreZnode: a create, a setData with the version, and a child that sets the counter and is
     /// deleted again. It needs only the permissions of the create.
     pub fn restore(&mut self, request: &RestoreRequest<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
+        if request.version < 0 || request.counter < 0 {
+            return Err(Code::BAD_ARGUMENTS);
+        }
         let op = match request.create.flags {
-            _ if request.version < 0 || request.counter < 0 => return Err(Code::BAD_ARGUMENTS),
             flags::PERSISTENT => Op::CREATE,
             flags::CONTAINER => Op::CREATE_CONTAINER,
             flags::PERSISTENT_TTL => Op::CREATE_TTL,
             _ => return Err(Code::BAD_ARGUMENTS),
         };
-        let mut parts = Parts::begin(out);
+
+        let mut multi = Parts::begin(out);
         self.outstanding.record();
-        let result = parts.add(op, |out| self.create(op, &request.create, out)).and_then(|()| {
+        let result = multi.add(op, |out| self.create(op, &request.create, out)).and_then(|()| {
             let path = request.create.path.as_deref().expect("it was created just now");
-            self.put_version(path, request, &mut parts);
-            self.put_counter(path, request.counter, &mut parts);
-            self.check_size(parts.out, 0)
+            self.put_version(path, request, &mut multi);
+            self.put_counter(path, request.counter, &mut multi);
+            self.check_size(multi.out, 0)
         });
         match result {
             Ok(()) => self.outstanding.commit(),
@@ -90,9 +93,13 @@ impl Preparer<'_> {
         result
     }
 
-    fn put_version(&mut self, path: &str, request: &RestoreRequest<'_>, parts: &mut Parts<'_>) {
-        let Some(view) = self.view(path).filter(|_| request.version > 0) else { return };
-        parts.add(Op::SET_DATA, |out| {
+    fn put_version(&mut self, path: &str, request: &RestoreRequest<'_>, multi: &mut Parts<'_>) {
+        if request.version <= 0 {
+            return;
+        }
+        let Some(view) = self.view(path) else { return };
+
+        multi.add(Op::SET_DATA, |out| {
             out.put_string(path);
             out.put_buffer(request.create.data);
             out.put_int(request.version);
@@ -102,17 +109,19 @@ impl Preparer<'_> {
     }
 
     /// The child has its parent's ACL, so that its events reach no other clients than the parent's.
-    fn put_counter(&mut self, path: &str, counter: i32, parts: &mut Parts<'_>) {
-        let Some(view) = self.view(path).filter(|_| counter > 0) else { return };
-        let (child, acl) = (format!("{path}/{COUNTER_CHILD}"), self.tree.acls.bytes(view.acl));
-        parts.add(Op::CREATE, |out| {
+    fn put_counter(&mut self, path: &str, counter: i32, multi: &mut Parts<'_>) {
+        if counter <= 0 {
+            return;
+        }
+        let Some(view) = self.view(path) else { return };
+
+        let child = format!("{path}/{COUNTER_CHILD}");
+        let acl = self.tree.acls.bytes(view.acl);
+        multi.add(Op::CREATE, |out| {
             txn::encode_create(out, Op::CREATE, &child, None, acl, false, counter, 0);
         });
-        parts.add(Op::DELETE, |out| out.put_string(&child));
-        self.put(
-            path,
-            Some(&view),
-            View { stat: StatPersisted { cversion: counter, ..view.stat }, ..view },
-        );
+        multi.add(Op::DELETE, |out| out.put_string(&child));
+        let stat = StatPersisted { cversion: counter, ..view.stat };
+        self.put(path, Some(&view), View { stat, ..view });
     }
 }

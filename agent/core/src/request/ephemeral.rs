@@ -20,14 +20,14 @@ fn is_ephemeral(flags: i32) -> bool {
     matches!(flags, flags::EPHEMERAL | flags::EPHEMERAL_SEQUENTIAL)
 }
 
-fn multi_creates_ephemeral(mut subs: SubRequests<'_>) -> bool {
-    let mut found = false;
+fn multi_creates_ephemeral(mut requests: SubRequests<'_>) -> bool {
+    let mut has_ephemeral = false;
     loop {
-        match subs.read_next() {
-            Ok(None) => return found,
+        match requests.read_next() {
+            Ok(None) => return has_ephemeral,
             Err(_) => return false,
             Ok(Some(SubRequest::Create(Op::CREATE | Op::CREATE2, create))) => {
-                found |= is_ephemeral(create.flags);
+                has_ephemeral |= is_ephemeral(create.flags);
             }
             Ok(Some(_)) => {}
         }
@@ -61,8 +61,8 @@ mod tests {
             for (op, counts) in
                 [(Op::CREATE, true), (Op::CREATE2, true), (Op::CREATE_CONTAINER, false)]
             {
-                let found = creates_ephemeral(op, Reader::new(&body));
-                assert_eq!(found, expected && counts, "{op:?} {flags}");
+                let has_ephemeral = creates_ephemeral(op, Reader::new(&body));
+                assert_eq!(has_ephemeral, expected && counts, "{op:?} {flags}");
             }
             assert!(!creates_ephemeral(Op::CREATE, Reader::new(&body[..body.len() - 1])));
         }

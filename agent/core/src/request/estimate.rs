@@ -30,9 +30,9 @@ impl Estimate<'_> {
     /// Whether the size of an operation's reply depends on the state.
     #[inline]
     pub fn varies(op: Op) -> bool {
-        let of_znode =
+        let reads_znode =
             matches!(op, Op::GET_DATA | Op::GET_CHILDREN | Op::GET_CHILDREN2 | Op::GET_ACL);
-        of_znode || matches!(op, Op::MULTI_READ | Op::GET_EPHEMERALS | Op::WHO_AM_I)
+        reads_znode || matches!(op, Op::MULTI_READ | Op::GET_EPHEMERALS | Op::WHO_AM_I)
     }
 
     /// The bytes of such a reply, without its parts of a fixed size.
@@ -40,11 +40,14 @@ impl Estimate<'_> {
         match op {
             Op::MULTI_READ => {
                 let mut subs = SubRequests::new(body);
-                let of = |sub: SubRequest<'_>| match sub {
-                    SubRequest::GetChildren(_) => self.of_znode(Op::GET_CHILDREN, sub.path()),
-                    _ => self.of_znode(Op::GET_DATA, sub.path()),
-                };
-                std::iter::from_fn(|| subs.read_next().ok()?).map(of).sum()
+                let mut bytes = 0;
+                while let Ok(Some(sub)) = subs.read_next() {
+                    bytes += match sub {
+                        SubRequest::GetChildren(_) => self.of_znode(Op::GET_CHILDREN, sub.path()),
+                        _ => self.of_znode(Op::GET_DATA, sub.path()),
+                    };
+                }
+                bytes
             }
             Op::GET_EPHEMERALS => {
                 self.tree.owned_by(self.session).0 * PATH_BYTES + self.write_bytes
@@ -56,14 +59,15 @@ impl Estimate<'_> {
 
     fn of_znode(&self, op: Op, path: Option<&str>) -> usize {
         let tree = self.tree;
-        let now = path.and_then(|path| tree.find(path)).map_or(0, |number| match op {
+        let current_bytes = path.and_then(|path| tree.find(path)).map_or(0, |number| match op {
             Op::GET_DATA => tree.node(number).data_bytes(),
             Op::GET_ACL => tree.acls.bytes(tree.node(number).acl).len(),
             _ => {
-                let first = tree.children(number).next().map_or(0, |it| tree.name_bytes(it).len());
-                tree.node(number).children as usize * (4 + first)
+                let name_bytes =
+                    tree.children(number).next().map_or(0, |child| tree.name_bytes(child).len());
+                tree.node(number).children as usize * (4 + name_bytes)
             }
         });
-        now.max(self.write_bytes)
+        current_bytes.max(self.write_bytes)
     }
 }

@@ -45,19 +45,33 @@ pub struct Listing {
 impl Listing {
     /// A list of which nothing is encoded yet.
     pub fn new(source: Source) -> Listing {
-        let (left, bytes, offsets, holes) = Default::default();
-        Listing { source, last: NIL, left, bytes, offsets, holes, count: 0 }
+        Listing {
+            source,
+            last: NIL,
+            left: Vec::new(),
+            bytes: Vec::new(),
+            offsets: Vec::new(),
+            holes: Vec::new(),
+            count: 0,
+        }
     }
 
     /// Looks at this many more znodes. Returns true when the list is complete, or too long for a frame.
     pub fn advance(&mut self, tree: &DataTree, znodes: usize) -> bool {
         if self.bytes.is_empty() {
-            (self.bytes, self.offsets) = (vec![0; HEAD_BYTES], vec![0; tree.slots() as usize]);
+            self.bytes = vec![0; HEAD_BYTES];
+            self.offsets = vec![0; tree.slots() as usize];
             if let Source::Ephemerals(session, _) = self.source {
                 self.left.extend(tree.owned_by(session).1);
             }
         }
-        (0..znodes).any(|_| self.bytes.len() > LIST_BYTES_MAX || self.add_next(tree).is_none())
+
+        for _ in 0..znodes {
+            if self.bytes.len() > LIST_BYTES_MAX || self.add_next(tree).is_none() {
+                return true;
+            }
+        }
+        false
     }
 
     fn add_next(&mut self, tree: &DataTree) -> Option<()> {
@@ -69,19 +83,27 @@ impl Listing {
                     NIL => tree.node(*parent).first_child,
                     last => tree.node(last).next,
                 };
-                self.last = Some(next).filter(|next| *next != NIL)?;
+                if next == NIL {
+                    return None;
+                }
+                self.last = next;
                 self.bytes.put_buffer(Some(tree.name_bytes(next)));
                 next
             }
             Source::Ephemerals(session, prefix) => {
                 let number = self.left.pop()?;
-                match tree.is_ephemeral_of(number, *session).then(|| tree.path(number)) {
-                    Some(path) if path.starts_with(prefix) => self.bytes.put_string(&path),
-                    _ => return Some(()),
+                if !tree.is_ephemeral_of(number, *session) {
+                    return Some(());
                 }
+                let path = tree.path(number);
+                if !path.starts_with(prefix) {
+                    return Some(());
+                }
+                self.bytes.put_string(&path);
                 number
             }
         };
+
         if self.offsets.len() <= number as usize {
             self.offsets.resize(number as usize + 1, 0);
         }
@@ -123,10 +145,11 @@ impl Listing {
 
     fn close_holes(&mut self) {
         self.holes.sort_unstable();
-        let (bytes, mut removed) = (&mut self.bytes, 0);
-        for (at, hole) in self.holes.iter().map(|hole| *hole as usize).enumerate() {
+        let bytes = &mut self.bytes;
+        let mut removed = 0;
+        for (index, hole) in self.holes.iter().map(|hole| *hole as usize).enumerate() {
             let length = 4 + u32::from_be_bytes(*bytes[hole..].first_chunk().expect("an entry"));
-            let end = self.holes.get(at + 1).map_or(bytes.len(), |next| *next as usize);
+            let end = self.holes.get(index + 1).map_or(bytes.len(), |next| *next as usize);
             bytes.copy_within(hole + length as usize..end, hole - removed);
             removed += length as usize;
         }
@@ -146,13 +169,16 @@ mod tests {
     #[test]
     fn a_list_in_slices_is_that_of_its_end() {
         for seed in 0..300 {
-            let (mut tree, mut rng) = (DataTree::fresh(seed, false), Rng::new(seed));
+            let mut tree = DataTree::fresh(seed, false);
+            let mut rng = Rng::new(seed);
             let parent = tree.load("/p", None, OPEN, &StatPersisted::default()).unwrap();
             let of_children = seed % 2 == 0;
-            let mut listing = Listing::new(match of_children {
-                true => Source::Children(parent),
-                false => Source::Ephemerals(7, "/p/1".to_owned()),
-            });
+            let source = if of_children {
+                Source::Children(parent)
+            } else {
+                Source::Ephemerals(7, "/p/1".to_owned())
+            };
+            let mut listing = Listing::new(source);
             for step in 0.. {
                 let path = format!("/p/{}", rng.below(25));
                 if let Some(number) = tree.find(&path) {
@@ -167,6 +193,7 @@ mod tests {
                     break;
                 }
             }
+
             let before = if seed % 3 == 0 { HEAD_BYTES - 4 } else { 1 };
             let mut out = vec![9; before];
             listing.put(&mut out);
@@ -174,15 +201,16 @@ mod tests {
             let mut reader = Reader::new(&out[before..]);
             let mut listed = reader.strings("list").unwrap().unwrap();
             assert!(reader.is_empty(), "seed {seed}");
-            let mut wanted: Vec<_> =
-                tree.children(parent).map(|it| tree.name(it).to_owned()).collect();
+
+            let mut expected: Vec<_> =
+                tree.children(parent).map(|child| tree.name(child).to_owned()).collect();
             if !of_children {
-                wanted = tree.ephemerals_of(7);
-                wanted.retain(|path| path.starts_with("/p/1"));
-                wanted.sort();
+                expected = tree.ephemerals_of(7);
+                expected.retain(|path| path.starts_with("/p/1"));
+                expected.sort();
                 listed.sort();
             }
-            assert_eq!(listed, wanted, "seed {seed}");
+            assert_eq!(listed, expected, "seed {seed}");
         }
     }
 }

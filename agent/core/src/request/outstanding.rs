@@ -92,13 +92,13 @@ impl Outstanding {
         if self.heads.is_empty() {
             return None;
         }
-        let mut at = self.heads.get(&hash).copied()?;
-        while at != 0 {
-            let record = &self.records[at as usize - 1];
+        let mut link = self.heads.get(&hash).copied()?;
+        while link != 0 {
+            let record = &self.records[link as usize - 1];
             if record.path == path {
-                return Some(at - 1);
+                return Some(link - 1);
             }
-            at = record.next;
+            link = record.next;
         }
         None
     }
@@ -107,8 +107,8 @@ impl Outstanding {
     pub fn view(&self, tree: &DataTree, path: &str) -> Option<View> {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
-        if let Some(number) = self.find(path, hash) {
-            return Some(self.records[number as usize].view).filter(|view| view.exists);
+        if let Some(index) = self.find(path, hash) {
+            return Some(self.records[index as usize].view).filter(|view| view.exists);
         }
         let node = tree.node(tree.find_hashed(path, hash)?);
         Some(View {
@@ -125,31 +125,31 @@ impl Outstanding {
     pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: View) {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
-        let (number, before) = match self.find(path, hash) {
-            Some(number) => {
-                let record = &mut self.records[number as usize];
+        let (index, before) = match self.find(path, hash) {
+            Some(index) => {
+                let record = &mut self.records[index as usize];
                 let before = (record.zxid, record.view);
                 record.zxid = zxid;
                 record.view = view;
-                (number, Some(before))
+                (index, Some(before))
             }
             None => (self.enter(path, hash, zxid, view), None),
         };
         if self.recording {
-            self.undo.push((number, before));
+            self.undo.push((index, before));
         }
-        self.records[number as usize].entries += 1;
-        self.queue.push_back((zxid, number));
+        self.records[index as usize].entries += 1;
+        self.queue.push_back((zxid, index));
     }
 
     fn enter(&mut self, path: &str, hash: u64, zxid: Zxid, view: View) -> u32 {
-        let number = self.free.pop().unwrap_or_else(|| {
+        let index = self.free.pop().unwrap_or_else(|| {
             self.records.push(Record::default());
             (self.records.len() - 1) as u32
         });
         let head = self.heads.entry(hash).or_insert(0);
-        let next = std::mem::replace(head, number + 1);
-        let record = &mut self.records[number as usize];
+        let next = std::mem::replace(head, index + 1);
+        let record = &mut self.records[index as usize];
         // The string keeps its memory from one use to the next.
         record.path.clear();
         record.path.push_str(path);
@@ -157,46 +157,47 @@ impl Outstanding {
         record.zxid = zxid;
         record.view = view;
         record.next = next;
-        number
+        index
     }
 
-    fn leave(&mut self, number: u32) {
-        let (hash, next) = {
-            let record = &self.records[number as usize];
-            (record.hash, record.next)
-        };
+    fn leave(&mut self, index: u32) {
+        let Record { hash, next, .. } = self.records[index as usize];
         let head = self.heads.get_mut(&hash).expect("every record is listed under its hash");
-        if *head == number + 1 {
+        if *head == index + 1 {
             *head = next;
             if next == 0 {
                 self.heads.remove(&hash);
             }
         } else {
-            let mut at = *head;
-            while self.records[at as usize - 1].next != number + 1 {
-                at = self.records[at as usize - 1].next;
-                assert!(at != 0, "a record is missing from its chain");
+            let mut link = *head;
+            while self.records[link as usize - 1].next != index + 1 {
+                link = self.records[link as usize - 1].next;
+                assert!(link != 0, "a record is missing from its chain");
             }
-            self.records[at as usize - 1].next = next;
+            self.records[link as usize - 1].next = next;
         }
-        self.free.push(number);
+        self.free.push(index);
     }
 
     /// A txn was applied: its changes are in the tree now.
     pub fn settle(&mut self, zxid: Zxid) {
-        while let Some((at, number)) = self.queue.front().copied() {
-            if at > zxid {
+        while let Some((change_zxid, index)) = self.queue.front().copied() {
+            if change_zxid > zxid {
                 break;
             }
             self.queue.pop_front();
             // A later change of the same znode keeps the record.
-            let record = &mut self.records[number as usize];
+            let record = &mut self.records[index as usize];
             record.entries -= 1;
             if record.entries == 0 {
-                assert_eq!(record.zxid, at, "the last change of a znode is the one it shows");
-                self.leave(number);
+                assert_eq!(
+                    record.zxid, change_zxid,
+                    "the last change of a znode is the one it shows"
+                );
+                self.leave(index);
             }
         }
+
         if self.queue.is_empty() {
             self.digest = None;
             if self.records.len() > RECORDS_KEPT_MAX {
@@ -232,17 +233,17 @@ impl Outstanding {
     /// Undoes the changes since `record`.
     pub fn rollback(&mut self) {
         self.recording = false;
-        while let Some((number, before)) = self.undo.pop() {
+        while let Some((index, before)) = self.undo.pop() {
             let entry = self.queue.pop_back().expect("each change has an entry");
-            assert_eq!(entry.1, number, "changes are taken back in order");
-            self.records[number as usize].entries -= 1;
+            assert_eq!(entry.1, index, "changes are taken back in order");
+            self.records[index as usize].entries -= 1;
             match before {
                 Some((zxid, view)) => {
-                    let record = &mut self.records[number as usize];
+                    let record = &mut self.records[index as usize];
                     record.zxid = zxid;
                     record.view = view;
                 }
-                None => self.leave(number),
+                None => self.leave(index),
             }
         }
     }
@@ -251,19 +252,22 @@ impl Outstanding {
     /// No change of the newest txn may follow.
     pub fn ephemerals(&mut self, session: i64) -> impl Iterator<Item = (&str, bool)> + '_ {
         if self.owners.len() > 2 * self.queue.len() {
-            (self.owners, self.owners_through) = (BTreeSet::new(), Zxid::ZERO);
+            self.owners = BTreeSet::new();
+            self.owners_through = Zxid::ZERO;
         }
+
         let known = self.queue.partition_point(|(zxid, _)| *zxid <= self.owners_through);
-        for (zxid, number) in self.queue.range(known..) {
-            let view = &self.records[*number as usize].view;
+        for (zxid, index) in self.queue.range(known..) {
+            let view = &self.records[*index as usize].view;
             if view.exists && view.stat.ephemeral_owner != 0 {
-                self.owners.insert((view.stat.ephemeral_owner, *number));
+                self.owners.insert((view.stat.ephemeral_owner, *index));
             }
             self.owners_through = *zxid;
         }
+
         let records = &self.records;
-        self.owners.range((session, 0)..=(session, u32::MAX)).filter_map(move |(_, number)| {
-            let record = &records[*number as usize];
+        self.owners.range((session, 0)..=(session, u32::MAX)).filter_map(move |(_, index)| {
+            let record = &records[*index as usize];
             let owned = record.entries > 0 && record.view.stat.ephemeral_owner == session;
             owned.then_some((record.path.as_str(), record.view.exists))
         })
@@ -282,48 +286,49 @@ mod tests {
     #[test]
     fn changes_stack_settle_and_roll_back() {
         let tree = DataTree::fresh(1, false);
-        let mut out = Outstanding::default();
-        out.put(&tree, "/a", Zxid(1), view(1));
-        out.put(&tree, "/a", Zxid(2), view(2));
-        out.record();
-        out.put(&tree, "/a", Zxid(3), view(3));
-        out.put(&tree, "/b", Zxid(3), view(9));
-        out.put(&tree, "/b", Zxid(3), View::default());
-        assert_eq!(out.view(&tree, "/b"), None);
-        out.rollback();
-        assert_eq!(out.view(&tree, "/a").unwrap().stat.version, 2);
-        assert_eq!(out.view(&tree, "/b"), None);
-        out.settle(Zxid(1));
-        assert_eq!(out.view(&tree, "/a").unwrap().stat.version, 2);
-        out.settle(Zxid(2));
-        assert_eq!(out.view(&tree, "/a"), None);
-        assert!(out.is_empty());
-        out.put(&tree, "/a", Zxid(4), view(1));
-        out.put(&tree, "/a", Zxid(4), view(2));
-        out.settle(Zxid(4));
-        assert!(out.is_empty() && out.heads.is_empty());
+        let mut changes = Outstanding::default();
+        changes.put(&tree, "/a", Zxid(1), view(1));
+        changes.put(&tree, "/a", Zxid(2), view(2));
+        changes.record();
+        changes.put(&tree, "/a", Zxid(3), view(3));
+        changes.put(&tree, "/b", Zxid(3), view(9));
+        changes.put(&tree, "/b", Zxid(3), View::default());
+        assert_eq!(changes.view(&tree, "/b"), None);
+        changes.rollback();
+        assert_eq!(changes.view(&tree, "/a").unwrap().stat.version, 2);
+        assert_eq!(changes.view(&tree, "/b"), None);
+        changes.settle(Zxid(1));
+        assert_eq!(changes.view(&tree, "/a").unwrap().stat.version, 2);
+        changes.settle(Zxid(2));
+        assert_eq!(changes.view(&tree, "/a"), None);
+        assert!(changes.is_empty());
+        changes.put(&tree, "/a", Zxid(4), view(1));
+        changes.put(&tree, "/a", Zxid(4), view(2));
+        changes.settle(Zxid(4));
+        assert!(changes.is_empty() && changes.heads.is_empty());
     }
 
     #[test]
     fn many_sessions_find_their_pending_ephemerals_and_leave_no_memory_behind() {
-        let (tree, mut out) = (DataTree::fresh(1, false), Outstanding::default());
-        let of = |ephemeral_owner| View {
+        let tree = DataTree::fresh(1, false);
+        let mut changes = Outstanding::default();
+        let owned_by = |ephemeral_owner| View {
             stat: StatPersisted { ephemeral_owner, ..view(0).stat },
             ..view(0)
         };
         let last = RECORDS_KEPT_MAX as i64 + 1;
         for session in 1..=last {
             let path = format!("/{session}");
-            out.put(&tree, &path, Zxid(session), of(session));
-            assert!(out.ephemerals(session).eq([(&*path, true)]));
+            changes.put(&tree, &path, Zxid(session), owned_by(session));
+            assert!(changes.ephemerals(session).eq([(&*path, true)]));
         }
-        out.settle(Zxid(1));
-        out.put(&tree, "/2", Zxid(last + 1), of(3));
-        assert_eq!([1, 2, 3].map(|session| out.ephemerals(session).count()), [0, 0, 2]);
-        out.settle(Zxid(last));
-        assert!(out.ephemerals(3).eq([("/2", true)]));
-        assert_eq!(out.owners.len(), 1);
-        out.settle(Zxid(last + 1));
-        assert_eq!(out.records.capacity(), 0);
+        changes.settle(Zxid(1));
+        changes.put(&tree, "/2", Zxid(last + 1), owned_by(3));
+        assert_eq!([1, 2, 3].map(|session| changes.ephemerals(session).count()), [0, 0, 2]);
+        changes.settle(Zxid(last));
+        assert!(changes.ephemerals(3).eq([("/2", true)]));
+        assert_eq!(changes.owners.len(), 1);
+        changes.settle(Zxid(last + 1));
+        assert_eq!(changes.records.capacity(), 0);
     }
 }

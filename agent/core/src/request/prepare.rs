@@ -74,7 +74,7 @@ pub struct Preparer<'a> {
     pub permits: Permits,
 }
 
-type Prepared = Result<(), Code>;
+type PrepareResult = Result<(), Code>;
 
 /// The version after this one: 32 bits, and never -1.
 fn next_version(version: i32) -> i32 {
@@ -84,7 +84,7 @@ fn next_version(version: i32) -> i32 {
     }
 }
 
-fn check_version(current: i32, expected: i32) -> Prepared {
+fn check_version(current: i32, expected: i32) -> PrepareResult {
     if expected != -1 && expected != current { Err(Code::BAD_VERSION) } else { Ok(()) }
 }
 
@@ -106,10 +106,11 @@ impl Preparer<'_> {
     }
 
     #[inline(always)]
-    fn permit(&mut self, view: &View, wanted: i32) -> Prepared {
-        match self.permits.check(self.config, &self.tree.acls, view.acl, wanted, self.ids) {
-            true => Ok(()),
-            false => Err(Code::NO_AUTH),
+    fn permit(&mut self, view: &View, required: i32) -> PrepareResult {
+        if self.permits.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
+            Ok(())
+        } else {
+            Err(Code::NO_AUTH)
         }
     }
 
@@ -128,18 +129,18 @@ impl Preparer<'_> {
 
     /// Refuses the write if `bytes` more would make its txn too large for a member.
     #[inline]
-    pub(super) fn check_size(&mut self, out: &[u8], bytes: usize) -> Prepared {
+    pub(super) fn check_size(&mut self, out: &[u8], bytes: usize) -> PrepareResult {
         self.is_too_large |= out.len() + bytes > self.end_max;
         if self.is_too_large { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
     }
 
     /// The number of the ACL that is stored for a requested one.
-    fn acl(&mut self, asked: &zk_wire::request::AclList<'_>, out: &[u8]) -> Result<u32, Code> {
-        if asked.bytes() == self.tree.acls.bytes(OPEN) {
+    fn acl(&mut self, requested: &zk_wire::request::AclList<'_>, out: &[u8]) -> Result<u32, Code> {
+        if requested.bytes() == self.tree.acls.bytes(OPEN) {
             return Ok(OPEN);
         }
         let room = self.end_max.saturating_sub(out.len());
-        let list = fix_up(self.config, &asked.decode(), self.ids, room)
+        let list = fix_up(self.config, &requested.decode(), self.ids, room)
             .inspect_err(|code| self.is_too_large |= *code == Code::BAD_ARGUMENTS)?;
         let mut bytes = Vec::new();
         Acl::encode_list(&list, &mut bytes);
@@ -147,27 +148,34 @@ impl Preparer<'_> {
     }
 
     /// The create family. `op` decides what is stored, the flags decide about suffix and owner.
-    pub fn create(&mut self, op: Op, request: &CreateRequest<'_>, out: &mut Vec<u8>) -> Prepared {
+    pub fn create(
+        &mut self,
+        op: Op,
+        request: &CreateRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> PrepareResult {
         check_flags(self.allows_ttl(), op, request)?;
         let ephemeral = matches!(request.flags, flags::EPHEMERAL | flags::EPHEMERAL_SEQUENTIAL);
-        if let Some(code) = self.no_ephemerals.filter(|_| ephemeral) {
+        if ephemeral && let Some(code) = self.no_ephemerals {
             return Err(code);
         }
         // Apache's server fails at a null path here, and the request counts as malformed.
-        let asked = request.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
-        if !asked.contains('/') || asked.contains('\0') {
+        let requested = request.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
+        if !requested.contains('/') || requested.contains('\0') {
             return Err(Code::BAD_ARGUMENTS);
         }
+
         let acl = self.acl(&request.acl, out)?;
-        let parent_path = path::parent(asked).expect("there is a slash");
+        let parent_path = path::parent(requested).expect("there is a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
         self.permit(&parent, perms::CREATE)?;
+
         let numbered;
         let path: &str = if is_sequential(request.flags) {
-            numbered = format!("{asked}{:010}", parent.stat.cversion);
+            numbered = format!("{requested}{:010}", parent.stat.cversion);
             &numbered
         } else {
-            asked
+            requested
         };
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         self.check_quota_text(path, request.data)?;
@@ -177,15 +185,27 @@ impl Preparer<'_> {
         if let Kind::Ephemeral(_) = self.kind(parent_path, &parent) {
             return Err(Code::NO_CHILDREN_FOR_EPHEMERALS);
         }
+
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 1, data_bytes as i64)?;
         self.check_size(out, path.len() + data_bytes + self.tree.acls.bytes(acl).len())?;
         let shared = weight::shared_path_bytes(path.as_bytes(), path::name(path).len(), ephemeral);
         let added = weight::of(1, (path.len() - shared + data_bytes) as u64);
         self.take_room(added + self.tree.acls.added_weight(acl))?;
-        let counted = parent.stat.cversion.wrapping_add(1);
+
+        let next_cversion = parent.stat.cversion.wrapping_add(1);
         let list = self.tree.acls.bytes(acl);
-        txn::encode_create(out, op, path, request.data, list, ephemeral, counted, request.ttl_ms);
+        txn::encode_create(
+            out,
+            op,
+            path,
+            request.data,
+            list,
+            ephemeral,
+            next_cversion,
+            request.ttl_ms,
+        );
+
         let ephemeral_owner = match op {
             Op::CREATE_CONTAINER => CONTAINER_OWNER,
             Op::CREATE_TTL => Kind::ttl_owner(request.ttl_ms),
@@ -203,11 +223,12 @@ impl Preparer<'_> {
         };
         let crc = crc_of(path, request.data);
         self.put(path, None, View { exists: true, stat, children: 0, acl, data_bytes, crc });
+
         let mut after = parent;
         after.children += 1;
         // At 2^31 - 1 the count stays where it is, as it does when the txn is applied.
-        if counted > parent.stat.cversion {
-            after.stat.cversion = counted;
+        if next_cversion > parent.stat.cversion {
+            after.stat.cversion = next_cversion;
             after.stat.pzxid = self.zxid.0;
         }
         self.put(parent_path, Some(&parent), after);
@@ -219,11 +240,8 @@ impl Preparer<'_> {
         let owner = view.stat.ephemeral_owner;
         let kind = Kind::of(owner, self.config.emulate_353_ttl);
         let Kind::Ttl(_) = kind else { return kind };
-        match self
-            .tree
-            .find(path)
-            .filter(|number| self.tree.node(*number).stat.czxid == view.stat.czxid)
-        {
+        let is_same_znode = |number: &u32| self.tree.node(*number).stat.czxid == view.stat.czxid;
+        match self.tree.find(path).filter(is_same_znode) {
             Some(number) => self.tree.kind(number),
             // Its create is pending.
             None if self.allows_ttl() && owner != self.session => kind,
@@ -235,7 +253,7 @@ impl Preparer<'_> {
         self.config.ttl_znodes || (self.config.ttl_if_present && self.tree.has_had_ttl())
     }
 
-    fn check_quota(&mut self, path: &str, count: i64, bytes: i64) -> Prepared {
+    fn check_quota(&mut self, path: &str, count: i64, bytes: i64) -> PrepareResult {
         if !self.config.enforce_quota {
             return Ok(());
         }
@@ -246,14 +264,16 @@ impl Preparer<'_> {
                 Ok(())
             }
             Verdict::Hard => {
-                by_namespace(self.quota_refusals, path).into_iter().for_each(|count| *count += 1);
+                if let Some(count) = by_namespace(self.quota_refusals, path) {
+                    *count += 1;
+                }
                 Err(Code::QUOTA_EXCEEDED)
             }
         }
     }
 
     /// Refuses growth beyond the memory limit, with the error of a full disk.
-    fn take_room(&mut self, bytes: u64) -> Prepared {
+    fn take_room(&mut self, bytes: u64) -> PrepareResult {
         self.added_bytes += bytes;
         let kept_bytes = match self.added_bytes {
             0..=SMALL_WRITE_BYTES_MAX => 0,
@@ -264,15 +284,12 @@ impl Preparer<'_> {
     }
 
     /// Refuses a quota that would make an Apache member exit, while there may be such a member.
-    fn check_quota_text(&self, path: &str, data: Option<&[u8]>) -> Prepared {
-        match self.apache && breaks_apache(path, data) {
-            true => Err(Code::BAD_ARGUMENTS),
-            false => Ok(()),
-        }
+    fn check_quota_text(&self, path: &str, data: Option<&[u8]>) -> PrepareResult {
+        if self.apache && breaks_apache(path, data) { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
     }
 
     /// delete.
-    pub fn delete(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> Prepared {
+    pub fn delete(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = request.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
         if !path.contains('/') || path.contains('\0') || RESERVED.contains(&path) {
             return Err(Code::BAD_ARGUMENTS);
@@ -285,6 +302,7 @@ impl Preparer<'_> {
         if view.children > 0 {
             return Err(Code::NOT_EMPTY);
         }
+
         out.put_string(path);
         self.put_delete(path, &view);
         Ok(())
@@ -302,24 +320,26 @@ impl Preparer<'_> {
     }
 
     /// deleteContainer, which only the server itself asks for.
-    pub fn reap(&mut self, path: &str, out: &mut Vec<u8>) -> Prepared {
+    pub fn reap(&mut self, path: &str, out: &mut Vec<u8>) -> PrepareResult {
         assert!(!RESERVED.contains(&path), "a reserved znode is no container");
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         if view.children > 0 {
             return Err(Code::NOT_EMPTY);
         }
         // A pending txn may have changed it since it was found.
-        let (stat, age_ms) = (&view.stat, self.time_ms - view.stat.mtime_ms);
+        let stat = &view.stat;
+        let age_ms = self.time_ms - view.stat.mtime_ms;
         if !is_due(self.kind(path, &view), stat.cversion, age_ms, self.config) {
             return Err(Code::BAD_VERSION);
         }
+
         out.put_string(path);
         self.put_delete(path, &view);
         Ok(())
     }
 
     /// setData.
-    pub fn set_data(&mut self, request: &SetDataRequest<'_>, out: &mut Vec<u8>) -> Prepared {
+    pub fn set_data(&mut self, request: &SetDataRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
@@ -330,12 +350,14 @@ impl Preparer<'_> {
         check_version(view.stat.version, request.version)?;
         self.check_size(out, path.len() + data_bytes)?;
         self.take_room(weight::of(0, data_bytes.saturating_sub(view.data_bytes) as u64))?;
+
         let mut after = view;
         after.stat.version = next_version(view.stat.version);
         after.stat.mzxid = self.zxid.0;
         after.stat.mtime_ms = self.time_ms;
         after.data_bytes = data_bytes;
         after.crc = crc_of(path, request.data);
+
         out.put_string(path);
         out.put_buffer(request.data);
         out.put_int(after.stat.version);
@@ -347,6 +369,7 @@ impl Preparer<'_> {
     pub fn reconfig(&mut self, mut next: Ensemble, out: &mut Vec<u8>) -> Result<Members, Code> {
         let view = self.view(CONFIG_PATH).ok_or(Code::NO_NODE)?;
         self.permit(&view, perms::WRITE)?;
+
         next.version = self.zxid.0;
         let members = Members::of(&next);
         let data = Some(members.text.as_bytes());
@@ -356,6 +379,7 @@ impl Preparer<'_> {
         after.stat.mtime_ms = self.time_ms;
         after.data_bytes = members.text.len();
         after.crc = crc_of(CONFIG_PATH, data);
+
         out.put_string(CONFIG_PATH);
         out.put_buffer(data);
         out.put_int(after.stat.version);
@@ -364,7 +388,7 @@ impl Preparer<'_> {
     }
 
     /// setACL.
-    pub fn set_acl(&mut self, request: &SetAclRequest<'_>, out: &mut Vec<u8>) -> Prepared {
+    pub fn set_acl(&mut self, request: &SetAclRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = &*request.path;
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let acl = self.acl(&request.acl, out)?;
@@ -373,9 +397,11 @@ impl Preparer<'_> {
         check_version(view.stat.aversion, request.version)?;
         self.check_size(out, path.len() + self.tree.acls.bytes(acl).len())?;
         self.take_room(self.tree.acls.added_weight(acl))?;
+
         let mut after = view;
         after.stat.aversion = next_version(view.stat.aversion);
         after.acl = acl;
+
         out.put_string(path);
         out.extend_from_slice(self.tree.acls.bytes(acl));
         out.put_int(after.stat.aversion);
@@ -384,7 +410,7 @@ impl Preparer<'_> {
     }
 
     /// The check of a multi.
-    fn check(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> Prepared {
+    fn check(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
@@ -401,7 +427,7 @@ impl Preparer<'_> {
         &mut self,
         mut subs: SubRequests<'_>,
         out: &mut Vec<u8>,
-    ) -> Result<Prepared, DecodeError> {
+    ) -> Result<PrepareResult, DecodeError> {
         let mut requests = Vec::new();
         while let Some(sub) = subs.read_next()? {
             requests.push(sub);
@@ -412,25 +438,26 @@ impl Preparer<'_> {
         Ok(self.all_or_nothing(&requests, out))
     }
 
-    fn all_or_nothing(&mut self, requests: &[SubRequest<'_>], out: &mut Vec<u8>) -> Prepared {
+    fn all_or_nothing(&mut self, requests: &[SubRequest<'_>], out: &mut Vec<u8>) -> PrepareResult {
         let digest = self.digest;
         let start = out.len();
         out.put_int(requests.len() as i32);
         self.outstanding.record();
-        let mut failed = None;
-        for (number, sub) in requests.iter().enumerate() {
-            if failed.is_some() {
+
+        let mut has_failed = false;
+        for sub in requests {
+            if has_failed {
                 encode_sub_error(Code::RUNTIME_INCONSISTENCY, out);
                 continue;
             }
-            let at = out.len();
+            let part_start = out.len();
             // Type and length are filled in after the body.
             out.extend_from_slice(&[0; 8]);
             match self.sub(sub, out) {
                 Ok(op) => {
-                    let length = (out.len() - at - 8) as i32;
-                    out[at..at + 4].copy_from_slice(&op.0.to_be_bytes());
-                    out[at + 4..at + 8].copy_from_slice(&length.to_be_bytes());
+                    let length = (out.len() - part_start - 8) as i32;
+                    out[part_start..part_start + 4].copy_from_slice(&op.0.to_be_bytes());
+                    out[part_start + 4..part_start + 8].copy_from_slice(&length.to_be_bytes());
                 }
                 Err(Code::MARSHALLING_ERROR) => {
                     self.outstanding.rollback();
@@ -438,21 +465,22 @@ impl Preparer<'_> {
                     return Err(Code::MARSHALLING_ERROR);
                 }
                 Err(code) => {
-                    out.truncate(at);
+                    out.truncate(part_start);
                     encode_sub_error(code, out);
-                    failed = Some(number);
+                    has_failed = true;
                 }
             }
         }
+
         assert!(out.len() > start, "a multi has at least its count");
-        let size = self.check_size(out, 0);
-        if failed.is_some() || size.is_err() {
+        let size_check = self.check_size(out, 0);
+        if has_failed || size_check.is_err() {
             self.outstanding.rollback();
             self.digest = digest;
         } else {
             self.outstanding.commit();
         }
-        size
+        size_check
     }
 
     fn sub(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
@@ -479,17 +507,20 @@ impl Preparer<'_> {
         let mut paths: BTreeSet<String> =
             self.tree.ephemerals_of(self.session).into_iter().collect();
         for (path, exists) in self.outstanding.ephemerals(self.session) {
-            match exists {
-                true => paths.insert(path.to_owned()),
-                false => paths.remove(path),
-            };
+            if exists {
+                paths.insert(path.to_owned());
+            } else {
+                paths.remove(path);
+            }
         }
         // A pending txn may have replaced one of its ephemerals with another session's znode.
         paths.retain(|path| self.view(path).is_some_and(|view| is_owned(&view, self.session)));
+
         for path in &paths {
             let view = self.view(path).expect("an ephemeral under way or there exists");
             self.put_delete(path, &view);
         }
+
         let bytes: usize = paths.iter().map(|path| path.len() + 4).sum();
         // Servers read no string table above their packet limit, so a longer list is left out.
         let bytes_max = self.config.request_bytes_max.min(self.end_max - out.len());
@@ -502,9 +533,9 @@ impl Preparer<'_> {
     }
 }
 
-fn is_sequential(given: i32) -> bool {
+fn is_sequential(create_flags: i32) -> bool {
     use flags::{EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, PERSISTENT_SEQUENTIAL_TTL};
-    matches!(given, PERSISTENT_SEQUENTIAL | EPHEMERAL_SEQUENTIAL | PERSISTENT_SEQUENTIAL_TTL)
+    matches!(create_flags, PERSISTENT_SEQUENTIAL | EPHEMERAL_SEQUENTIAL | PERSISTENT_SEQUENTIAL_TTL)
 }
 
 fn has_expired(age_ms: i64, ttl_ms: i64) -> bool {
@@ -522,7 +553,7 @@ fn encode_sub_error(code: Code, out: &mut Vec<u8>) {
 }
 
 /// Checks flags and TTL, which comes before all other checks.
-fn check_flags(allows_ttl: bool, op: Op, request: &CreateRequest<'_>) -> Prepared {
+fn check_flags(allows_ttl: bool, op: Op, request: &CreateRequest<'_>) -> PrepareResult {
     let ttl = match request.flags {
         flags::PERSISTENT..=flags::CONTAINER => false,
         flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL => true,

@@ -49,7 +49,7 @@ impl From<Code> for Refused {
     }
 }
 
-type Answer = Result<(), Refused>;
+type ReadResult = Result<(), Refused>;
 
 /// What a read needs.
 #[derive(Debug)]
@@ -72,14 +72,14 @@ pub struct Read<'a> {
     pub permits: Option<&'a mut Permits>,
 }
 
-fn some_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, Refused> {
+fn require_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, Refused> {
     path.ok_or(Refused::with(Code::MARSHALLING_ERROR))
 }
 
 impl Read<'_> {
     /// Answers a read. After an `Err`, the bytes that were added to `out` may be incomplete.
     #[inline]
-    pub fn answer(&mut self, op: Op, reader: &mut Reader<'_>, out: &mut Vec<u8>) -> Answer {
+    pub fn answer(&mut self, op: Op, reader: &mut Reader<'_>, out: &mut Vec<u8>) -> ReadResult {
         match op {
             Op::GET_DATA => self.get_data(&PathWatchRequest::decode(reader)?, out),
             Op::EXISTS => self.exists(&PathWatchRequest::decode(reader)?, out),
@@ -90,9 +90,9 @@ impl Read<'_> {
                 out.put_ustring(decode_path(reader)?.as_deref());
                 Ok(())
             }
-            Op::GET_ACL => self.get_acl(&some_path(decode_path(reader)?)?, out),
+            Op::GET_ACL => self.get_acl(&require_path(decode_path(reader)?)?, out),
             Op::GET_ALL_CHILDREN_NUMBER => {
-                let path = some_path(decode_path(reader)?)?;
+                let path = require_path(decode_path(reader)?)?;
                 let number = self.readable(&path)?;
                 // Asked for "" instead of "/", Apache counts "/" as well.
                 let count = self.tree.descendants(number) + u64::from(path.is_empty());
@@ -104,11 +104,11 @@ impl Read<'_> {
             }
             Op::WHO_AM_I => {
                 // Apache's order is that of a hash. Sorting also puts a digest before the address.
-                let mut shown: Vec<_> =
+                let mut identities: Vec<_> =
                     self.ids.iter().map(|id| (id.scheme(), user_of(id))).collect();
-                shown.sort_unstable();
-                out.put_int(shown.len() as i32);
-                for (scheme, user) in shown {
+                identities.sort_unstable();
+                out.put_int(identities.len() as i32);
+                for (scheme, user) in identities {
                     out.put_string(scheme);
                     out.put_string(user);
                 }
@@ -137,11 +137,12 @@ impl Read<'_> {
     }
 
     #[inline]
-    fn permit(&mut self, number: u32, wanted: i32) -> Answer {
-        let (acls, acl) = (&self.tree.acls, self.tree.node(number).acl);
+    fn permit(&mut self, number: u32, required: i32) -> ReadResult {
+        let acls = &self.tree.acls;
+        let acl = self.tree.node(number).acl;
         let is_permitted = match &mut self.permits {
-            Some(permits) => permits.check(self.config, acls, acl, wanted, self.ids),
-            None => permitted(self.config, acls, acl, wanted, self.ids),
+            Some(permits) => permits.check(self.config, acls, acl, required, self.ids),
+            None => permitted(self.config, acls, acl, required, self.ids),
         };
         if is_permitted { Ok(()) } else { Err(Refused::with(Code::NO_AUTH)) }
     }
@@ -154,24 +155,24 @@ impl Read<'_> {
         Ok(number)
     }
 
-    fn exists(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> Answer {
-        let path = some_path(request.path.clone())?;
+    fn exists(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
+        let path = require_path(request.path.clone())?;
         if path.contains('\0') {
             return Err(Refused::with(Code::BAD_ARGUMENTS));
         }
-        let found = self.tree.find(&path);
-        if let Some(number) = found {
+        let znode = self.tree.find(&path);
+        if let Some(number) = znode {
             self.permit(number, perms::READ)?;
         }
         if request.watch {
             self.watches.add(self.conn, &path, mark::DATA);
         }
-        self.tree.stat(found.ok_or(Refused::with(Code::NO_NODE))?).encode(out);
+        self.tree.stat(znode.ok_or(Refused::with(Code::NO_NODE))?).encode(out);
         Ok(())
     }
 
     #[inline]
-    fn get_data(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> Answer {
+    fn get_data(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
         let path = request.path.as_deref().ok_or(Refused::with(Code::MARSHALLING_ERROR))?;
         let number = self.readable(path)?;
         if request.watch {
@@ -187,7 +188,7 @@ impl Read<'_> {
         request: &PathWatchRequest<'_>,
         with_stat: bool,
         out: &mut Vec<u8>,
-    ) -> Answer {
+    ) -> ReadResult {
         let path = request.path.as_deref().ok_or(Refused::with(Code::MARSHALLING_ERROR))?;
         let number = self.readable(path)?;
         match self.tree.node(number).children as usize {
@@ -207,7 +208,7 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn get_ephemerals(&mut self, prefix: &str, out: &mut Vec<u8>) -> Answer {
+    fn get_ephemerals(&mut self, prefix: &str, out: &mut Vec<u8>) -> ReadResult {
         // Java's trim: everything up to the blank.
         let prefix =
             if matches!(prefix.trim_matches(|c| c <= ' '), "" | "/") { "" } else { prefix };
@@ -223,7 +224,7 @@ impl Read<'_> {
 
     /// Writes a long list that was encoded for this read, or asks for that.
     #[cold]
-    fn put_long(&mut self, source: Source, out: &mut Vec<u8>) -> Answer {
+    fn put_long(&mut self, source: Source, out: &mut Vec<u8>) -> ReadResult {
         let Some(listing) = self.cache.long.take().filter(|listing| listing.source == source)
         else {
             self.cache.long = Some(Listing::new(source));
@@ -233,7 +234,7 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn get_acl(&mut self, path: &str, out: &mut Vec<u8>) -> Answer {
+    fn get_acl(&mut self, path: &str, out: &mut Vec<u8>) -> ReadResult {
         let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
         self.permit(number, perms::READ | perms::ADMIN)?;
         let acl = self.tree.node(number).acl;
@@ -257,7 +258,7 @@ impl Read<'_> {
     }
 
     /// checkWatches and removeWatches. Types: 1 children, 2 data, 3 any, 4 persistent, 5 recursive.
-    fn some_watches(&mut self, request: &PathIntRequest<'_>, remove: bool) -> Answer {
+    fn some_watches(&mut self, request: &PathIntRequest<'_>, remove: bool) -> ReadResult {
         let marks = match request.number {
             1 => mark::CHILD,
             2 => mark::DATA,
@@ -275,7 +276,7 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn multi_read(&mut self, reader: &mut Reader<'_>, out: &mut Vec<u8>) -> Answer {
+    fn multi_read(&mut self, reader: &mut Reader<'_>, out: &mut Vec<u8>) -> ReadResult {
         let mut subs = SubRequests::new(reader.clone());
         let mut requests = Vec::new();
         while let Some(sub) = subs.read_next()? {
@@ -286,6 +287,7 @@ impl Read<'_> {
             encode_end(out);
             return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
         }
+
         let end_max = out.len() + multi_reply_bytes_max(self.config);
         for sub in requests {
             if out.len() > end_max {
@@ -296,6 +298,7 @@ impl Read<'_> {
                 encode_end(out);
                 return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
             }
+
             let start = out.len();
             let answer = match sub {
                 SubRequest::GetData(request) => {
@@ -326,24 +329,24 @@ impl Read<'_> {
         &mut self,
         request: &SetWatchesRequest<'_>,
         out: &mut Vec<u8>,
-    ) -> (u64, Answer) {
+    ) -> (u64, ReadResult) {
         let mut events = 0;
         let mut permits = Permits::default();
-        for (number, list) in request.lists.iter().enumerate() {
+        for (list_index, list) in request.lists.iter().enumerate() {
             let Some(list) = list else {
                 return (events, Err(Refused::with(Code::MARSHALLING_ERROR)));
             };
             for path in list {
                 let Some(path) = path else {
                     // Only the first three lists are looked up in the tree.
-                    if number < 3 {
+                    if list_index < 3 {
                         return (events, Err(Refused::with(Code::MARSHALLING_ERROR)));
                     }
-                    let marks = if number == 3 { mark::PERSISTENT } else { mark::RECURSIVE };
+                    let marks = if list_index == 3 { mark::PERSISTENT } else { mark::RECURSIVE };
                     self.watches.add(self.conn, "\0", marks);
                     continue;
                 };
-                match self.missed(number, path, request.relative_zxid) {
+                match self.missed(list_index, path, request.relative_zxid) {
                     Ok(marks) => self.watches.add(self.conn, path, marks),
                     Err(_) if !self.may_notify(path, &mut permits) => {}
                     Err(kind) => {
@@ -365,9 +368,9 @@ impl Read<'_> {
     }
 
     /// Returns the marks to set for a watch of list `number`, or the event that it has missed.
-    fn missed(&self, number: usize, path: &str, since: i64) -> Result<u32, i32> {
-        let found = self.tree.find(path).map(|found| self.tree.node(found));
-        match (number, found) {
+    fn missed(&self, list_index: usize, path: &str, since: i64) -> Result<u32, i32> {
+        let node = self.tree.find(path).map(|znode| self.tree.node(znode));
+        match (list_index, node) {
             (0 | 2, None) => Err(event::DELETED),
             (0, Some(node)) if node.stat.mzxid > since => Err(event::DATA_CHANGED),
             (1, Some(_)) => Err(event::CREATED),
@@ -381,7 +384,7 @@ impl Read<'_> {
 }
 
 /// Refuses a list that no frame can hold.
-fn check_length(out: &[u8]) -> Answer {
+fn check_length(out: &[u8]) -> ReadResult {
     if out.len() > LIST_BYTES_MAX { Err(Refused::with(Code::BAD_ARGUMENTS)) } else { Ok(()) }
 }
 
@@ -428,12 +431,14 @@ impl ChildrenCache {
     fn put_children(&mut self, tree: &DataTree, number: u32, out: &mut Vec<u8>) {
         let node = tree.node(number);
         let state = (node.stat.czxid, node.stat.cversion, node.stat.pzxid, node.children);
-        if let Some(at) = self.entries.iter().position(|entry| entry.number == number) {
-            if self.entries[at].state == state {
-                return out.extend_from_slice(&self.entries[at].bytes);
+        if let Some(index) = self.entries.iter().position(|entry| entry.number == number) {
+            if self.entries[index].state == state {
+                out.extend_from_slice(&self.entries[index].bytes);
+                return;
             }
-            self.entries.remove(at);
+            self.entries.remove(index);
         }
+
         let start = out.len();
         encode_children(tree, number, out);
         if out.len() - start > CACHED_BYTES_MAX {

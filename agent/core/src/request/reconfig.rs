@@ -19,17 +19,17 @@ pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<
     let next = match &request.members {
         Some(text) => {
             let text = text.replace(',', "\n");
-            Ensemble::parse(&text, rules).map_err(|error| answer(error.fault))?
+            Ensemble::parse(&text, rules).map_err(|error| error_code(error.fault))?
         }
         None => incremental(last, request, rules)?,
     };
-    let least = if rules.standalone { 2 } else { 1 };
+    let voters_min = if rules.standalone { 2 } else { 1 };
     let fits = next.to_string().len() + 16 <= TEXT_BYTES_MAX;
-    if next.voters().count() < least || !fits { Err(Code::BAD_ARGUMENTS) } else { Ok(next) }
+    if next.voters().count() < voters_min || !fits { Err(Code::BAD_ARGUMENTS) } else { Ok(next) }
 }
 
 /// Such a text would also cause an exception in the thread that reads Apache's notifications.
-fn answer(fault: Fault) -> Code {
+fn error_code(fault: Fault) -> Code {
     if fault.stops_elections() { Code::MARSHALLING_ERROR } else { Code::BAD_ARGUMENTS }
 }
 
@@ -46,13 +46,14 @@ fn incremental(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Resu
         let [key, line] = items(Some(joining), '=')[..] else { return Err(Code::BAD_ARGUMENTS) };
         let sid = key.rsplit('.').next().unwrap_or(key);
         let sid: i64 = sid.parse().map_err(|_| Code::MARSHALLING_ERROR)?;
-        let server = Server::parse(line, rules).map_err(answer)?;
-        let known = (0..i64::MAX).contains(&sid);
+        let server = Server::parse(line, rules).map_err(error_code)?;
+        let is_valid_id = (0..i64::MAX).contains(&sid);
         let others = next.servers.iter().filter(|(other, _)| **other != sid);
-        let mut taken =
-            others.flat_map(|(_, other)| places(other)).filter(|(host, _)| !is_special(host));
-        let own = places(&server);
-        if !known || server.client.is_none() || taken.any(|place| own.contains(&place)) {
+        let mut taken = others
+            .flat_map(|(_, other)| listen_addresses(other))
+            .filter(|(host, _)| !is_special(host));
+        let own = listen_addresses(&server);
+        if !is_valid_id || server.client.is_none() || taken.any(|address| own.contains(&address)) {
             return Err(Code::BAD_ARGUMENTS);
         }
         next.servers.insert(sid, server);
@@ -67,7 +68,7 @@ fn items(text: Option<&str>, separator: char) -> Vec<&str> {
 }
 
 /// All addresses at which a server listens.
-fn places(server: &Server) -> Vec<(&str, u16)> {
+fn listen_addresses(server: &Server) -> Vec<(&str, u16)> {
     let peers = server.addresses.iter().flat_map(|address| {
         let host = address.host.as_str();
         [(host, address.quorum_port), (host, address.election_port)]
@@ -92,7 +93,7 @@ mod tests {
     const RULES: Rules =
         Rules { standalone: true, several_addresses: false, secure_clients: false };
 
-    fn asked(joining: &str, leaving: &str, members: Option<&str>) -> Result<String, Code> {
+    fn reconfigure(joining: &str, leaving: &str, members: Option<&str>) -> Result<String, Code> {
         let some = |text: &str| (!text.is_empty()).then(|| Cow::Owned(text.to_owned()));
         let request = ReconfigRequest {
             joining: some(joining),
@@ -108,23 +109,23 @@ mod tests {
     #[test]
     fn servers_join_leave_and_change() {
         assert_eq!(
-            asked("server.4=d:1:2;3, 2=b:1:2:OBSERVER;b:9", "3, 77", None),
+            reconfigure("server.4=d:1:2;3, 2=b:1:2:OBSERVER;b:9", "3, 77", None),
             Ok("server.1=a:1:2:participant;0.0.0.0:3 server.2=b:1:2:observer;b:9 \
                 server.4=d:1:2:participant;0.0.0.0:3"
                 .to_owned())
         );
         // A server that both leaves and joins has moved.
-        assert!(asked("server.3=e:1:2;3", "3", None).unwrap().contains("server.3=e:1:2"));
-        assert!(asked("server.4=127.0.0.1:1:2;3,server.5=localhost:1:2;3", "", None).is_ok());
+        assert!(reconfigure("server.3=e:1:2;3", "3", None).unwrap().contains("server.3=e:1:2"));
+        assert!(reconfigure("server.4=127.0.0.1:1:2;3,server.5=localhost:1:2;3", "", None).is_ok());
     }
 
     #[test]
     fn the_whole_list_may_be_given() {
         let text = "server.1=a:1:2,server.7=g:1:2\nversion=5";
         let list = "server.1=a:1:2:participant server.7=g:1:2:participant";
-        assert_eq!(asked("server.9=ignored", "1", Some(text)), Ok(list.to_owned()));
+        assert_eq!(reconfigure("server.9=ignored", "1", Some(text)), Ok(list.to_owned()));
         let groups = "server.1=a:1:2,server.2=b:1:2,group.1=1:2";
-        assert!(asked("", "", Some(groups)).unwrap().ends_with("weight.1=1 weight.2=1"));
+        assert!(reconfigure("", "", Some(groups)).unwrap().ends_with("weight.1=1 weight.2=1"));
     }
 
     /// Goal: each fault has the answer that an Apache server gives.
@@ -145,7 +146,7 @@ mod tests {
             ("", "2,3", Code::BAD_ARGUMENTS),
             ("", "1,2,3", Code::BAD_ARGUMENTS),
         ] {
-            assert_eq!(asked(joining, leaving, None), Err(expected), "+{joining} -{leaving}");
+            assert_eq!(reconfigure(joining, leaving, None), Err(expected), "+{joining} -{leaving}");
         }
         for (members, expected) in [
             ("", Code::BAD_ARGUMENTS),
@@ -155,7 +156,7 @@ mod tests {
             ("server.1=a:1:2,server.2=b:1:2:observer", Code::MARSHALLING_ERROR),
             ("server.one=a:1:2,server.2=b:1:2", Code::MARSHALLING_ERROR),
         ] {
-            assert_eq!(asked("", "", Some(members)), Err(expected), "{members}");
+            assert_eq!(reconfigure("", "", Some(members)), Err(expected), "{members}");
         }
     }
 

@@ -58,7 +58,9 @@ pub fn authenticate(config: &Config, scheme: &str, auth: Option<&[u8]>, ids: &[I
             None => Verdict::Failed,
             Some(names) => {
                 let name = jute::text(auth.unwrap_or(&[]));
-                let known = name.is_empty() || names.is_empty() || names.iter().any(|n| *n == name);
+                let known = name.is_empty()
+                    || names.is_empty()
+                    || names.iter().any(|allowed| *allowed == name);
                 if known { Verdict::Accepted(Vec::new()) } else { Verdict::CloseNow }
             }
         },
@@ -72,7 +74,11 @@ fn digest_id(config: &Config, bytes: &[u8]) -> Option<Vec<Id>> {
     let user = text.split(':').next().unwrap_or("");
     let id = format!("{user}:{}", hash(text.as_bytes()));
     let mut ids = Vec::new();
-    if config.super_digest.as_deref().is_some_and(|wanted| same(wanted.as_bytes(), id.as_bytes())) {
+    if config
+        .super_digest
+        .as_deref()
+        .is_some_and(|expected| same(expected.as_bytes(), id.as_bytes()))
+    {
         ids.push(Id::new("super", ""));
     }
     ids.push(Id::new("digest", &id));
@@ -137,16 +143,18 @@ fn permitted_by(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[
 /// All permissions of the identities, by the same rules as in [`permitted_by_pairs`].
 fn granted(config: &Config, list: &[Acl], grants: &Grants, ids: &[Id]) -> i32 {
     let named = |scheme, id| grants.of_id(list, scheme, id);
-    let each = ids.iter().map(|id| match (id.scheme(), &config.sasl) {
+    let per_identity = ids.iter().map(|id| match (id.scheme(), &config.sasl) {
         ("ip", _) => grants.of_address(id.id()),
-        (scheme @ ("digest" | "x509"), _) if is_provided(config, scheme) => named(scheme, id.id()),
+        (scheme @ ("digest" | "x509"), _) if is_scheme_enabled(config, scheme) => {
+            named(scheme, id.id())
+        }
         ("sasl", Some(_)) if id.id() == "super" => grants.any_sasl,
         ("sasl", Some(sasl)) => {
             named("sasl", id.id()) | sasl.anyone.as_ref().map_or(0, |anyone| named("sasl", anyone))
         }
         _ => 0,
     });
-    each.fold(named("world", "anyone"), |all, perms| all | perms)
+    per_identity.fold(named("world", "anyone"), |all, perms| all | perms)
 }
 
 fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
@@ -156,7 +164,7 @@ fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) ->
         }
         ids.iter().filter(|id| id.scheme() == acl.id.scheme()).any(|id| match id.scheme() {
             "ip" => ip::matches(id.id(), acl.id.id()),
-            "digest" | "x509" if is_provided(config, id.scheme()) => id.id() == acl.id.id(),
+            "digest" | "x509" if is_scheme_enabled(config, id.scheme()) => id.id() == acl.id.id(),
             // The user of this name passes every ACL of its scheme, as with Apache's servers.
             "sasl" => config.sasl.as_ref().is_some_and(|sasl| {
                 [acl.id.id(), "super"].contains(&id.id())
@@ -169,10 +177,12 @@ fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) ->
 
 /// Drops duplicates. Apache's comparison with an earlier entry fails when it reaches a null scheme or
 /// id, and the request counts as malformed.
-fn unique(asked: &[Acl]) -> Result<Vec<&Acl>, Code> {
-    let (mut seen, mut list) = (BTreeSet::new(), Vec::with_capacity(asked.len()));
-    for acl in asked {
-        let (perms, scheme) = (acl.perms, acl.id.scheme.as_deref());
+fn unique(requested: &[Acl]) -> Result<Vec<&Acl>, Code> {
+    let mut seen = BTreeSet::new();
+    let mut list = Vec::with_capacity(requested.len());
+    for acl in requested {
+        let perms = acl.perms;
+        let scheme = acl.id.scheme.as_deref();
         let id = scheme.and(acl.id.id.as_deref());
         let key = (perms, scheme, id);
         // None sorts first, so this is the earlier entry that has the most in common with a null.
@@ -190,7 +200,7 @@ fn unique(asked: &[Acl]) -> Result<Vec<&Acl>, Code> {
 }
 
 /// Whether the scheme is enabled.
-fn is_provided(config: &Config, scheme: &str) -> bool {
+fn is_scheme_enabled(config: &Config, scheme: &str) -> bool {
     match scheme {
         "ip" | "world" => true,
         "digest" => config.password_digest.is_some(),
@@ -204,7 +214,7 @@ fn is_provided(config: &Config, scheme: &str) -> bool {
 fn is_valid(config: &Config, id: &Id) -> bool {
     match (id.scheme.as_deref(), id.id.as_deref()) {
         (Some("ip"), Some(id)) => ip::is_valid(id),
-        (Some(scheme), _) if !is_provided(config, scheme) => false,
+        (Some(scheme), _) if !is_scheme_enabled(config, scheme) => false,
         // Two parts once empty ones at the end are left out.
         (Some("digest"), Some(id)) => id.trim_end_matches(':').split(':').count() == 2,
         (Some("x509"), Some(id)) if config.x509_any => !id.is_empty(),
@@ -227,7 +237,7 @@ fn is_principal(id: &str) -> bool {
 }
 
 /// The length of an identity.
-fn bytes_of(id: &Id) -> usize {
+fn identity_bytes(id: &Id) -> usize {
     id.scheme().len() + id.id().len()
 }
 
@@ -238,32 +248,38 @@ fn bytes_of(id: &Id) -> usize {
 /// Also BADARGUMENTS, if the identities would add more than `added_bytes_max`.
 pub fn fix_up(
     config: &Config,
-    asked: &[Acl],
+    requested: &[Acl],
     ids: &[Id],
     added_bytes_max: usize,
 ) -> Result<Vec<Acl>, Code> {
-    let (unique, mut added_bytes) = (unique(asked)?, 0);
+    let unique = unique(requested)?;
+    let mut added_bytes = 0;
     if unique.is_empty() {
         return Err(Code::INVALID_ACL);
     }
+
     let mut list = Vec::with_capacity(unique.len());
     for acl in unique {
         if acl.id.scheme.as_deref() == Some("auth") {
             let before = list.len();
             let authenticated = |id: &&Id| matches!(id.scheme(), "digest" | "x509" | "sasl");
-            let own =
-                ids.iter().filter(authenticated).filter(|id| is_provided(config, id.scheme()));
+            let own = ids
+                .iter()
+                .filter(authenticated)
+                .filter(|id| is_scheme_enabled(config, id.scheme()));
             list.extend(own.map(|id| Acl { perms: acl.perms, id: id.clone() }));
             if list.len() == before {
                 return Err(Code::INVALID_ACL);
             }
-            added_bytes += list[before..].iter().map(|acl| 12 + bytes_of(&acl.id)).sum::<usize>();
+            added_bytes +=
+                list[before..].iter().map(|acl| 12 + identity_bytes(&acl.id)).sum::<usize>();
             if added_bytes > added_bytes_max {
                 return Err(Code::BAD_ARGUMENTS);
             }
             continue;
         }
-        if acl.id.id.is_none() && is_provided(config, acl.id.scheme()) {
+
+        if acl.id.id.is_none() && is_scheme_enabled(config, acl.id.scheme()) {
             // Apache's server fails at a null id, and the request counts as malformed.
             return Err(Code::MARSHALLING_ERROR);
         }
@@ -363,7 +379,7 @@ mod tests {
         };
         let sasl = SaslConfig { anyone: Some("all".to_owned()), ..SaslConfig::default() };
         let configs = [Config::default(), Config { x509: true, sasl: Some(sasl), ..config() }];
-        let mut let_in = 0;
+        let mut granted_count = 0;
         for round in 0..4000 {
             let list: Vec<Acl> = (0..1 + round % 13).map(|_| id(true)).collect();
             let ids: Vec<Id> = (0..round % 5).map(|_| id(false).id).collect();
@@ -372,10 +388,10 @@ mod tests {
             for wanted in [1, 2, 4, 8, 16] {
                 let walked = permitted_by_pairs(config, &list, wanted, &ids);
                 assert_eq!(all & wanted != 0, walked, "{wanted} of {list:?} for {ids:?}");
-                let_in += usize::from(walked);
+                granted_count += usize::from(walked);
             }
         }
-        assert!((1000..10_000).contains(&let_in), "{let_in}");
+        assert!((1000..10_000).contains(&granted_count), "{granted_count}");
     }
 
     #[test]
@@ -386,27 +402,34 @@ mod tests {
             ..SaslConfig::default()
         };
         let x509_super = Some("CN=root".to_owned());
-        let with = Config { x509: true, x509_super, sasl: Some(sasl), ..config() };
-        assert_eq!(of_certificate(&with, ""), []);
-        assert_eq!(of_certificate(&with, "CN=a"), [Id::new("x509", "CN=a")]);
-        assert_eq!(of_certificate(&with, "CN=root")[0], Id::new("super", ""));
-        assert_eq!(of_user(&with, "root")[1], Id::new("super", ""));
-        let mut ids = of_certificate(&with, "CN=a");
-        assert_eq!(authenticate(&with, "x509", None, &[]), Verdict::Failed);
-        assert_eq!(authenticate(&with, "x509", None, &ids), Verdict::Accepted(Vec::new()));
-        ids.extend(of_user(&with, "bob@R"));
-        let own = fix_up(&with, &[Acl::new(1, "auth", "")], &ids, 999);
+        let settings = Config { x509: true, x509_super, sasl: Some(sasl), ..config() };
+        assert_eq!(of_certificate(&settings, ""), []);
+        assert_eq!(of_certificate(&settings, "CN=a"), [Id::new("x509", "CN=a")]);
+        assert_eq!(of_certificate(&settings, "CN=root")[0], Id::new("super", ""));
+        assert_eq!(of_user(&settings, "root")[1], Id::new("super", ""));
+        let mut ids = of_certificate(&settings, "CN=a");
+        assert_eq!(authenticate(&settings, "x509", None, &[]), Verdict::Failed);
+        assert_eq!(authenticate(&settings, "x509", None, &ids), Verdict::Accepted(Vec::new()));
+        ids.extend(of_user(&settings, "bob@R"));
+        let own = fix_up(&settings, &[Acl::new(1, "auth", "")], &ids, 999);
         assert_eq!(own, Ok(vec![Acl::new(1, "x509", "CN=a"), Acl::new(1, "sasl", "bob@R")]));
-        let lets_in = |scheme, id| permitted_by_pairs(&with, &[Acl::new(1, scheme, id)], 1, &ids);
-        assert!(lets_in("x509", "CN=a") && !lets_in("x509", "cn=a"));
-        assert!(lets_in("sasl", "bob@R") && lets_in("sasl", "all") && !lets_in("sasl", "bob"));
-        let admin = of_user(&with, "super");
-        assert!(permitted_by_pairs(&with, &[Acl::new(1, "sasl", "bob")], 1, &admin));
-        assert!(!permitted_by_pairs(&with, &[Acl::new(1, "x509", "CN=a")], 1, &admin));
+        let is_granted =
+            |scheme, id| permitted_by_pairs(&settings, &[Acl::new(1, scheme, id)], 1, &ids);
+        assert!(is_granted("x509", "CN=a") && !is_granted("x509", "cn=a"));
+        assert!(
+            is_granted("sasl", "bob@R") && is_granted("sasl", "all") && !is_granted("sasl", "bob")
+        );
+        let admin = of_user(&settings, "super");
+        assert!(permitted_by_pairs(&settings, &[Acl::new(1, "sasl", "bob")], 1, &admin));
+        assert!(!permitted_by_pairs(&settings, &[Acl::new(1, "x509", "CN=a")], 1, &admin));
         for (id, good) in
             [("a", true), ("a/b", true), ("a/b@R", true), ("a/b/c@R", false), ("a@R@S", false)]
         {
-            assert_eq!(fix_up(&with, &[Acl::new(1, "sasl", id)], &ids, 999).is_ok(), good, "{id}");
+            assert_eq!(
+                fix_up(&settings, &[Acl::new(1, "sasl", id)], &ids, 999).is_ok(),
+                good,
+                "{id}"
+            );
         }
     }
 }

@@ -19,14 +19,21 @@ pub struct LocalSessions {
     /// Those whose createSession is pending, with their clients.
     upgrading: BTreeMap<i64, Client>,
     /// Global sessions that have ended recently, as a set and oldest first.
-    ended: (BTreeSet<i64>, VecDeque<i64>),
+    ended: BTreeSet<i64>,
+    /// The entries of `ended`, oldest first.
+    ended_order: VecDeque<i64>,
 }
 
 impl LocalSessions {
     /// `tick_ms`: the width of an expiry bucket.
     pub fn new(tick_ms: i32, now: Now) -> LocalSessions {
         let table = SessionTable::new(tick_ms, 0, now);
-        LocalSessions { table, upgrading: BTreeMap::new(), ended: Default::default() }
+        LocalSessions {
+            table,
+            upgrading: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            ended_order: VecDeque::new(),
+        }
     }
 
     /// Whether a session is local or being upgraded.
@@ -42,7 +49,9 @@ impl LocalSessions {
 
     /// A connection is gone.
     pub fn disown(&mut self, session: i64, conn: ConnId) {
-        if let Some(session) = self.table.find_mut(session).filter(|s| s.owner == Some(conn)) {
+        if let Some(session) = self.table.find_mut(session)
+            && session.owner == Some(conn)
+        {
             session.owner = None;
         }
     }
@@ -61,19 +70,19 @@ impl LocalSessions {
 
     /// A global session has ended. Its late writes must not pass as those of a local session.
     pub fn note_end(&mut self, session: i64) {
-        let (set, order) = &mut self.ended;
-        if set.insert(session) {
-            order.push_back(session);
+        if self.ended.insert(session) {
+            self.ended_order.push_back(session);
         }
-        if order.len() > ENDED_MAX {
-            let oldest = order.pop_front().expect("it is not empty");
-            set.remove(&oldest);
+        if self.ended_order.len() > ENDED_MAX
+            && let Some(oldest) = self.ended_order.pop_front()
+        {
+            self.ended.remove(&oldest);
         }
     }
 
     /// Whether this global session has ended recently.
     pub fn has_ended(&self, session: i64) -> bool {
-        self.ended.0.contains(&session)
+        self.ended.contains(&session)
     }
 
     /// Forgets all of them.

@@ -21,7 +21,7 @@ const STALL_MAX_MS: i64 = 1500;
 /// do not queue up after all of their txns.
 pub const EXPIRING_MAX: usize = 512;
 /// Sessions that one call of [`SessionTable::expired`] looks at. The others are due at once.
-const LOOKS_MAX: usize = 2048;
+const EXAMINED_MAX: usize = 2048;
 /// The timeout of a session that is ending in several txns. No client is granted it.
 pub const ENDING_TIMEOUT_MS: i32 = 0;
 
@@ -119,7 +119,10 @@ impl SessionTable {
 
     /// When the clock must be read again, as `Now::mono_ms`; `None` without sessions.
     pub fn reading_due_ms(&self) -> Option<i64> {
-        let last = self.last_mono_ms.filter(|_| !self.is_empty())?;
+        if self.is_empty() {
+            return None;
+        }
+        let last = self.last_mono_ms?;
         Some(last + self.stall_max_ms * 2 / 3)
     }
 
@@ -135,8 +138,8 @@ impl SessionTable {
     }
 
     fn due(&self, timeout_ms: i32) -> i64 {
-        let at = self.clock_ms + i64::from(timeout_ms.max(0));
-        (at.div_euclid(self.tick_ms) + 1) * self.tick_ms
+        let expiry_ms = self.clock_ms + i64::from(timeout_ms.max(0));
+        (expiry_ms.div_euclid(self.tick_ms) + 1) * self.tick_ms
     }
 
     /// Adds a session, or changes its timeout. The full timeout begins now.
@@ -144,6 +147,7 @@ impl SessionTable {
         let deadline_ms = self.due(timeout_ms);
         let is_ending = timeout_ms == ENDING_TIMEOUT_MS;
         let has_changed = if is_ending { self.ending.insert(id) } else { self.ending.remove(&id) };
+
         if let Some(slot) = self.by_id.get(&id).copied() {
             if has_changed {
                 self.slots[slot].closing = is_ending;
@@ -153,6 +157,7 @@ impl SessionTable {
             self.set_deadline(slot, deadline_ms);
             return slot;
         }
+
         let session = Session {
             id,
             timeout_ms,
@@ -218,7 +223,9 @@ impl SessionTable {
     pub fn touch(&mut self, slot: u32, id: i64, timeout_ms: i32) -> bool {
         let deadline_ms = self.due(timeout_ms);
         let session = self.slots.get_mut(slot);
-        let Some(session) = session.filter(|it| it.id == id && !it.closing) else { return false };
+        let Some(session) = session.filter(|session| session.id == id && !session.closing) else {
+            return false;
+        };
         session.deadline_ms = deadline_ms;
         let is_unreported = self.touches.is_some() && !session.touched;
         if deadline_ms < session.queued_ms {
@@ -244,7 +251,9 @@ impl SessionTable {
     #[cold]
     fn note_touch(&mut self, slot: u32) {
         self.slots[slot].touched = true;
-        self.touches.iter_mut().for_each(|touches| touches.push(slot));
+        if let Some(touches) = &mut self.touches {
+            touches.push(slot);
+        }
     }
 
     /// From now on touches are collected for a leader.
@@ -272,14 +281,20 @@ impl SessionTable {
     /// The server's role has ended: no session has a connection or a learner, and only those that are
     /// ending are closing.
     pub fn disown(&mut self) {
-        (self.touches, self.expiring) = (None, 0);
+        self.touches = None;
+        self.expiring = 0;
         if bugs::on(Bug::EndingForgotten) {
             self.ending.clear();
         }
+
         for slot in 0..self.slots.end() as u32 {
             let Some(session) = self.slots.get_mut(slot) else { continue };
-            (session.owner, session.learner, session.asked) = (None, None, Vec::new());
-            (session.was_here, session.expired, session.touched) = (false, false, false);
+            session.owner = None;
+            session.learner = None;
+            session.asked = Vec::new();
+            session.was_here = false;
+            session.expired = false;
+            session.touched = false;
             session.closing = self.ending.contains(&session.id);
             if session.early {
                 let id = session.id;
@@ -299,8 +314,8 @@ impl SessionTable {
 
     /// Replaces all sessions.
     pub fn replace(&mut self, sessions: BTreeMap<i64, i32>) {
-        let gone: Vec<i64> = self.by_id.keys().copied().collect();
-        for id in gone.into_iter().filter(|id| !sessions.contains_key(id)) {
+        let existing: Vec<i64> = self.by_id.keys().copied().collect();
+        for id in existing.into_iter().filter(|id| !sessions.contains_key(id)) {
             self.remove(id);
         }
         for (id, timeout_ms) in sessions {
@@ -334,7 +349,7 @@ impl SessionTable {
     /// The same, but the batch ends with the first session for which `is_last` returns true.
     pub fn expired_until(&mut self, mut is_last: impl FnMut(i64) -> bool) -> Vec<i64> {
         let mut expired = Vec::new();
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..EXAMINED_MAX {
             if self.next_due_ms() != Some(0) {
                 break;
             }
@@ -357,7 +372,10 @@ impl SessionTable {
     /// Returns the time in ms until the next bucket is due; `None` when no session is queued, or
     /// while [`EXPIRING_MAX`] sessions wait for their removal.
     pub fn next_due_ms(&self) -> Option<i64> {
-        let (due_ms, _) = self.queue.first().filter(|_| self.expiring < EXPIRING_MAX)?;
+        if self.expiring >= EXPIRING_MAX {
+            return None;
+        }
+        let (due_ms, _) = self.queue.first()?;
         Some((due_ms - self.clock_ms).max(0))
     }
 
@@ -386,11 +404,17 @@ mod tests {
         Now { mono_ms, wall_ms: 1 }
     }
 
+    fn run_clock(table: &mut SessionTable, from_ms: i64, to_ms: i64) {
+        for ms in (from_ms..=to_ms).step_by(10) {
+            table.advance(at(ms));
+        }
+    }
+
     #[test]
     fn expiry_comes_within_a_tick_and_a_touch_defers_it() {
         let mut table = SessionTable::new(100, 1, at(0));
         let slot = table.add(7, 250);
-        (0..=240).step_by(10).for_each(|ms| table.advance(at(ms)));
+        run_clock(&mut table, 0, 240);
         assert!(table.touch(slot, 7, 250));
         for ms in (240..=490).step_by(10) {
             table.advance(at(ms));
@@ -409,7 +433,7 @@ mod tests {
         for timeout_ms in [450, 150, 450] {
             table.add(7, timeout_ms);
         }
-        (0..=500).step_by(10).for_each(|ms| table.advance(at(ms)));
+        run_clock(&mut table, 0, 500);
         assert_eq!(table.expired(), [7]);
     }
 
@@ -450,8 +474,10 @@ mod tests {
     /// A table whose `count` sessions fall due at 200 ms, at that time. Their slots are their ids.
     fn many(count: i64, at_150_ms: impl FnOnce(&mut SessionTable)) -> SessionTable {
         let mut table = SessionTable::new(100, 1, at(0));
-        (0..count).for_each(|id| assert_eq!(table.add(id, 150), id as u32));
-        (0..=150).step_by(10).for_each(|ms| table.advance(at(ms)));
+        for id in 0..count {
+            assert_eq!(table.add(id, 150), id as u32);
+        }
+        run_clock(&mut table, 0, 150);
         at_150_ms(&mut table);
         table.advance(at(200));
         table
@@ -465,14 +491,16 @@ mod tests {
             let batch = table.expired();
             assert_eq!(batch.len(), EXPIRING_MAX);
             assert_eq!((table.next_due_ms(), table.expired()), (None, Vec::new()));
-            batch.into_iter().for_each(|id| drop(table.remove(id)));
+            for id in batch {
+                table.remove(id);
+            }
         }
         assert!(table.is_empty());
     }
 
     #[test]
     fn live_sessions_change_their_bucket_in_batches() {
-        let mut table = many(3 * LOOKS_MAX as i64, SessionTable::restart);
+        let mut table = many(3 * EXAMINED_MAX as i64, SessionTable::restart);
         for due_ms in [0, 0, 200] {
             assert!(table.expired().is_empty());
             assert_eq!(table.next_due_ms(), Some(due_ms));
@@ -486,7 +514,7 @@ mod tests {
         assert_eq!(table.expired(), [1]);
         table.disown();
         table.restart();
-        (200..=400).step_by(10).for_each(|ms| table.advance(at(ms)));
+        run_clock(&mut table, 200, 400);
         assert_eq!(table.expired(), [0, 1]);
     }
 

@@ -37,7 +37,8 @@ pub fn is_valid(text: &str) -> bool {
 
 /// The parts between separators that are neither quoted nor escaped.
 fn split<'a>(text: &'a str, separators: &'a [char]) -> impl Iterator<Item = &'a str> {
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     text.split(move |c| {
         let plain = !std::mem::take(&mut escaped);
         escaped = plain && c == '\\';
@@ -53,25 +54,26 @@ fn is_attribute(text: &str) -> bool {
 
 fn is_keyword(keyword: &str) -> bool {
     let upper = keyword.to_ascii_uppercase();
-    KEYWORDS.contains(&upper.as_str()) || is_number(upper.strip_prefix("OID.").unwrap_or(&upper))
+    KEYWORDS.contains(&upper.as_str()) || is_oid(upper.strip_prefix("OID.").unwrap_or(&upper))
 }
 
 /// An object identifier: at least two numbers, of which the first is at most 2.
-fn is_number(text: &str) -> bool {
+fn is_oid(text: &str) -> bool {
     let numbers: Vec<&str> = text.split('.').collect();
     let well_formed = |number: &&str| {
         let digits = number.bytes().all(|byte| byte.is_ascii_digit());
         digits && !number.is_empty()
     };
     let [first, second, ..] = numbers.as_slice() else { return false };
-    let (first, second) = (first.trim_start_matches('0'), second.trim_start_matches('0'));
+    let first = first.trim_start_matches('0');
+    let second = second.trim_start_matches('0');
     let small = second.len() < 2 || (second.len() == 2 && second < "40");
     numbers.iter().all(well_formed) && (first == "2" || (["", "1"].contains(&first) && small))
 }
 
 fn is_value(value: &str) -> bool {
     if let Some(hex) = value.strip_prefix('#') {
-        return is_encoded(hex);
+        return is_der_value(hex);
     }
     let quoted = value.strip_prefix('"');
     let mut chars = quoted.unwrap_or(value).chars();
@@ -94,7 +96,7 @@ fn is_value(value: &str) -> bool {
 }
 
 /// One DER value in hexadecimal digits: a tag, a length, and that many bytes.
-fn is_encoded(hex: &str) -> bool {
+fn is_der_value(hex: &str) -> bool {
     let digit = |byte: u8| (byte as char).to_digit(16);
     let pairs = hex.as_bytes().chunks(2);
     let bytes: Option<Vec<u32>> =

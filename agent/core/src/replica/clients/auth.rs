@@ -27,16 +27,20 @@ impl Clients {
         mut body: Reader<'_>,
     ) {
         let Ok(packet) = AuthPacket::decode(&mut body) else {
-            return self.reject(cx, id, Cause::Malformed, "its addauth is malformed");
+            self.reject(cx, id, Cause::Malformed, "its addauth is malformed");
+            return;
         };
         let conn = &mut self.conns[id];
         let scheme = packet.scheme.as_deref().unwrap_or("");
         match authenticate(cx.config, scheme, packet.auth, &conn.ids) {
             Verdict::Accepted(ids) => {
                 cx.measures.counts.ensemble_right += u64::from(scheme == "ensemble");
-                ids.into_iter().for_each(|identity| conn.add_id(identity));
+                for identity in ids {
+                    conn.add_id(identity);
+                }
                 if conn.has_too_many_ids() {
-                    return self.refuse_identity(cx, id, header);
+                    self.refuse_identity(cx, id, header);
+                    return;
                 }
                 self.answer(cx, id, header, Zxid::ZERO, Code::OK, &[]);
             }
@@ -70,15 +74,18 @@ impl Clients {
     /// Without SASL settings each token is answered by a null token, and the client gets no identity.
     pub(super) fn on_sasl(&mut self, cx: &mut Cx, id: ConnId, xid: i32, mut body: Reader<'_>) {
         let Ok(token) = body.buffer("GetSASLRequest.token") else {
-            return self.reject(cx, id, Cause::Malformed, "its SASL request is malformed");
+            self.reject(cx, id, Cause::Malformed, "its SASL request is malformed");
+            return;
         };
         if cx.config.sasl.is_none() {
             // Apache's server closes the connection for a null token.
-            return match token {
+            match token {
                 Some(_) => self.answer_token(cx, id, xid, Code::OK, None),
                 None => self.reject(cx, id, Cause::Malformed, "its SASL request has no token"),
-            };
+            }
+            return;
         }
+
         let token = cx.encode(|out| out.extend_from_slice(token.unwrap_or_default()));
         self.conns[id].sasl_xid = Some(xid);
         self.pause(cx, id);
@@ -97,7 +104,9 @@ impl Clients {
     /// Gives a client the identities of a SASL user whose password the admin port has verified.
     pub fn on_logged_in(&mut self, cx: &Cx, id: ConnId, user: &str) {
         let Some(conn) = self.conns.get_mut(id) else { return };
-        of_user(cx.config, user).into_iter().for_each(|identity| conn.add_id(identity));
+        for identity in of_user(cx.config, user) {
+            conn.add_id(identity);
+        }
     }
 
     /// The shell has checked a token.
@@ -109,17 +118,22 @@ impl Clients {
         step: SaslStep<'_>,
     ) {
         let Some(conn) = self.conns.get_mut(id) else { return };
-        let Some(xid) = conn.sasl_xid.take().filter(|_| conn.phase != Phase::Closing) else {
+        let Some(xid) = conn.sasl_xid.take() else { return };
+        if conn.phase == Phase::Closing {
             return;
-        };
+        }
+
         let admits_failed = cx.config.sasl.as_ref().is_some_and(|sasl| sasl.admits_failed);
         let enforced = cx.config.enforced_schemes.iter().any(|scheme| scheme == "sasl");
         let token = match step {
             SaslStep::Continue(token) => Some(token),
             SaslStep::Done(token, user) => {
-                of_user(cx.config, user).into_iter().for_each(|identity| conn.add_id(identity));
+                for identity in of_user(cx.config, user) {
+                    conn.add_id(identity);
+                }
                 if conn.has_too_many_ids() {
-                    return self.refuse_identity(cx, id, RequestHeader { xid, op: Op::SASL });
+                    self.refuse_identity(cx, id, RequestHeader { xid, op: Op::SASL });
+                    return;
                 }
                 token
             }
@@ -132,9 +146,11 @@ impl Clients {
                     Code::AUTH_FAILED
                 };
                 self.answer_token(cx, id, xid, code, None);
-                return self.close(cx, id);
+                self.close(cx, id);
+                return;
             }
         };
+
         self.answer_token(cx, id, xid, Code::OK, token);
         self.resume_if_possible(cx, pipeline, id);
     }

@@ -21,23 +21,29 @@ impl Clients {
         let Some(mut batch) = server.pipeline.begin_batch(server.cx, server.upstream.duty()) else {
             return false;
         };
-        let (mut duty, mut body) = (server.upstream.duty(), std::mem::take(&mut self.scratch));
+        let mut duty = server.upstream.duty();
+        let mut body = std::mem::take(&mut self.scratch);
         let is_held = self.are_held();
         if is_held && duty == Duty::CatchesUp {
             duty = Duty::Rejoins;
         }
+
         // The requests that these clients have sent meanwhile may make txns, so they wait for the end.
         let mut created = Vec::new();
         while let Some(pending) = server.pipeline.next_of(&mut batch) {
-            let (bytes, mut request) = (&batch.bytes[pending.bytes], pending.request);
+            let bytes = &batch.bytes[pending.bytes];
+            let mut request = pending.request;
             let txn = Txn::decode(bytes).expect("a txn is checked before it is logged");
-            let (session, zxid) = (txn.header.session, pending.zxid);
+            let session = txn.header.session;
+            let zxid = pending.zxid;
             if duty != Duty::Standalone {
                 request = self.request_of(server, &txn, bytes, request);
             }
+
             body.clear();
             let code = server.pipeline.apply(server.cx, duty, &txn, &request, self, &mut body);
-            measure(server.cx, duty, &txn, &request);
+            record_metrics(server.cx, duty, &txn, &request);
+
             match txn.body {
                 Body::CreateSession(_) if self.end_upgrade(server.cx, server.pipeline, session) => {
                 }
@@ -47,7 +53,8 @@ impl Clients {
                 Body::Multi(ref list) if request.op == Op::RESTORE_ZNODE => {
                     // The reply is that of a create.
                     body.clear();
-                    body.put_string(list.first().and_then(|it| first_path(&it.1)).unwrap_or(""));
+                    let path = list.first().and_then(|(_, create)| first_path(create));
+                    body.put_string(path.unwrap_or(""));
                     self.reply(server.cx, server.pipeline, &request, zxid, code, &body);
                 }
                 _ if request.op == Op::CREATE_SESSION => {
@@ -63,6 +70,7 @@ impl Clients {
                 }
                 _ => self.reply(server.cx, server.pipeline, &request, zxid, code, &body),
             }
+
             if matches!(txn.body, Body::CloseSession(_)) {
                 self.on_session_ended(server, session);
             }
@@ -70,6 +78,7 @@ impl Clients {
                 self.answer_refused(server);
             }
         }
+
         server.pipeline.end_batch(batch);
         self.scratch = body;
         for (client, slot) in created {
@@ -112,18 +121,21 @@ impl Clients {
         body: &Body<'_>,
     ) {
         let Some(conn) = request.client.and_then(|client| self.conns.of(client)) else { return };
-        let is_last = conn.has_moved || request.op == Op::CLOSE_SESSION || has_lost_session(body);
-        if !is_last || bugs::on(Bug::SyncOfAnother) {
+        let ends_connection =
+            conn.has_moved || request.op == Op::CLOSE_SESSION || has_lost_session(body);
+        if !ends_connection || bugs::on(Bug::SyncOfAnother) {
             return;
         }
-        let earlier = conn.waiting.iter().take_while(|it| !matches!(it, Waiting::Write));
-        let Some(last) = earlier.filter(|it| matches!(it, Waiting::Sync(_))).count().checked_sub(1)
+
+        let earlier = conn.waiting.iter().take_while(|waiting| !matches!(waiting, Waiting::Write));
+        let Some(last_sync) =
+            earlier.filter(|waiting| matches!(waiting, Waiting::Sync(_))).count().checked_sub(1)
         else {
             return;
         };
         let due = self.confirmed_syncs.iter().take_while(|(zxid, _)| *zxid <= pipeline.applied());
-        let mut own = due.filter(|(_, client)| *client == conn.client);
-        if own.nth(conn.syncs_passed as usize + last).is_none() {
+        let mut own_syncs = due.filter(|(_, client)| *client == conn.client);
+        if own_syncs.nth(conn.syncs_passed as usize + last_sync).is_none() {
             let id = conn.client.conn;
             self.close(cx, id);
         }
@@ -141,13 +153,16 @@ impl Clients {
     ) {
         let conn = request.client.and_then(|client| self.conns.of(client));
         let Some(conn) = conn.filter(|conn| conn.phase == Phase::Open) else { return };
-        let (id, first) = (conn.client.conn, conn.waiting.pop_front());
+        let id = conn.client.conn;
+        let first = conn.waiting.pop_front();
         assert!(matches!(first, Some(Waiting::Write)), "{first:?} is not answered before a write");
         conn.outstanding -= u32::from(request.xid > 0);
         if code == Code::SESSION_MOVED || conn.has_moved && request.op != Op::CLOSE_SESSION {
             // The client is already connected to another server, and needs no reply.
-            return self.close(cx, id);
+            self.close(cx, id);
+            return;
         }
+
         // Apache's `cons` shows no operation for a failed write.
         let op = if code == Code::OK { letters(request.op) } else { "NA" };
         let header = ReplyHeader { xid: request.xid, zxid, code };
@@ -165,7 +180,7 @@ impl Clients {
         request: &Request,
         session: i64,
     ) {
-        let owner = pipeline.sessions().find(session).and_then(|it| it.owner);
+        let owner = pipeline.sessions().find(session).and_then(|entry| entry.owner);
         let Some(&Conn { client, phase, .. }) = owner.and_then(|id| self.conns.get(id)) else {
             return;
         };
@@ -242,7 +257,12 @@ impl Clients {
             conn.syncs_passed -= 1;
             return;
         }
-        conn.waiting.iter_mut().any(Waiting::confirm);
+        // Only the oldest unconfirmed sync is affected.
+        for waiting in &mut conn.waiting {
+            if waiting.confirm() {
+                break;
+            }
+        }
         self.drain(cx, pipeline, client.conn);
     }
 
@@ -251,7 +271,8 @@ impl Clients {
     /// between them are answered now, while the write is not visible yet.
     fn pass_syncs(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Option<Client>) {
         let Some(conn) = client.and_then(|client| self.conns.of(client)) else { return };
-        let earlier = conn.waiting.iter_mut().take_while(|it| !matches!(it, Waiting::Write));
+        let earlier =
+            conn.waiting.iter_mut().take_while(|waiting| !matches!(waiting, Waiting::Write));
         let passed: u32 = earlier.map(|waiting| u32::from(waiting.confirm())).sum();
         if passed > 0 {
             conn.syncs_passed += passed;
@@ -272,15 +293,16 @@ fn has_lost_session(body: &Body<'_>) -> bool {
 
 /// Times a txn that was applied just now, and the write that it comes from.
 #[inline]
-fn measure(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
+fn record_metrics(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
     if !duty.receives_history() {
         cx.measures.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
     }
+
     let Some(client) = request.client else { return };
     let &Request { op, arrived_ms, .. } = request;
     cx.measures.write_ms.add(cx.now.mono_ms - arrived_ms);
     if cx.measures.written.is_due() {
-        add_changes(&mut cx.measures.written, &txn.body);
+        record_written_bytes(&mut cx.measures.written, &txn.body);
     }
     if cx.config.slow_request_ms.is_some_and(|ms| cx.now.mono_ms - arrived_ms >= ms) {
         let write = SlowWrite { conn: client.conn, op, zxid: txn.header.zxid, arrived_ms };
@@ -290,13 +312,15 @@ fn measure(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
 
 /// As in Apache's server, a new ACL does not count.
 #[cold]
-fn add_changes(written: &mut Written, body: &Body<'_>) {
+fn record_written_bytes(written: &mut Written, body: &Body<'_>) {
     match body {
         Body::Create(txn) => written.add(&txn.path, txn.data.map_or(0, <[u8]>::len)),
         Body::SetData(path, data, _) => written.add(path, data.map_or(0, <[u8]>::len)),
         Body::Delete(path) => written.add(path, 0),
         Body::Multi(list) if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {
-            list.iter().take(MULTI_PATHS_MAX).for_each(|(_, body)| add_changes(written, body));
+            for (_, body) in list.iter().take(MULTI_PATHS_MAX) {
+                record_written_bytes(written, body);
+            }
         }
         _ => {}
     }

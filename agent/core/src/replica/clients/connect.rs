@@ -29,41 +29,39 @@ impl Clients {
         server.cx.measures.counts.connects += 1;
         if self.is_off() {
             server.cx.measures.counts.connects_unserved += 1;
-            return self.reject(server.cx, id, Cause::Unavailable, "this server has no quorum");
+            self.reject(server.cx, id, Cause::Unavailable, "this server has no quorum");
+            return;
         }
         if !server.cx.config.leader_serves && server.upstream.duty() == Duty::Leads {
-            return self.reject(
+            self.reject(
                 server.cx,
                 id,
                 Cause::Unavailable,
                 "this server leads, and leaderServes is off",
             );
+            return;
         }
+
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
-            return self.reject(
-                server.cx,
-                id,
-                Cause::Malformed,
-                "its connect request is malformed",
-            );
+            self.reject(server.cx, id, Cause::Malformed, "its connect request is malformed");
+            return;
         };
         if self.are_read_only() && request.read_only != Some(true) {
-            return self.reject(
-                server.cx,
-                id,
-                Cause::Unavailable,
-                "it does not accept a read-only server",
-            );
+            self.reject(server.cx, id, Cause::Unavailable, "it does not accept a read-only server");
+            return;
         }
-        let (seen, have) = (Zxid(request.last_zxid_seen), server.pipeline.applied());
-        if seen > have {
+        let seen = Zxid(request.last_zxid_seen);
+        let applied = server.pipeline.applied();
+        if seen > applied {
             // The client must find a server that has everything it has seen.
             let reason = format!(
-                "it has seen zxid {seen}, and this server has {have}; if the data was restored or \
+                "it has seen zxid {seen}, and this server has {applied}; if the data was restored or \
                  replaced, restart the client"
             );
-            return self.reject(server.cx, id, Cause::Ahead, reason);
+            self.reject(server.cx, id, Cause::Ahead, reason);
+            return;
         }
+
         let conn = &mut self.conns[id];
         conn.says_read_only = request.read_only.is_some();
         conn.timeout_ms = request
@@ -73,6 +71,7 @@ impl Clients {
             .max(ENDING_TIMEOUT_MS + 1);
         // The handshake succeeds only after the leader has started or renewed the session's timeout.
         conn.lease.renew(server.cx.now.mono_ms, conn.timeout_ms);
+
         if request.session_id != 0 {
             server.cx.measures.counts.resumes += 1;
             self.resume(server, id, &request);
@@ -113,34 +112,46 @@ impl Clients {
             // Without a leader this server cannot know whether a global session is alive. A wrong
             // answer would make the client give the session up.
             let reason = "a read-only server cannot resume its session";
-            return self.reject(server.cx, id, Cause::Unavailable, reason);
+            self.reject(server.cx, id, Cause::Unavailable, reason);
+            return;
         }
-        let found = server.pipeline.sessions().find(session);
-        let owner = found.and_then(|found| found.owner).or_else(|| self.local_owner(session));
+
+        let existing = server.pipeline.sessions().find(session);
+        let owner =
+            existing.and_then(|existing| existing.owner).or_else(|| self.local_owner(session));
         if let Some(owner) = owner.filter(|owner| *owner != id) {
             self.close(server.cx, owner);
         }
         if !same(request.password.unwrap_or(&[]), &session_password(session)) {
             let reason = format!("it has the wrong password for session {session:#x}").into();
             server.cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
-            return self.answer_expired(server.cx, id);
+            self.answer_expired(server.cx, id);
+            return;
         }
+
         let conn = &mut self.conns[id];
         conn.phase = Phase::Opening;
         if is_local {
             self.attach_local(id, session);
-            return self.await_earlier(server, id);
+            self.await_earlier(server, id);
+            return;
         }
         if server.upstream.duty().forwards() {
             conn.stats.last_op = Some("SESS");
-            return server.upstream.revalidate(server.cx, conn.client, session, conn.timeout_ms);
+            server.upstream.revalidate(server.cx, conn.client, session, conn.timeout_ms);
+            return;
         }
-        match found {
+
+        match existing {
             // The close may never be committed. The client learns the result when it reconnects.
-            Some(found) if found.closing => return self.close(server.cx, id),
+            Some(existing) if existing.closing => {
+                self.close(server.cx, id);
+                return;
+            }
             // A quorum may have created the session before this server has applied that.
             None if !server.pipeline.pending().opens_session(session) => {
-                return self.answer_expired(server.cx, id);
+                self.answer_expired(server.cx, id);
+                return;
             }
             _ => {}
         }
@@ -160,9 +171,10 @@ impl Clients {
         if self.conns.of(client).is_none_or(|conn| conn.phase != Phase::Opening) {
             return;
         }
-        match alive {
-            true => self.take_over(server, client.conn, session),
-            false => self.answer_expired(server.cx, client.conn),
+        if alive {
+            self.take_over(server, client.conn, session);
+        } else {
+            self.answer_expired(server.cx, client.conn);
         }
     }
 
@@ -173,7 +185,9 @@ impl Clients {
             // The session was upgraded, and this server has not applied that yet.
             self.close(cx, id);
         }
-        let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) else { return };
+        let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) else {
+            return;
+        };
         match self.conns[id].phase {
             _ if self.is_held(id) => self.close_one_held(cx, id, "its client has moved"),
             Phase::Opening | Phase::Listing => self.close(cx, id),
@@ -184,7 +198,8 @@ impl Clients {
     /// The connection of a session that is local or being upgraded. An upgrade outlives its connection, whose id
     /// another client may have by now.
     fn local_owner(&self, session: i64) -> Option<ConnId> {
-        let has_session = |id: &ConnId| self.conns.get(*id).is_some_and(|it| it.session == session);
+        let has_session =
+            |id: &ConnId| self.conns.get(*id).is_some_and(|conn| conn.session == session);
         self.locals.owner(session).filter(has_session)
     }
 
@@ -192,15 +207,15 @@ impl Clients {
     /// answered, so this one is of a later connection.
     #[cold]
     pub(super) fn on_resume_applied(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
-        if let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) {
+        if let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) {
             self.close_one_held(cx, id, "its client has moved");
         }
     }
 
     /// Closes a session's connection to this server.
     pub fn close_owner(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, session: i64) {
-        let found = pipeline.sessions_mut().find_mut(session);
-        if let Some(owner) = found.and_then(|found| found.owner.take()) {
+        let entry = pipeline.sessions_mut().find_mut(session);
+        if let Some(owner) = entry.and_then(|entry| entry.owner.take()) {
             self.close(cx, owner);
         }
     }
@@ -208,11 +223,14 @@ impl Clients {
     /// Makes a connection the only one of a global session.
     fn take_over(&mut self, server: &mut ServerContext, id: ConnId, session: i64) {
         self.close_owner(server.cx, server.pipeline, session);
-        let (conn, sessions) = (&mut self.conns[id], server.pipeline.sessions_mut());
-        (conn.session, conn.slot) = (session, sessions.renew(session, conn.timeout_ms));
+        let conn = &mut self.conns[id];
+        let sessions = server.pipeline.sessions_mut();
+        conn.session = session;
+        conn.slot = sessions.renew(session, conn.timeout_ms);
         sessions.touch(conn.slot, session, conn.timeout_ms);
         let renewed = sessions.find_mut(session).expect("it was renewed just now");
-        (renewed.owner, renewed.learner) = (Some(id), None);
+        renewed.owner = Some(id);
+        renewed.learner = None;
         self.await_earlier(server, id);
     }
 
@@ -223,7 +241,8 @@ impl Clients {
         self.conns[id].handshake = Handshake::Accepted;
         // For a new session the reply is counted with its txn.
         self.stats.sent += 1;
-        if self.are_read_only() || is_let_in_early(server.upstream.duty()) {
+
+        if self.are_read_only() || skips_wait_by_planted_bug(server.upstream.duty()) {
             self.on_session_ready(server, id);
         } else if server.upstream.duty().forwards() {
             let request =
@@ -246,15 +265,17 @@ impl Clients {
     pub(super) fn on_session_ready(&mut self, server: &mut ServerContext, id: ConnId) {
         if !self.touch(server.pipeline, id) {
             // The session has ended meanwhile.
-            return self.close(server.cx, id);
+            self.close(server.cx, id);
+            return;
         }
         let conn = &mut self.conns[id];
-        (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
-        let early = std::mem::take(&mut conn.waiting);
+        conn.phase = Phase::Open;
+        conn.waiting_bytes = 0;
+        let parked = std::mem::take(&mut conn.waiting);
         if conn.handshake != Handshake::Answered {
             self.answer_connect(server.cx, id, true);
         }
-        self.take_parked(server, id, early);
+        self.take_parked(server, id, parked);
     }
 
     /// The createSession of a new client was applied.
@@ -267,7 +288,8 @@ impl Clients {
         let Some(conn) = self.conns.of(client).filter(|conn| conn.phase == Phase::Opening) else {
             return;
         };
-        (conn.slot, conn.stats.last_op) = (slot, Some("SESS"));
+        conn.slot = slot;
+        conn.stats.last_op = Some("SESS");
         if let Some(session) = server.pipeline.sessions_mut().find_mut(conn.session) {
             session.owner = Some(client.conn);
         }
@@ -284,9 +306,10 @@ impl Clients {
     pub(super) fn answer_connect(&mut self, cx: &mut Cx, id: ConnId, alive: bool) {
         let read_only = self.are_read_only();
         let conn = &mut self.conns[id];
-        let (session_id, timeout_ms, password) = match alive {
-            true => (conn.session, conn.timeout_ms, session_password(conn.session)),
-            false => (0, 0, [0; PASSWORD_BYTES]),
+        let (session_id, timeout_ms, password) = if alive {
+            (conn.session, conn.timeout_ms, session_password(conn.session))
+        } else {
+            (0, 0, [0; PASSWORD_BYTES])
         };
         let response = ConnectResponse {
             protocol_version: 0,
@@ -295,6 +318,7 @@ impl Clients {
             password: password.to_vec(),
             read_only: conn.says_read_only.then_some(read_only),
         };
+
         conn.handshake = Handshake::Answered;
         conn.stats.sent += 1;
         conn.stats.last_response_ms = cx.now.mono_ms;
@@ -305,6 +329,6 @@ impl Clients {
     }
 }
 
-fn is_let_in_early(duty: Duty) -> bool {
+fn skips_wait_by_planted_bug(duty: Duty) -> bool {
     bugs::on(if duty.forwards() { Bug::ReplyOfAnother } else { Bug::ReturnOvertakes })
 }

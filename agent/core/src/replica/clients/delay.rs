@@ -26,8 +26,8 @@ const DELAYED_BYTES_MAX: usize = 64 << 20;
 const CHECK_MS: i64 = 50;
 /// The shortest wait for a confirmation, in ms. After a stall of this process the last one is old.
 const WAIT_MS_MIN: i64 = 300;
-const NO_CONTACT: &str = "this server has lost contact with a quorum; check the network between the \
-                          servers";
+const NO_CONTACT: &str =
+    "this server has lost contact with a quorum; check the network between the servers";
 const TOO_MANY_BYTES: &str = "too many responses are waiting for contact with a quorum";
 
 #[derive(Debug)]
@@ -102,23 +102,26 @@ impl Clients {
     /// Delays the step's output where necessary, and sends the output that need no longer wait.
     /// `first` is the index of the step's first effect.
     #[cold]
-    pub fn enforce_leases(&mut self, server: &mut ServerContext, first: usize) {
+    pub fn enforce_leases(&mut self, server: &mut ServerContext, first_effect: usize) {
         let now_ms = server.cx.now.mono_ms;
         if let Some(confirmed_ms) = server.upstream.quorum_confirmed_ms(now_ms) {
             self.lease.advance(confirmed_ms, now_ms);
         }
         self.finish_synced_report(server.cx, server.pipeline);
+
         let delayed_before = self.delayed.outputs.len();
-        for effect in server.cx.effects.list.split_off(first) {
+        for effect in server.cx.effects.list.split_off(first_effect) {
             self.pass_or_delay(server.cx, server.pipeline, server.upstream.duty(), effect);
         }
         let has_new_delay = self.delayed.outputs.len() > delayed_before;
+
         let is_check_due =
             std::mem::take(&mut self.lease.has_advanced) || now_ms >= self.delayed.next_check_ms;
         if is_check_due {
             self.delayed.next_check_ms = now_ms + CHECK_MS;
             self.check_delayed(server.cx, server.pipeline, server.upstream.duty());
         }
+
         if !(has_new_delay || is_check_due) || self.delayed.outputs.is_empty() || !self.are_served()
         {
             return;
@@ -138,8 +141,12 @@ impl Clients {
                 self.keep_paused(*conn);
                 return;
             }
-            _ => return cx.push(effect),
+            _ => {
+                cx.push(effect);
+                return;
+            }
         };
+
         let is_response = has_response(frames);
         let is_delayed = self.delayed.contains(id);
         if self.conns[id].phase == Phase::Closing {
@@ -150,18 +157,23 @@ impl Clients {
             // A final response, such as the one to closeSession, makes no client trust its session.
             if is_response || !is_delayed {
                 self.send_delayed(cx, id);
-                return cx.push(effect);
+                cx.push(effect);
+                return;
             }
         }
+
         if !is_delayed && self.try_lease(cx, pipeline, duty, id, is_response) {
-            return cx.push(effect);
+            cx.push(effect);
+            return;
         }
         if self.delayed.bytes + frames.len() > DELAYED_BYTES_MAX {
             // The empty entry drops the connection's later frames, which would follow a gap.
             self.delayed.take_frames(id);
             self.delayed_output(cx, id);
-            return self.reject(cx, id, Cause::Overflow, TOO_MANY_BYTES);
+            self.reject(cx, id, Cause::Overflow, TOO_MANY_BYTES);
+            return;
         }
+
         self.delayed.bytes += frames.len();
         let output = self.delayed_output(cx, id);
         output.frames.extend_from_slice(frames);
@@ -195,12 +207,14 @@ impl Clients {
         if conn.scope != SessionScope::Global || !self.lease.is_required {
             return true;
         }
+
         // A watch event alone must not keep the session of a silent client alive.
         let is_pinging = conn.lease.heard_ms >= now_ms - i64::from(conn.timeout_ms) / 3;
         let is_unreported =
             duty != Duty::Leads && is_pinging && conn.lease.has_unconfirmed_activity();
         // Nor may it make a client trust a session that has already expired.
-        let is_closing = || pipeline.sessions().find(conn.session).is_some_and(|it| it.closing);
+        let is_closing =
+            || pipeline.sessions().find(conn.session).is_some_and(|session| session.closing);
         if !is_renewed(conn, now_ms) && (is_response || is_unreported || is_closing()) {
             let is_alive = self.touch(pipeline, id);
             if !is_alive || duty != Duty::Leads {

@@ -73,7 +73,10 @@ impl Forwarded {
             // The first of several txns that end a session is a createSession.
             && (matches!(txn.op, Op::ERROR | Op::CREATE_SESSION)
                 || (txn.op == Op::CLOSE_SESSION) == (request.op == Op::CLOSE_SESSION));
-        is_own.then(|| self.pop())?.map(|(write, _)| write.request)
+        if !is_own {
+            return None;
+        }
+        self.pop().map(|(write, _)| write.request)
     }
 
     /// The oldest write, with its body.

@@ -37,7 +37,7 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// second before it connects again.
 const RECONNECT_MS: i64 = 1_200;
 const TOO_MANY_REQUESTS: &str = "too many requests wait";
-const TIME_IS_OVER: &str = "agent.holdMs, or the time that the session timeout allows, has passed \
+const TIMED_OUT: &str = "agent.holdMs, or the time that the session timeout allows, has passed \
                             since the last contact with a leader";
 
 /// What a member knows of the leader under which it has served.
@@ -103,12 +103,14 @@ impl Hold {
 
     /// Takes all output for clients out of the effects from number `first` on. Returns the connections
     /// for which there is no room.
-    fn keep_output(&mut self, cx: &mut Cx, first: usize) -> Vec<ConnId> {
-        let (list, bytes) = (&mut cx.effects.list, &cx.effects.bytes);
-        let began = list[first..].iter().rposition(|it| *it == Effect::Serve { on: false });
+    fn keep_output(&mut self, cx: &mut Cx, first_effect: usize) -> Vec<ConnId> {
+        let list = &mut cx.effects.list;
+        let bytes = &cx.effects.bytes;
+        let hold_start =
+            list[first_effect..].iter().rposition(|effect| *effect == Effect::Serve { on: false });
         let is_output = |effect: &mut Effect| matches!(effect, Effect::Send { .. });
         let mut overflowed = Vec::new();
-        for effect in list.extract_if(first + began.unwrap_or(0).., is_output) {
+        for effect in list.extract_if(first_effect + hold_start.unwrap_or(0).., is_output) {
             let Effect::Send { conn, frames } = effect else { continue };
             if self.output_bytes + frames.len() > OUTPUT_BYTES_MAX {
                 overflowed.push(conn);
@@ -124,11 +126,13 @@ impl Hold {
         if self.count == 0 {
             return;
         }
-        let (count, held_ms) = (self.conns.len(), cx.now.mono_ms - self.began_ms);
+        let count = self.conns.len();
+        let held_ms = cx.now.mono_ms - self.began_ms;
         let closed = self.count - count;
         cx.measures.hold_us.add(held_ms * 1000);
         cx.measures.counts.held_released += count as u64;
         cx.measures.counts.held_closed += closed as u64;
+
         let mut line =
             format!("{CLIENTS_RELEASED} count={count} closed={closed} held_ms={held_ms}");
         if let Some(reason) = self.reason {
@@ -179,8 +183,12 @@ impl Clients {
                 }
                 self.begin_hold(cx, contact, conns, unanswered);
             }
-            _ => return self.stop_serving(cx, pipeline),
+            _ => {
+                self.stop_serving(cx, pipeline);
+                return;
+            }
         }
+
         self.locals.clear();
         self.confirmed_syncs.clear();
         pipeline.forget_role();
@@ -201,10 +209,12 @@ impl Clients {
                 self.close(cx, id);
                 continue;
             }
+
             let mut held = Held::default();
             if conn.phase == Phase::Listing {
                 // Its list is begun again after the release.
-                (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
+                conn.phase = Phase::Open;
+                conn.waiting_bytes = 0;
                 held.parked = std::mem::take(&mut conn.waiting);
             }
             conns.insert(id, held);
@@ -225,6 +235,7 @@ impl Clients {
         due.sort_by_key(|(at_ms, _)| std::cmp::Reverse(*at_ms));
         let bytes_max = REQUEST_BYTES_MAX.min(cx.config.pending_bytes_max);
         let left = bytes_max.checked_sub(unanswered.bytes());
+
         self.service = OFF;
         self.hold = Some(Box::new(Hold {
             contact,
@@ -257,7 +268,9 @@ impl Clients {
 
     /// Closes all held connections.
     pub fn close_held(&mut self, cx: &mut Cx, reason: &'static str) {
-        self.held_ids().into_iter().for_each(|id| self.close_one_held(cx, id, reason));
+        for id in self.held_ids() {
+            self.close_one_held(cx, id, reason);
+        }
     }
 
     pub(super) fn close_one_held(&mut self, cx: &mut Cx, id: ConnId, reason: &'static str) {
@@ -269,9 +282,9 @@ impl Clients {
 
     /// This server is about to lead or to follow `epoch`. No client was served between the epoch `before`
     /// and it. The hold goes on only if every leader since its beginning has logged the resumes.
-    pub fn on_epoch(&mut self, cx: &mut Cx, epoch: i64, before: Option<i64>, logs_resumes: bool) {
+    pub fn on_epoch(&mut self, cx: &mut Cx, epoch: i64, previous: Option<i64>, logs_resumes: bool) {
         let Some(known) = self.hold.as_ref().map(|hold| hold.contact.epoch) else { return };
-        let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || before == Some(known);
+        let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || previous == Some(known);
         if !logs_resumes {
             self.close_held(cx, "the leader is Apache's, is older, or has agent.holdMs=0");
         } else if !is_next && !bugs::on(Bug::EpochUnchecked) {
@@ -325,12 +338,14 @@ impl Clients {
     ) -> bool {
         let Some(hold) = &mut self.hold else { return false };
         let Some(held) = hold.conns.get_mut(&id) else { return false };
-        let (conn, frame) = (&mut self.conns[id], Frame::decode(bytes));
+        let conn = &mut self.conns[id];
+        let frame = Frame::decode(bytes);
         let reply_bytes = frame.as_ref().map_or(0, |frame| expect(conn, pipeline, frame));
         let Some(left) = hold.request_bytes_left.checked_sub(bytes.len() + reply_bytes) else {
             self.close_one_held(cx, id, TOO_MANY_REQUESTS);
             return true;
         };
+
         hold.request_bytes_left = left;
         held.parked.push_back(Waiting::Frame(bytes.into(), reply_bytes));
         self.pause(cx, id);
@@ -339,20 +354,22 @@ impl Clients {
 
     /// Ends each step of a hold. `first` is the number of the step's first effect.
     #[cold]
-    pub fn continue_hold(&mut self, server: &mut ServerContext, first: usize) {
+    pub fn continue_hold(&mut self, server: &mut ServerContext, first_effect: usize) {
         let Some(hold) = &mut self.hold else { return };
         if !bugs::on(Bug::HeldAnswered) {
-            for id in hold.keep_output(server.cx, first) {
+            for id in hold.keep_output(server.cx, first_effect) {
                 self.close_one_held(server.cx, id, "too many replies and watch events wait");
             }
         }
+
         while let Some(hold) = &mut self.hold
             && let Some((_, client)) = hold.due.pop_if(|(at_ms, _)| *at_ms <= server.cx.now.mono_ms)
         {
             if self.conns.of(client).is_some() {
-                self.close_one_held(server.cx, client.conn, TIME_IS_OVER);
+                self.close_one_held(server.cx, client.conn, TIMED_OUT);
             }
         }
+
         let is_over = |hold: &mut Box<Hold>| {
             hold.conns.is_empty()
                 || matches!(hold.stage, Stage::Confirmed(zxid) if zxid <= server.pipeline.applied())
@@ -368,18 +385,24 @@ impl Clients {
         }
         self.close_unanswerable(server.cx, &mut hold);
         hold.report(server.cx);
+
         for (id, held) in hold.conns.iter().filter(|(_, held)| !held.output.is_empty()) {
             let start = server.cx.encode(|out| out.extend_from_slice(&held.output)).start;
             server.cx.effects.send(*id, start);
         }
-        while let Some((write, body)) = hold.unanswered.pop().filter(|_| !hold.conns.is_empty()) {
+        while let Some((write, body)) = hold.unanswered.pop()
+            && !hold.conns.is_empty()
+        {
             self.send_again(server, write, body);
         }
+
         for (id, held) in hold.conns {
             // Its syncs have arrived before the one that ended the hold was sent.
             let conn = &mut self.conns[id];
             conn.syncs_passed = 0;
-            conn.waiting.iter_mut().for_each(|waiting| _ = waiting.confirm());
+            for waiting in &mut conn.waiting {
+                waiting.confirm();
+            }
             self.drain(server.cx, server.pipeline, id);
             self.take_parked(server, id, held.parked);
         }
@@ -388,21 +411,23 @@ impl Clients {
     /// Closes the connections that wait for a write whose body is not kept: one that this server has made
     /// a txn of as the leader, and has not logged.
     fn close_unanswerable(&mut self, cx: &mut Cx, hold: &mut Hold) {
-        let mut kept: BTreeMap<ConnId, usize> = BTreeMap::new();
+        let mut resendable: BTreeMap<ConnId, usize> = BTreeMap::new();
         for client in hold.unanswered.requests().filter_map(|request| request.client) {
             if self.conns.of(client).is_some() {
-                *kept.entry(client.conn).or_default() += 1;
+                *resendable.entry(client.conn).or_default() += 1;
             }
         }
+
         hold.conns.retain(|id, _| {
             let conn = &self.conns[*id];
-            let writes = conn.waiting.iter().filter(|it| matches!(it, Waiting::Write)).count();
-            let is_whole = writes == kept.get(id).copied().unwrap_or(0);
-            if !is_whole {
+            let writes =
+                conn.waiting.iter().filter(|waiting| matches!(waiting, Waiting::Write)).count();
+            let can_resend_all = writes == resendable.get(id).copied().unwrap_or(0);
+            if !can_resend_all {
                 hold.reason = Some("a write was lost with this server's leadership");
                 self.close(cx, *id);
             }
-            is_whole
+            can_resend_all
         });
     }
 
@@ -415,28 +440,33 @@ impl Clients {
         body: &[u8],
     ) {
         let conn = request.client.and_then(|client| self.conns.of(client));
-        let Some(id) = conn.filter(|it| it.phase == Phase::Open).map(|it| it.client.conn) else {
+        let Some(id) = conn.filter(|conn| conn.phase == Phase::Open).map(|conn| conn.client.conn)
+        else {
             if bugs::on(Bug::ClosedSentAgain) && request.op != Op::CREATE_SESSION {
                 request.client = None;
                 server.upstream.forward(server.cx, request, session, &[], body);
             }
             return;
         };
+
         server.cx.measures.counts.writes_sent_again += 1;
-        let (op, ids, reader) = (request.op, &self.conns[id].ids[..ids], Reader::new(body));
-        let is_taken = match server.upstream.duty().forwards() {
-            _ if !server.pipeline.disk_has_room() => false,
-            true => check_for_leader(op, reader, server.upstream)
-                .map(|()| server.upstream.forward(server.cx, request, session, ids, body))
-                .is_ok(),
-            false => {
-                let refused =
-                    self.session_error(server.cx.config, server.pipeline, op, session, None);
-                let write = Write { request, session, ids, no_ephemerals: None };
-                server.pipeline.write(server.cx, server.upstream, write, reader, refused).is_ok()
+        let op = request.op;
+        let ids = &self.conns[id].ids[..ids];
+        let reader = Reader::new(body);
+        let is_submitted = if !server.pipeline.disk_has_room() {
+            false
+        } else if server.upstream.duty().forwards() {
+            let is_valid = check_for_leader(op, reader, server.upstream).is_ok();
+            if is_valid {
+                server.upstream.forward(server.cx, request, session, ids, body);
             }
+            is_valid
+        } else {
+            let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
+            let write = Write { request, session, ids, no_ephemerals: None };
+            server.pipeline.write(server.cx, server.upstream, write, reader, refused).is_ok()
         };
-        if !is_taken {
+        if !is_submitted {
             self.close(server.cx, id);
         }
     }

@@ -23,12 +23,12 @@ use crate::replica::pipeline::Pipeline;
 use crate::tree::watch_table::mark;
 
 /// Reads a count, and as many elements.
-fn list<'a, T>(
-    from: &mut Reader<'a>,
+fn decode_list<'a, T>(
+    reader: &mut Reader<'a>,
     field: &'static str,
     mut read: impl FnMut(&mut Reader<'a>) -> Result<T, DecodeError>,
 ) -> Result<Vec<T>, DecodeError> {
-    (0..from.count(field)?.unwrap_or(0)).map(|_| read(from)).collect()
+    (0..reader.count(field)?.unwrap_or(0)).map(|_| read(reader)).collect()
 }
 
 fn invalid(field: &'static str, value: i32) -> DecodeError {
@@ -46,7 +46,8 @@ impl Clients {
     pub fn encode_held(
         &self,
         id: ConnId,
-        (hold_ms, until_ms): (i64, i64),
+        hold_ms: i64,
+        until_ms: i64,
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
         let held = self.hold.as_ref().and_then(|hold| Some((hold.contact, hold.conns.get(&id)?)));
@@ -59,21 +60,29 @@ impl Clients {
         if due_ms < until_ms {
             return Err("the start would take longer than it may be held");
         }
+
         out.put_long(conn.session);
         out.put_int(conn.timeout_ms);
         out.put_string(&conn.peer.to_string());
         out.put_boolean(conn.says_read_only);
         out.put_long(conn.stats.established_ms);
-        [conn.stats.received, conn.stats.sent].iter().for_each(|it| out.put_long(*it as i64));
+        out.put_long(conn.stats.received as i64);
+        out.put_long(conn.stats.sent as i64);
         out.put_int(conn.ids.len() as i32);
-        conn.ids.iter().for_each(|identity| identity.encode(out));
+        for identity in &conn.ids {
+            identity.encode(out);
+        }
+
         let mut watches: Vec<_> = self.watches.of_conn(id).1.collect();
-        watches.truncate(if bugs::on(Bug::WatchNotKept) { 1 } else { usize::MAX });
+        if bugs::on(Bug::WatchNotKept) {
+            watches.truncate(1);
+        }
         out.put_int(watches.len() as i32);
         for (path, marks) in watches {
             out.put_string(path);
             out.put_int(marks as i32);
         }
+
         out.put_buffer(Some(&[self.delayed.frames_of(id), &held.output].concat()));
         out.put_int(held.parked.len() as i32);
         for waiting in &held.parked {
@@ -91,7 +100,8 @@ impl Clients {
         contact: Contact,
         conns: &[(ConnId, &[u8])],
     ) -> usize {
-        let (mut adopted, mut parked) = (BTreeMap::new(), Vec::new());
+        let mut adopted = BTreeMap::new();
+        let mut parked = Vec::new();
         for (id, bytes) in conns {
             match self.adopt_one(pipeline, *id, &mut Reader::new(bytes)) {
                 Ok((held, frames)) => {
@@ -101,6 +111,7 @@ impl Clients {
                 Err(_) => cx.push(Effect::Close { conn: *id }),
             }
         }
+
         self.begin_hold(cx, contact, adopted, Forwarded::default());
         for (id, frame) in parked {
             self.park_held(cx, pipeline, id, frame);
@@ -113,37 +124,48 @@ impl Clients {
         &mut self,
         pipeline: &mut Pipeline,
         id: ConnId,
-        from: &mut Reader<'a>,
+        reader: &mut Reader<'a>,
     ) -> Result<(Held, Vec<&'a [u8]>), DecodeError> {
-        let (session, timeout_ms) = (from.long("Conn.session")?, from.int("Conn.timeout")?);
+        let session = reader.long("Conn.session")?;
+        let timeout_ms = reader.int("Conn.timeout")?;
         let peer: IpAddr =
-            from.string("Conn.peer")?.parse().map_err(|_| invalid("Conn.peer", 0))?;
-        let (says_read_only, established_ms) =
-            (from.boolean("Conn.readOnly")?, from.long("Conn.established")?);
-        let (received, sent) = (from.long("Conn.received")?, from.long("Conn.sent")?);
-        let ids = list(from, "Conn.ids", Id::decode)?;
-        let watches = list(from, "Conn.watches", |from| {
-            match (from.string("Watch.path")?, from.int("Watch.marks")?) {
+            reader.string("Conn.peer")?.parse().map_err(|_| invalid("Conn.peer", 0))?;
+        let says_read_only = reader.boolean("Conn.readOnly")?;
+        let established_ms = reader.long("Conn.established")?;
+        let received = reader.long("Conn.received")?;
+        let sent = reader.long("Conn.sent")?;
+        let ids = decode_list(reader, "Conn.ids", Id::decode)?;
+        let watches = decode_list(reader, "Conn.watches", |reader| {
+            match (reader.string("Watch.path")?, reader.int("Watch.marks")?) {
                 (path, marks) if (1..=mark::ALL).contains(&(marks as u32)) => Ok((path, marks)),
                 (_, marks) => Err(invalid("Watch.marks", marks)),
             }
         })?;
-        let output = from.buffer("Conn.output")?.unwrap_or_default().to_vec();
-        let frame = |from: &mut Reader<'a>| Ok(from.buffer("Conn.frame")?.unwrap_or_default());
-        let frames = list(from, "Conn.parked", frame)?;
+        let output = reader.buffer("Conn.output")?.unwrap_or_default().to_vec();
+        let frame = |reader: &mut Reader<'a>| Ok(reader.buffer("Conn.frame")?.unwrap_or_default());
+        let frames = decode_list(reader, "Conn.parked", frame)?;
+
         let sessions = pipeline.sessions_mut();
-        let is_free = sessions.find(session).is_some_and(|it| it.owner.is_none() && !it.closing);
+        let is_free =
+            sessions.find(session).is_some_and(|entry| entry.owner.is_none() && !entry.closing);
         if !is_free || timeout_ms <= 0 {
             return Err(invalid("Conn.session", 0));
         }
+
         let conn = self.conns.open(id, |client| Conn::new(client, peer, established_ms));
-        (conn.session, conn.slot) = (session, sessions.renew(session, timeout_ms));
+        conn.session = session;
+        conn.slot = sessions.renew(session, timeout_ms);
         sessions.find_mut(session).expect("it was renewed just now").owner = Some(id);
-        (conn.phase, conn.timeout_ms, conn.ids) = (Phase::Open, timeout_ms, ids);
+        conn.phase = Phase::Open;
+        conn.timeout_ms = timeout_ms;
+        conn.ids = ids;
         conn.handshake = Handshake::Answered;
         conn.says_read_only = says_read_only;
-        (conn.stats.received, conn.stats.sent) = (received.max(0) as u64, sent.max(0) as u64);
-        watches.iter().for_each(|(path, marks)| self.watches.add(id, path, *marks as u32));
+        conn.stats.received = received.max(0) as u64;
+        conn.stats.sent = sent.max(0) as u64;
+        for (path, marks) in &watches {
+            self.watches.add(id, path, *marks as u32);
+        }
         Ok((Held { output, ..Held::default() }, frames))
     }
 }

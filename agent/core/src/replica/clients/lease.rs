@@ -129,12 +129,14 @@ impl Clients {
         if active.is_empty() || !self.lease.is_required {
             return active;
         }
+
         let mut clients = Vec::with_capacity(active.len());
         for (session, timeout_ms) in &mut active {
             *timeout_ms = timeout_ms.saturating_add(margin_ms(cx));
             let owner = pipeline.sessions().find(*session).and_then(|session| session.owner);
             clients.extend(owner.and_then(|id| self.conns.get(id)).map(|conn| conn.client));
         }
+
         if self.lease.unconfirmed.len() == REPORTS_MAX {
             self.lease.unconfirmed.pop_front();
         }

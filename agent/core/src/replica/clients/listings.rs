@@ -28,8 +28,10 @@ impl Clients {
         if conn.waiting.is_empty() && conn.throttled == 0 && !conn.has_moved {
             conn.phase = Phase::Listing;
             conn.park(request, 0);
-            return self.listings.push_back((conn.client, listing));
+            self.listings.push_back((conn.client, listing));
+            return;
         }
+
         // Later writes of its session may be on their way, and must not show in it.
         listing.advance(pipeline.tree(), usize::MAX);
         self.cache.long = Some(listing);
@@ -45,7 +47,9 @@ impl Clients {
     /// A znode is about to be deleted.
     #[cold]
     pub(super) fn forget_listed(&mut self, tree: &DataTree, path: &str) {
-        if let Some(((_, listing), number)) = self.listings.front_mut().zip(tree.find(path)) {
+        if let Some((_, listing)) = self.listings.front_mut()
+            && let Some(number) = tree.find(path)
+        {
             listing.forget(tree, number);
         }
     }
@@ -54,16 +58,18 @@ impl Clients {
     pub fn continue_listing(&mut self, server: &mut ServerContext) {
         let Some((client, listing)) = self.listings.front_mut() else { return };
         let Some(conn) = self.conns.of(*client).filter(|conn| conn.phase == Phase::Listing) else {
-            return drop(self.listings.pop_front());
+            self.listings.pop_front();
+            return;
         };
-        if !listing.advance(
-            server.pipeline.tree(),
-            server.cx.config.listed_at_once_max.div_ceil(SLICES_PER_LIMIT),
-        ) {
+        let slice_len = server.cx.config.listed_at_once_max.div_ceil(SLICES_PER_LIMIT);
+        if !listing.advance(server.pipeline.tree(), slice_len) {
             return;
         }
-        let (id, mut parked) = (client.conn, std::mem::take(&mut conn.waiting));
-        (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
+
+        let id = client.conn;
+        let mut parked = std::mem::take(&mut conn.waiting);
+        conn.phase = Phase::Open;
+        conn.waiting_bytes = 0;
         self.cache.long = self.listings.pop_front().map(|(_, listing)| listing);
         let Some(Waiting::Frame(request, _)) = parked.pop_front() else {
             unreachable!("the read was parked first")

@@ -40,8 +40,10 @@ impl Clients {
 
     /// Gives a connection a new or an existing local session.
     pub(super) fn attach_local(&mut self, id: ConnId, session: i64) {
-        let (conn, table) = (&mut self.conns[id], &mut self.locals.table);
-        (conn.session, conn.slot) = (session, table.add(session, conn.timeout_ms));
+        let conn = &mut self.conns[id];
+        let table = &mut self.locals.table;
+        conn.session = session;
+        conn.slot = table.add(session, conn.timeout_ms);
         conn.scope = SessionScope::Local;
         table.find_mut(session).expect("it was added just now").owner = Some(id);
     }
@@ -71,7 +73,8 @@ impl Clients {
         conn.scope = SessionScope::Ended;
         self.locals.table.remove(conn.session);
         if conn.waiting.is_empty() {
-            return self.answer_close(cx, pipeline, id, frame.header);
+            self.answer_close(cx, pipeline, id, frame.header);
+            return;
         }
         conn.outstanding += u32::from(frame.header.xid > 0);
         conn.park(frame.bytes, 0);
@@ -119,6 +122,7 @@ impl Clients {
         if server.cx.config.local_sessions != LocalSessions::Upgraded {
             return Some(Code::EPHEMERAL_ON_LOCAL_SESSION);
         }
+
         conn.scope = SessionScope::Upgrading;
         server.cx.log(Level::Info, format!("session: upgrading session={:#x}", conn.session));
         self.locals.begin_upgrade(conn.session, conn.client);
@@ -165,10 +169,10 @@ impl Clients {
             // An unknown session may be local to another server, unless it has ended or has this
             // server's id. The comparison is Apache's, which never matches a server id above 127.
             let member = config.ensemble.as_ref();
-            let of_another = config.local_sessions != LocalSessions::Off
+            let may_be_local_elsewhere = config.local_sessions != LocalSessions::Off
                 && member.is_some_and(|member| session >> 56 != member.me)
                 && !self.locals.has_ended(session);
-            of_another || self.locals.table.find(session).is_some()
+            may_be_local_elsewhere || self.locals.table.find(session).is_some()
         })
     }
 }

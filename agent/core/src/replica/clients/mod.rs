@@ -143,7 +143,9 @@ impl Clients {
             cx.push(Effect::Serve { on: false });
         }
         self.close_held(cx, "this server stops");
-        self.conns.ids().for_each(|id| self.close(cx, id));
+        for id in self.conns.ids() {
+            self.close(cx, id);
+        }
         self.locals.clear();
         self.confirmed_syncs.clear();
         self.listings.clear();
@@ -222,11 +224,15 @@ impl Clients {
         let Some(conn) = self.conns.remove(id) else { return };
         self.watches.drop_conn(id);
         self.delayed.take_frames(id);
-        self.hold.iter_mut().for_each(|hold| hold.forget(id));
+        if let Some(hold) = &mut self.hold {
+            hold.forget(id);
+        }
+
         if let Some(session) = server.pipeline.sessions_mut().find_mut(conn.session) {
             session.was_here |= session.owner.take_if(|owner| *owner == id).is_some();
         }
         self.locals.disown(conn.session, id);
+
         // A closeSession that waits in the throttle takes effect although its client is gone.
         if conn.throttled > 0 && self.throttled.drop_conn(id) {
             self.end_session(server, conn.session);
@@ -237,14 +243,17 @@ impl Clients {
     pub fn close(&mut self, cx: &mut Cx, id: ConnId) {
         if self.conns.get(id).is_some_and(|conn| conn.phase != Phase::Closing) {
             self.drop_requests(id, Phase::Closing);
-            self.hold.iter_mut().for_each(|hold| hold.forget(id));
+            if let Some(hold) = &mut self.hold {
+                hold.forget(id);
+            }
             cx.push(Effect::Close { conn: id });
         }
     }
 
     fn drop_requests(&mut self, id: ConnId, phase: Phase) {
         let conn = &mut self.conns[id];
-        (conn.phase, conn.waiting_bytes) = (phase, 0);
+        conn.phase = phase;
+        conn.waiting_bytes = 0;
         conn.waiting.clear();
         if std::mem::take(&mut conn.throttled) > 0 {
             self.throttled.drop_conn(id);

@@ -65,8 +65,8 @@ pub fn is_write(op: Op) -> bool {
     )
 }
 
-fn needs_quorum(op: Op, up: &dyn Upstream) -> bool {
-    op == Op::SYNC && up.duty() != Duty::Standalone && !bugs::on(Bug::SyncLocal)
+fn needs_quorum(op: Op, upstream: &dyn Upstream) -> bool {
+    op == Op::SYNC && upstream.duty() != Duty::Standalone && !bugs::on(Bug::SyncLocal)
 }
 
 fn may_read_now(conn: &Conn) -> bool {
@@ -109,25 +109,25 @@ impl Clients {
             return;
         };
         if conn.sasl_xid.is_some() {
-            return self.reject(
-                server.cx,
-                id,
-                Cause::Malformed,
-                "it does not wait for its SASL token",
-            );
+            self.reject(server.cx, id, Cause::Malformed, "it does not wait for its SASL token");
+            return;
         }
+
         conn.stats.received += 1;
         conn.lease.heard_ms = server.cx.now.mono_ms;
         if self.hold.is_some() {
-            return self.on_frame_in_hold(server, id, bytes);
+            self.on_frame_in_hold(server, id, bytes);
+            return;
         }
         if matches!(conn.phase, Phase::Opening | Phase::Listing) {
             let reply_bytes =
                 Frame::decode(bytes).map_or(0, |frame| expect(conn, server.pipeline, &frame));
             conn.park(bytes, reply_bytes);
             self.on_unread(server.pipeline, id);
-            return self.pause_if_needed(server.cx, server.pipeline, id);
+            self.pause_if_needed(server.cx, server.pipeline, id);
+            return;
         }
+
         self.stats.received += 1;
         match conn.phase {
             Phase::Fresh => self.on_connect(server, id, bytes),
@@ -145,31 +145,43 @@ impl Clients {
 
     pub(super) fn on_request(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
         let Some(frame) = Frame::decode(bytes) else {
-            return self.reject(server.cx, id, Cause::Malformed, "its frame has no header");
+            self.reject(server.cx, id, Cause::Malformed, "its frame has no header");
+            return;
         };
         match frame.header.op {
-            Op::AUTH => return self.on_auth(server.cx, id, frame.header, frame.body),
-            Op::SASL => return self.on_sasl(server.cx, id, frame.header.xid, frame.body),
+            Op::AUTH => {
+                self.on_auth(server.cx, id, frame.header, frame.body);
+                return;
+            }
+            Op::SASL => {
+                self.on_sasl(server.cx, id, frame.header.xid, frame.body);
+                return;
+            }
             _ => {}
         }
-        let (conn, enforced) = (&self.conns[id], &server.cx.config.enforced_schemes);
-        let holds = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
-        if !enforced.is_empty() && !enforced.iter().any(holds) {
+
+        let conn = &self.conns[id];
+        let enforced = &server.cx.config.enforced_schemes;
+        let has_identity = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
+        if !enforced.is_empty() && !enforced.iter().any(has_identity) {
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
             self.answer(server.cx, id, frame.header, Zxid::ZERO, code, &[]);
             let schemes = server.cx.config.enforced_schemes.join(" or ");
-            return self.reject(
+            self.reject(
                 server.cx,
                 id,
                 Cause::LoginRequired,
                 format!("it must log in by {schemes}"),
             );
+            return;
         }
+
         if conn.phase != Phase::Open || !self.touch(server.pipeline, id) {
             return;
         }
         if self.must_throttle(server.cx, server.pipeline) {
-            return self.throttle(server.cx, server.pipeline, id, &frame, None);
+            self.throttle(server.cx, server.pipeline, id, &frame, None);
+            return;
         }
         self.execute(server, id, frame);
     }
@@ -203,35 +215,34 @@ impl Clients {
         let header @ RequestHeader { xid, op } = frame.header;
         // closeSession passes, because all sessions of a read-only server are local.
         if self.are_read_only() && (op == Op::SYNC || is_write(op) && op != Op::CLOSE_SESSION) {
-            return self.answer(
-                server.cx,
-                id,
-                header,
-                server.pipeline.applied(),
-                Code::NOT_READ_ONLY,
-                &[],
-            );
+            let zxid = server.pipeline.applied();
+            self.answer(server.cx, id, header, zxid, Code::NOT_READ_ONLY, &[]);
+            return;
         }
+
         let conn = &mut self.conns[id];
         if needs_quorum(op, server.upstream) {
             conn.outstanding += u32::from(xid > 0);
             self.sync(server, id, &frame);
         } else if is_read(op) {
             if may_read_now(conn) {
-                return self.read(server.cx, server.pipeline, id, frame);
+                self.read(server.cx, server.pipeline, id, frame);
+                return;
             }
             conn.outstanding += u32::from(xid > 0);
             let reply_bytes = expect(conn, server.pipeline, &frame);
             conn.park(frame.bytes, reply_bytes);
         } else if op == Op::CLOSE_SESSION && conn.scope == SessionScope::Local {
-            return self.close_local(server.cx, server.pipeline, id, &frame);
+            self.close_local(server.cx, server.pipeline, id, &frame);
+            return;
         } else if is_write(op) {
             conn.outstanding += u32::from(xid > 0);
             self.write(server, id, frame);
         } else {
             self.answer(server.cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
             let reason = format!("its operation {} is unknown", header.op.0);
-            return self.reject(server.cx, id, Cause::Malformed, reason);
+            self.reject(server.cx, id, Cause::Malformed, reason);
+            return;
         }
         self.pause_if_needed(server.cx, server.pipeline, id);
     }
@@ -240,7 +251,8 @@ impl Clients {
     #[inline]
     pub(super) fn read(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
         let Frame { header: RequestHeader { xid, op }, mut body, bytes } = frame;
-        let (conn, zxid) = (&mut self.conns[id], pipeline.applied());
+        let conn = &mut self.conns[id];
+        let zxid = pipeline.applied();
         let mut read = Read {
             config: cx.config,
             tree: pipeline.tree(),
@@ -251,25 +263,28 @@ impl Clients {
             session: conn.session,
             permits: None,
         };
+
         let out = &mut cx.effects.bytes;
         let start = out.len();
         // The events that a client has missed are sent before the reply to its setWatches.
-        let watches_set = matches!(op, Op::SET_WATCHES | Op::SET_WATCHES2).then(|| {
+        let set_watches_result = matches!(op, Op::SET_WATCHES | Op::SET_WATCHES2).then(|| {
             let request = SetWatchesRequest::decode(&mut body, op == Op::SET_WATCHES2)?;
             let (events, result) = read.set_watches(&request, out);
             conn.stats.sent += events;
             self.stats.sent += events;
             result
         });
-        let at = frame::begin(out);
-        let body_at = out.len() + ReplyHeader::BYTES;
-        let echo = if op == Op::PING { xid::PING } else { xid };
-        ReplyHeader { xid: echo, zxid, code: Code::OK }.encode(out);
-        let result = watches_set.unwrap_or_else(|| read.answer(op, &mut body, out));
+
+        let frame_start = frame::begin(out);
+        let body_start = out.len() + ReplyHeader::BYTES;
+        let reply_xid = if op == Op::PING { xid::PING } else { xid };
+        ReplyHeader { xid: reply_xid, zxid, code: Code::OK }.encode(out);
+        let result = set_watches_result.unwrap_or_else(|| read.answer(op, &mut body, out));
         if let Err(refused @ Refused { code, keep_body }) = result {
             if refused == Refused::LATER {
                 out.truncate(start);
-                return self.list_later(cx, pipeline, id, bytes);
+                self.list_later(cx, pipeline, id, bytes);
+                return;
             }
             if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
                 let reason = "the reply to its multi of reads is too large; split it, or raise jute.maxbuffer";
@@ -280,12 +295,13 @@ impl Clients {
                 });
             }
             if !keep_body {
-                out.truncate(body_at);
+                out.truncate(body_start);
             }
-            out[body_at - 4..body_at].copy_from_slice(&code.0.to_be_bytes());
+            out[body_start - 4..body_start].copy_from_slice(&code.0.to_be_bytes());
         }
-        frame::end(out, at);
-        cx.measures.replies.add(out.len() - at - 4);
+
+        frame::end(out, frame_start);
+        cx.measures.replies.add(out.len() - frame_start - 4);
         cx.effects.send(id, start);
         self.stats.answered(cx.now, cx.now.mono_ms);
         conn.stats.answered(cx.now, cx.now.mono_ms, letters(op), xid, zxid);
@@ -296,13 +312,13 @@ impl Clients {
         &mut self,
         cx: &mut Cx,
         id: ConnId,
-        to: RequestHeader,
+        request: RequestHeader,
         zxid: Zxid,
         code: Code,
         body: &[u8],
     ) {
-        let header = ReplyHeader { xid: to.xid, zxid, code };
-        self.send_reply(cx, id, header, body, (letters(to.op), cx.now.mono_ms));
+        let header = ReplyHeader { xid: request.xid, zxid, code };
+        self.send_reply(cx, id, header, body, (letters(request.op), cx.now.mono_ms));
     }
 
     /// The last argument is for the statistics: the operation's letters, and when the request arrived.
@@ -415,19 +431,27 @@ impl Clients {
         };
         conn.stats.received += 1;
         self.stats.received += 1;
-        let has_caller = |it: &Frame<'_>| {
-            it.header.xid > 0
-                && !matches!(it.header.op, Op::SET_WATCHES | Op::SET_WATCHES2 | Op::AUTH | Op::SASL)
+
+        let is_from_application = |frame: &Frame<'_>| {
+            frame.header.xid > 0
+                && !matches!(
+                    frame.header.op,
+                    Op::SET_WATCHES | Op::SET_WATCHES2 | Op::AUTH | Op::SASL
+                )
         };
         let is_open = conn.phase == Phase::Open && self.hold.is_none();
-        let Some(frame) = Frame::decode(head).filter(|it| is_open && has_caller(it)) else {
-            return self.close(cx, id);
+        let Some(frame) = Frame::decode(head).filter(|frame| is_open && is_from_application(frame))
+        else {
+            self.close(cx, id);
+            return;
         };
         if !self.touch(pipeline, id) {
             return;
         }
+
         if self.must_throttle(cx, pipeline) {
-            return self.throttle(cx, pipeline, id, &frame, Some(Code::CONNECTION_LOSS));
+            self.throttle(cx, pipeline, id, &frame, Some(Code::CONNECTION_LOSS));
+            return;
         }
         self.conns[id].outstanding += u32::from(frame.header.xid > 0);
         self.refuse(cx, pipeline, id, frame.header, Code::CONNECTION_LOSS);

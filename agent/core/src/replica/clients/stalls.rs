@@ -38,6 +38,7 @@ impl Clients {
         if !is_busy || before != waiting_at || bugs::on(Bug::WaitCounted) {
             return;
         }
+
         // The other servers keep working then, so a dead client's locks must not last as long as the stall.
         let is_local_stall = pipeline.applied() < pipeline.committed();
         for id in self.conns.ids() {

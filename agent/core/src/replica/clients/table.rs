@@ -27,18 +27,20 @@ impl Conns {
     }
 
     pub fn open(&mut self, id: ConnId, new: impl FnOnce(Client) -> Conn) -> &mut Conn {
-        let at = id.0 as usize;
-        if self.slots.len() <= at {
-            self.slots.resize_with(at + 1, || None);
+        let index = id.0 as usize;
+        if self.slots.len() <= index {
+            self.slots.resize_with(index + 1, || None);
         }
-        assert!(self.slots[at].is_none(), "connection {at} is opened twice");
+        assert!(self.slots[index].is_none(), "connection {index} is opened twice");
         self.serial += 1;
         self.count += 1;
-        self.slots[at].insert(Box::new(new(Client { conn: id, serial: self.serial })))
+        self.slots[index].insert(Box::new(new(Client { conn: id, serial: self.serial })))
     }
 
     pub fn remove(&mut self, id: ConnId) -> Option<Box<Conn>> {
-        self.slots.get_mut(id.0 as usize)?.take().inspect(|_| self.count -= 1)
+        let conn = self.slots.get_mut(id.0 as usize)?.take()?;
+        self.count -= 1;
+        Some(conn)
     }
 
     pub fn get(&self, id: ConnId) -> Option<&Conn> {
@@ -55,7 +57,9 @@ impl Conns {
     }
 
     pub fn reset_stats(&mut self) {
-        self.slots.iter_mut().flatten().for_each(|conn| conn.stats.reset());
+        for conn in self.slots.iter_mut().flatten() {
+            conn.stats.reset();
+        }
     }
 
     pub fn status(&self, id: ConnId) -> Option<ConnStatus<'_>> {
@@ -147,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_number_without_a_connection_costs_eight_bytes() {
-        let (mut conns, id) = (Conns::default(), ConnId(9_999));
+        let mut conns = Conns::default();
+        let id = ConnId(9_999);
         conns.open(id, |client| Conn::new(client, [127, 0, 0, 1].into(), 0));
         assert!(conns.remove(id).is_some());
         assert!(size_of_val(&conns.slots[..]) <= 8 * 10_000);

@@ -95,12 +95,12 @@ impl Clients {
         conn.throttled += 1;
         cx.measures.counts.throttled += 1;
         conn.waiting_bytes += frame.bytes.len() + reply_bytes;
-        let (op, arrived_ms, frame) = (frame.header.op, cx.now.mono_ms, frame.bytes.into());
+
         self.throttled.push_back(Throttled {
             conn: id,
-            op,
-            arrived_ms,
-            frame,
+            op: frame.header.op,
+            arrived_ms: cx.now.mono_ms,
+            frame: frame.bytes.into(),
             reply_bytes,
             refused,
         });
@@ -111,12 +111,14 @@ impl Clients {
     pub fn release_throttled(&mut self, server: &mut ServerContext) {
         while server.pipeline.pending().len() < server.cx.config.throttle_requests_max {
             let Some(next) = self.throttled.pop_front() else { return };
-            let (id, conn) = (next.conn, &mut self.conns[next.conn]);
+            let id = next.conn;
+            let conn = &mut self.conns[next.conn];
             conn.throttled -= 1;
             conn.waiting_bytes -= next.frame.len() + next.reply_bytes;
             if conn.scope == SessionScope::Ended {
                 continue;
             }
+
             let waited_ms = server.cx.now.mono_ms - next.arrived_ms;
             let is_stale = waited_ms > i64::from(conn.timeout_ms) && next.op != Op::CLOSE_SESSION;
             if is_stale && server.cx.config.throttle_drops_late {
@@ -125,6 +127,7 @@ impl Clients {
                 self.reject(server.cx, id, Cause::Late, reason);
                 continue;
             }
+
             let wait_max_ms = server.cx.config.throttled_op_wait_ms;
             let is_exempt = matches!(next.op, Op::PING | Op::CLOSE_SESSION);
             let is_late = wait_max_ms > 0 && waited_ms > wait_max_ms && !is_exempt;
@@ -151,7 +154,8 @@ mod tests {
     fn a_connection_takes_only_its_own_requests_with_it() {
         let mut queue = Queue::default();
         for (conn, op) in [(2, Op::PING), (1, Op::PING), (2, Op::CLOSE_SESSION), (3, Op::PING)] {
-            let (conn, frame) = (ConnId(conn), Box::default());
+            let conn = ConnId(conn);
+            let frame = Box::default();
             queue.push_back(Throttled {
                 conn,
                 op,

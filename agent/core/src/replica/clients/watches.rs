@@ -15,9 +15,9 @@ use crate::tree::DataTree;
 use crate::tree::watch_table::mark;
 
 /// The watches that a change of the znode itself fires.
-const OF_ZNODE: u32 = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
+const ZNODE_WATCHES: u32 = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
 /// The watches that a change of its children fires.
-const OF_CHILDREN: u32 = mark::CHILD | mark::PERSISTENT;
+const CHILD_WATCHES: u32 = mark::CHILD | mark::PERSISTENT;
 
 #[derive(Clone, Copy)]
 struct Notification<'a> {
@@ -41,48 +41,54 @@ impl Watchers for Clients {
         cx: &mut Cx,
         tree: &DataTree,
         zxid: Zxid,
-        what: Change,
+        change: Change,
         path: &str,
         acl: u32,
     ) {
         if self.watches.is_empty() {
             return;
         }
-        let kind = match what {
+        let kind = match change {
             Change::Created => event::CREATED,
             Change::Deleted => event::DELETED,
             Change::DataChanged => event::DATA_CHANGED,
         };
         let notification = Notification { kind, path, acl, zxid };
         self.watches.begin();
-        self.notify(cx, tree, notification, OF_ZNODE);
-        match what {
+        self.notify(cx, tree, notification, ZNODE_WATCHES);
+        match change {
             Change::DataChanged => return,
             // In the same firing, so that a client with both kinds of watch gets one event.
-            Change::Deleted => self.notify(cx, tree, notification, OF_CHILDREN),
+            Change::Deleted => self.notify(cx, tree, notification, CHILD_WATCHES),
             Change::Created => {}
         }
+
         let path = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/");
         let Some(parent) = tree.find(path) else { return };
-        let (kind, acl) = (event::CHILDREN_CHANGED, tree.node(parent).acl);
+        let kind = event::CHILDREN_CHANGED;
+        let acl = tree.node(parent).acl;
         self.watches.begin();
-        self.notify(cx, tree, Notification { kind, path, acl, zxid }, OF_CHILDREN);
+        self.notify(cx, tree, Notification { kind, path, acl, zxid }, CHILD_WATCHES);
     }
 }
 
 impl Clients {
     /// Fires the watches with these marks. All receivers share one encoding of the event.
-    fn notify(&mut self, cx: &mut Cx, tree: &DataTree, what: Notification<'_>, marks: u32) {
-        let watchers = self.watches.fire(what.path, marks, marks & mark::RECURSIVE != 0);
+    fn notify(&mut self, cx: &mut Cx, tree: &DataTree, notification: Notification<'_>, marks: u32) {
+        let watchers = self.watches.fire(notification.path, marks, marks & mark::RECURSIVE != 0);
         if watchers.is_empty() {
             return;
         }
-        let frames = cx.encode(|out| put_event(out, what.zxid, what.kind, what.path));
-        cx.measures.watchers[(what.kind - event::CREATED) as usize].add(watchers.len() as i64);
+
+        let frames = cx
+            .encode(|out| put_event(out, notification.zxid, notification.kind, notification.path));
+        cx.measures.watchers[(notification.kind - event::CREATED) as usize]
+            .add(watchers.len() as i64);
         cx.measures.counts.watch_bytes += (frames.len() * watchers.len()) as u64;
         for id in watchers {
             let Some(conn) = self.conns.get_mut(*id) else { continue };
-            let may_read = permitted(cx.config, &tree.acls, what.acl, perms::READ, &conn.ids);
+            let may_read =
+                permitted(cx.config, &tree.acls, notification.acl, perms::READ, &conn.ids);
             if may_read && conn.phase != Phase::Closing {
                 conn.stats.sent += 1;
                 self.stats.sent += 1;

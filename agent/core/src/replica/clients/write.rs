@@ -20,7 +20,8 @@ use crate::zab::packet;
 impl Clients {
     /// A write is prepared at once, whatever waits before it, and is answered in order.
     pub(super) fn write(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
-        let (Frame { header, body, .. }, op) = (frame.clone(), frame.header.op);
+        let Frame { header, body, .. } = frame.clone();
+        let op = header.op;
         server.cx.measures.counts.writes += 1;
         if !server.pipeline.disk_has_room() {
             self.refuse(server.cx, server.pipeline, id, header, Code::SYSTEM_ERROR);
@@ -29,6 +30,7 @@ impl Clients {
             }
             return;
         }
+
         let no_ephemerals = self.check_ephemerals(server, id, frame);
         let Conn { client, session, ref ids, peer, .. } = self.conns[id];
         let mut request = Request::new(Some(client), header, server.cx.now);
@@ -36,6 +38,7 @@ impl Clients {
             // As in Apache's server, the client's own server writes the audit log.
             request.audited = Audited::of(op, body.clone(), ids, peer);
         }
+
         let rejected = if !server.upstream.duty().forwards() {
             let refused = self.session_error(server.cx.config, server.pipeline, op, session, None);
             let write = Write { request, session, ids, no_ephemerals };
@@ -51,8 +54,10 @@ impl Clients {
             self.conns[id].note_write(body.rest().len());
             None
         };
+
         let Some((request, code)) = rejected else {
-            return self.conns[id].waiting.push_back(Waiting::Write);
+            self.conns[id].waiting.push_back(Waiting::Write);
+            return;
         };
         if let Some(audited) = request.audited {
             server.cx.effects.audit(audited.lines(session, None));
@@ -68,12 +73,8 @@ impl Clients {
         if server.upstream.duty().forwards() {
             server.upstream.forward(server.cx, request, session, ids, &timeout_ms.to_be_bytes());
         } else {
-            server.pipeline.create_session(
-                server.cx,
-                server.upstream,
-                Write::new(request, session),
-                timeout_ms,
-            );
+            let write = Write::new(request, session);
+            server.pipeline.create_session(server.cx, server.upstream, write, timeout_ms);
         }
     }
 
@@ -82,6 +83,7 @@ impl Clients {
         if let Some(owner) = self.locals.table.remove(session).and_then(|local| local.owner) {
             self.close(server.cx, owner);
         }
+
         let alive =
             server.pipeline.sessions().find(session).is_some_and(|session| !session.closing);
         if !alive || !self.are_served() || !server.pipeline.disk_has_room() {
@@ -89,13 +91,8 @@ impl Clients {
         }
         if server.upstream.duty().forwards() {
             let header = RequestHeader { xid: 0, op: Op::CLOSE_SESSION };
-            server.upstream.forward(
-                server.cx,
-                Request::new(None, header, server.cx.now),
-                session,
-                &[],
-                &[],
-            );
+            let request = Request::new(None, header, server.cx.now);
+            server.upstream.forward(server.cx, request, session, &[], &[]);
         } else {
             server.pipeline.close_session(server.cx, server.upstream, session);
         }
@@ -122,35 +119,41 @@ impl Clients {
 pub(super) fn check_for_leader(
     op: Op,
     mut body: Reader<'_>,
-    up: &dyn Upstream,
+    upstream: &dyn Upstream,
 ) -> Result<(), Code> {
-    let apache = up.has_apache_member();
+    let has_zookeeper_member = upstream.has_apache_member();
     if body.rest().len() > packet::DATA_BYTES_MAX {
         return Err(Code::BAD_ARGUMENTS);
     }
-    let check = |path: Option<&str>, data: Option<&[u8]>| match path {
-        Some(path) if apache && quota::breaks_apache(path, data) => Err(Code::BAD_ARGUMENTS),
+
+    let check_quota = |path: Option<&str>, data: Option<&[u8]>| match path {
+        Some(path) if has_zookeeper_member && quota::breaks_apache(path, data) => {
+            Err(Code::BAD_ARGUMENTS)
+        }
         _ => Ok(()),
     };
-    let create = |request: CreateRequest<'_>| check(request.path.as_deref(), request.data);
-    let set = |request: SetDataRequest<'_>| check(request.path.as_deref(), request.data);
+    let check_create =
+        |request: CreateRequest<'_>| check_quota(request.path.as_deref(), request.data);
+    let check_set_data =
+        |request: SetDataRequest<'_>| check_quota(request.path.as_deref(), request.data);
+
     let reader = &mut body;
     let checked = match op {
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER => {
-            CreateRequest::decode(reader).map(create)
+            CreateRequest::decode(reader).map(check_create)
         }
-        Op::CREATE_TTL => CreateRequest::decode_ttl(reader).map(create),
-        Op::RESTORE_ZNODE if !up.leader_has_operations() => return Err(Code::UNIMPLEMENTED),
+        Op::CREATE_TTL => CreateRequest::decode_ttl(reader).map(check_create),
+        Op::RESTORE_ZNODE if !upstream.leader_has_operations() => return Err(Code::UNIMPLEMENTED),
         Op::DELETE => PathVersionRequest::decode(reader).map(|_| Ok(())),
-        Op::SET_DATA => SetDataRequest::decode(reader).map(set),
+        Op::SET_DATA => SetDataRequest::decode(reader).map(check_set_data),
         Op::SET_ACL => SetAclRequest::decode(reader).map(|_| Ok(())),
-        Op::MULTI if apache => {
+        Op::MULTI if has_zookeeper_member => {
             let mut requests = SubRequests::new(body);
             // A malformed multi does no harm: its error gets a zxid of its own.
             while let Ok(Some(request)) = requests.read_next() {
                 match request {
-                    SubRequest::Create(_, request) => create(request)?,
-                    SubRequest::SetData(request) => set(request)?,
+                    SubRequest::Create(_, request) => check_create(request)?,
+                    SubRequest::SetData(request) => check_set_data(request)?,
                     _ => {}
                 }
             }

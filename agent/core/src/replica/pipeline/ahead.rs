@@ -57,6 +57,7 @@ impl Pipeline {
         if is_stalled || !self.disk_has_room || self.snapshot_waits_for_log() {
             return last;
         }
+
         // A learner that catches up gets these transactions from memory, since the log lacks them.
         let bytes_max = AHEAD_BYTES_MAX.min(cx.config.history_bytes_max) - self.ahead.bytes;
         let mut bytes = 0;
@@ -68,6 +69,7 @@ impl Pipeline {
             bytes += txn.bytes.len();
             last = txn.zxid;
         }
+
         if bytes > 0 {
             self.ahead.bytes += bytes;
             self.ahead.batches.push_back(UnsyncedBatch { last, applied_ms: now_ms, bytes });

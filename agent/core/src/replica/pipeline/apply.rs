@@ -42,7 +42,7 @@ pub trait Watchers {
         cx: &mut Cx,
         tree: &DataTree,
         zxid: Zxid,
-        what: Change,
+        change: Change,
         path: &str,
         acl: u32,
     );
@@ -98,13 +98,15 @@ impl Pipeline {
         watchers: &mut impl Watchers,
         reply: &mut Vec<u8>,
     ) -> Code {
-        let (header, zxid) = (&txn.header, txn.header.zxid);
+        let header = &txn.header;
+        let zxid = txn.header.zxid;
         let code = Applier { pipeline: self, cx, duty, header, watchers, reply }.body(&txn.body);
         if cx.config.audit {
             self.audit(cx, duty, txn, request);
         }
         self.tree.applied(zxid);
         self.outstanding.settle(zxid);
+
         if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {
             assert!(duty != Duty::Standalone, "the tree's digest after {zxid} is not the txn's");
             if cx.config.digest_enabled {
@@ -112,13 +114,15 @@ impl Pipeline {
             }
         }
         if duty == Duty::Follows
-            && let Some(digest) = txn.digest.filter(|_| cx.config.digest_enabled)
+            && cx.config.digest_enabled
+            && let Some(digest) = txn.digest
             && zxid >= self.compare_from
             && !bugs::on(Bug::WrongTreeReady)
         {
             self.comparison =
                 Comparison { zxid, difference: self.tree.digest().wrapping_sub(digest) };
         }
+
         // The digest of a fuzzy tree means nothing.
         if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != Duty::CatchesUp {
             if self.digests.len() == DIGESTS_MAX {
@@ -138,7 +142,8 @@ impl Pipeline {
         if duty == Duty::Leads && op == Op::RECONFIG && session == 0 {
             cx.push(Effect::Audit(Box::new(Audit::reconfig())));
         }
-        let is_ending = |found: &Session| found.timeout_ms == ENDING_TIMEOUT_MS;
+
+        let is_ending = |entry: &Session| entry.timeout_ms == ENDING_TIMEOUT_MS;
         if let Body::Multi(list) = &txn.body
             && duty != Duty::CatchesUp
             && self.sessions.find(session).is_some_and(is_ending)
@@ -226,12 +231,8 @@ impl<W: Watchers> Applier<'_, '_, W> {
                     // Every create whose result has a stat is reported as create2.
                     let has_stat = matches!(*op, Op::CREATE_CONTAINER | Op::CREATE_TTL);
                     let start = self.reply.len();
-                    encode_header(
-                        self.reply,
-                        if has_stat { Op::CREATE2.0 } else { op.0 },
-                        false,
-                        0,
-                    );
+                    let reply_op = if has_stat { Op::CREATE2 } else { *op };
+                    encode_header(self.reply, reply_op.0, false, 0);
                     if let Err(code) = self.change(*op, body) {
                         self.skip(code);
                         self.reply.truncate(start);
@@ -241,15 +242,16 @@ impl<W: Watchers> Applier<'_, '_, W> {
             }
         }
         encode_end(self.reply);
+
         // All other errors appear only in the body.
         let moved = |(_, body): &(Op, Body<'_>)| matches!(body, Body::Error(Code::SESSION_MOVED));
         if list.iter().any(moved) { Code::SESSION_MOVED } else { Code::OK }
     }
 
     fn change(&mut self, op: Op, body: &Body<'_>) -> Result<(), Code> {
-        let (tree, &TxnHeader { session, zxid, time_ms, .. }) =
-            (&mut self.pipeline.tree, self.header);
-        let (what, path, number) = match body {
+        let tree = &mut self.pipeline.tree;
+        let &TxnHeader { session, zxid, time_ms, .. } = self.header;
+        let (change, path, number) = match body {
             Body::Create(txn) => {
                 let number = tree.create(txn, session, zxid, time_ms)?;
                 self.cx.measures.counts.ttl_created += u64::from(op == Op::CREATE_TTL);
@@ -271,15 +273,17 @@ impl<W: Watchers> Applier<'_, '_, W> {
             }
             other => unreachable!("{other:?} is not a single change"),
         };
+
         if op != Op::CREATE {
             tree.stat(number).encode(self.reply);
         }
-        self.watchers.fire(self.cx, tree, zxid, what, path, tree.node(number).acl);
+        self.watchers.fire(self.cx, tree, zxid, change, path, tree.node(number).acl);
         Ok(())
     }
 
     fn delete(&mut self, path: &str) -> Result<(), Code> {
-        let (tree, zxid) = (&mut self.pipeline.tree, self.header.zxid);
+        let tree = &mut self.pipeline.tree;
+        let zxid = self.header.zxid;
         self.watchers.before_delete(tree, path);
         let acl = tree.delete(path, zxid)?;
         self.watchers.fire(self.cx, tree, zxid, Change::Deleted, path, acl);

@@ -29,15 +29,16 @@ impl Authors {
     /// Appends the author to a txn that ends with its digest, unless a member may be Apache's: that one may
     /// drop these bytes, and the logs would differ.
     #[inline]
-    pub fn encode(&mut self, config: &Config, ids: &[Id], apache: bool, out: &mut Vec<u8>) {
-        if !config.logs_authors || apache || ids.is_empty() {
+    pub fn encode(&mut self, config: &Config, ids: &[Id], is_mixed: bool, out: &mut Vec<u8>) {
+        if !config.logs_authors || is_mixed || ids.is_empty() {
             return;
         }
+
         let [z, k, b, y] = AUTHOR_MARK;
         out.extend_from_slice(&[z, k, b, y, 0, 0]);
         let start = out.len();
         match ids {
-            [only] if only.scheme() == "ip" => put_cut(out, only.id(), ADDRESS_BYTES_MAX),
+            [only] if only.scheme() == "ip" => put_truncated(out, only.id(), ADDRESS_BYTES_MAX),
             _ => self.put_all(config, ids, out),
         }
         out[start - 1] = u8::try_from(out.len() - start).expect("the texts were cut");
@@ -45,7 +46,9 @@ impl Authors {
 
     #[inline(never)]
     fn put_all(&mut self, config: &Config, ids: &[Id], out: &mut Vec<u8>) {
-        let (start, mut address, mut is_super) = (out.len(), None, false);
+        let start = out.len();
+        let mut address = None;
+        let mut is_super = false;
         for id in ids {
             // With less, a comma and a character may not fit.
             let has_room = out.len() - start + 5 <= NAMES_BYTES_MAX;
@@ -53,20 +56,27 @@ impl Authors {
                 "x509" | "sasl" if has_room => id.id(),
                 "digest" if has_room => self.user(config, id.id()),
                 scheme => {
-                    address = address.or((scheme == "ip").then(|| id.id()));
+                    if scheme == "ip" && address.is_none() {
+                        address = Some(id.id());
+                    }
                     is_super |= scheme == "super";
                     continue;
                 }
             };
-            out.extend((out.len() > start).then_some(b','));
-            put_cut(out, name, start + NAMES_BYTES_MAX - out.len());
+            if out.len() > start {
+                out.push(b',');
+            }
+            put_truncated(out, name, start + NAMES_BYTES_MAX - out.len());
         }
+
         if is_super && out.len() == start {
             out.extend_from_slice(b"super");
         }
         if let Some(address) = address {
-            out.extend((out.len() > start).then_some(b' '));
-            put_cut(out, address, ADDRESS_BYTES_MAX);
+            if out.len() > start {
+                out.push(b' ');
+            }
+            put_truncated(out, address, ADDRESS_BYTES_MAX);
         }
     }
 
@@ -77,16 +87,18 @@ impl Authors {
         }
         let length = self.known.entry(hash(config.seed, id.as_bytes())).or_insert_with(|| {
             let (user, hash) = id.split_once(':').unwrap_or_default();
-            let of_user = config.password_digest.map(|digest| digest(user.as_bytes()));
+            let user_digest = config.password_digest.map(|digest| digest(user.as_bytes()));
             // Another length means that the client's server has another algorithm.
-            of_user.filter(|it| it.len() == hash.len() && it != hash).map_or(0, |_| user.len())
+            let is_safe =
+                user_digest.is_some_and(|digest| digest.len() == hash.len() && digest != hash);
+            if is_safe { user.len() } else { 0 }
         });
         id.get(..*length).filter(|user| !user.is_empty()).unwrap_or(NAMELESS)
     }
 }
 
 #[inline]
-fn put_cut(out: &mut Vec<u8>, text: &str, bytes_max: usize) {
+fn put_truncated(out: &mut Vec<u8>, text: &str, bytes_max: usize) {
     let mut end = text.len().min(bytes_max);
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -123,9 +135,11 @@ mod tests {
     #[test]
     fn long_names_are_cut_between_characters_and_the_address_stays() {
         for length in 0..210 {
-            let (first, wide) = ("a".repeat(length), "密".repeat(100));
-            let found = author(&[("sasl", &first), ("sasl", &wide), ("sasl", "c"), ("ip", "::1")]);
-            assert!(found.ends_with(" ::1") && (200..=204).contains(&found.len()), "{found}");
+            let first = "a".repeat(length);
+            let wide = "密".repeat(100);
+            let encoded =
+                author(&[("sasl", &first), ("sasl", &wide), ("sasl", "c"), ("ip", "::1")]);
+            assert!(encoded.ends_with(" ::1") && (200..=204).contains(&encoded.len()), "{encoded}");
         }
     }
 }

@@ -44,8 +44,9 @@ impl Pipeline {
             ephemerals += self.tree.owned_by(session).0;
             ephemerals >= cx.config.ephemerals_per_txn_max
         });
+
         for session in &expired {
-            let timeout_ms = self.sessions.find(*session).map_or(0, |it| it.timeout_ms);
+            let timeout_ms = self.sessions.find(*session).map_or(0, |entry| entry.timeout_ms);
             cx.log(
                 Level::Info,
                 format!("{SESSION_EXPIRED} session={session:#x} timeout_ms={timeout_ms}"),
@@ -63,15 +64,16 @@ impl Pipeline {
         if ephemerals > cx.config.ephemerals_per_txn_max && sequencer.all_know_endings() {
             let line = format!("session={session:#x} ephemerals={ephemerals}");
             cx.log(Level::Info, format!("session: ending in several txns {line}"));
-            let made = self.make(cx, sequencer, write, |_, out| {
+            let result = self.make(cx, sequencer, write, |_, out| {
                 TxnHeader::set_op(out, Op::CREATE_SESSION);
                 out.put_int(ENDING_TIMEOUT_MS);
                 Prepared::Body { digest: true }
             });
-            made.expect("the mark always becomes a txn");
+            result.expect("the mark always becomes a txn");
         } else {
             self.make_close(cx, sequencer, write);
         }
+
         if let Some(session) = self.sessions.find_mut(session) {
             session.closing = true;
         } else if self.pending.opens_and_closes_session(session) {
@@ -80,22 +82,26 @@ impl Pipeline {
     }
 
     fn make_close(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, write: Write) {
-        let made = self.make(cx, sequencer, write, |preparer, out| Prepared::Body {
+        let result = self.make(cx, sequencer, write, |preparer, out| Prepared::Body {
             digest: preparer.close_session(out),
         });
-        made.expect("closeSession always becomes a txn");
+        result.expect("closeSession always becomes a txn");
     }
 
     /// The ending session whose next txn can be made now.
     pub(super) fn due_ending(&self) -> Option<i64> {
-        self.sessions.first_ending().filter(|_| self.applied() >= self.ending.after)
+        if self.applied() < self.ending.after {
+            return None;
+        }
+        self.sessions.first_ending()
     }
 
     /// Makes that txn.
     pub fn continue_ending(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
         let Some(session) = self.due_ending() else { return };
-        let (mut left, limit) =
-            (std::mem::take(&mut self.ending.left), cx.config.ephemerals_per_txn_max);
+        let mut left = std::mem::take(&mut self.ending.left);
+        let limit = cx.config.ephemerals_per_txn_max;
+
         if self.tree.owned_by(session).0 <= limit {
             left = Vec::new();
             self.make_close(cx, sequencer, Write::of_server(Op::CLOSE_SESSION, session, cx.now));
@@ -105,7 +111,7 @@ impl Pipeline {
             }
             let write = Write::of_server(Op::MULTI, session, cx.now);
             // Pending txns may delete all that were chosen; then no txn is made.
-            let _nothing = self.make(cx, sequencer, write, |preparer, out| {
+            let _ = self.make(cx, sequencer, write, |preparer, out| {
                 let chosen =
                     std::iter::from_fn(|| left.pop()).take(limit.div_ceil(MULTIS_PER_LIMIT));
                 match preparer.delete_ephemerals(chosen, out) {

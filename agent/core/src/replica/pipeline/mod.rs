@@ -78,13 +78,14 @@ impl Pipeline {
     pub fn new(
         config: &Config,
         tree: DataTree,
-        found: BTreeMap<i64, i32>,
+        recovered_sessions: BTreeMap<i64, i32>,
         replayed: u64,
         now: Now,
     ) -> Pipeline {
         let mut sessions = SessionTable::new(config.tick_ms, config.session_tag, now);
         sessions.advance(now);
-        sessions.replace(found);
+        sessions.replace(recovered_sessions);
+
         // Apache's snapshots may hold ephemerals of an unknown session. That session is added, so that
         // it expires with them unless its client returns.
         for (session, _) in tree.owners() {
@@ -92,6 +93,7 @@ impl Pipeline {
                 sessions.add(session, config.session_timeout_min_ms);
             }
         }
+
         let last = tree.last_zxid();
         Pipeline {
             tree,
@@ -119,7 +121,8 @@ impl Pipeline {
 
     /// Asserts what must hold between two steps.
     pub fn check(&self) {
-        let (applied, idle) = (self.applied(), self.pending.is_empty());
+        let applied = self.applied();
+        let idle = self.pending.is_empty();
         assert!(self.durable <= self.logged, "durable before it was logged: {:?}", self.durable);
         assert!(applied <= self.committed, "applied before it was committed: {applied:?}");
         assert!(!idle || self.outstanding.is_empty(), "changes are outstanding without a txn");
@@ -231,7 +234,9 @@ impl Pipeline {
     /// A leader's epoch begins at this zxid, which no txn has. All earlier txns are applied and durable.
     pub fn begin_epoch(&mut self, first: Zxid) {
         assert!(self.applied() <= self.durable, "epoch {first} begins ahead of the disk");
-        (self.logged, self.durable, self.committed) = (self.logged.max(first), first, first);
+        self.logged = self.logged.max(first);
+        self.durable = first;
+        self.committed = first;
         self.tree.applied(first);
     }
 
@@ -265,22 +270,26 @@ impl Pipeline {
     /// Replaces the whole state.
     pub fn install(&mut self, tree: DataTree, sessions: BTreeMap<i64, i32>) {
         let last = tree.last_zxid();
-        (self.logged, self.durable, self.committed) = (last, last, last);
+        self.logged = last;
+        self.durable = last;
+        self.committed = last;
         self.tree = tree;
         self.sessions.replace(sessions);
         self.pending = PendingQueue::default();
         self.outstanding = Outstanding::default();
         self.digests.clear();
-        (self.comparison, self.mismatch_logged) = (Comparison::default(), false);
+        self.comparison = Comparison::default();
+        self.mismatch_logged = false;
         self.reaper.found.clear();
     }
 
     /// Writes the configuration in force to `/zookeeper/config` where no txn does so: at the start,
     /// in a received database, and when NEWLEADER or an election brings a configuration.
     pub fn show_members(&mut self, members: &Members, now: Now) {
-        let (text, zxid) = (members.text.as_bytes(), Zxid(members.version));
-        let shown = self.tree.set_data(CONFIG_PATH, Some(text), -1, zxid, now.wall_ms);
-        shown.expect("the loader creates this znode");
+        let text = members.text.as_bytes();
+        let zxid = Zxid(members.version);
+        let result = self.tree.set_data(CONFIG_PATH, Some(text), -1, zxid, now.wall_ms);
+        result.expect("the loader creates this znode");
     }
 
     pub fn shrink(&mut self) {
@@ -296,16 +305,16 @@ impl Pipeline {
 
     /// When a tick has work here. Sessions and znodes expire only on a server that `makes_txns`.
     pub fn deadline_ms(&self, now: Now, makes_txns: bool) -> i64 {
-        let at = self.snapshots.deadline_ms();
-        let at = at.min(self.sessions.reading_due_ms().unwrap_or(i64::MAX));
+        let deadline_ms = self.snapshots.deadline_ms();
+        let deadline_ms = deadline_ms.min(self.sessions.reading_due_ms().unwrap_or(i64::MAX));
         if !makes_txns || !self.disk_has_room {
-            return at;
+            return deadline_ms;
         }
         if self.due_ending().is_some() {
             return now.mono_ms;
         }
         let expiry_ms = self.sessions.next_due_ms().map_or(i64::MAX, |ms| now.mono_ms + ms);
-        at.min(expiry_ms).min(self.reaper.deadline_ms(now))
+        deadline_ms.min(expiry_ms).min(self.reaper.deadline_ms(now))
     }
 }
 

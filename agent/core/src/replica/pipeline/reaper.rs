@@ -30,13 +30,15 @@ impl Reaper {
 
 impl Pipeline {
     pub fn reap(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
-        let (now_ms, interval_ms) = (cx.now.mono_ms, cx.config.container_check_ms.max(1));
+        let now_ms = cx.now.mono_ms;
+        let interval_ms = cx.config.container_check_ms.max(1);
         if now_ms >= *self.reaper.next_scan_ms.get_or_insert(now_ms + interval_ms) {
             let due = self.tree.reapable().filter(|number| self.is_reapable(cx, *number));
             let found = due.map(|number| (number, self.tree.node(number).stat.czxid)).collect();
             let next_scan_ms = Some(now_ms + interval_ms);
             self.reaper = Reaper { next_scan_ms, next_delete_ms: now_ms, found };
         }
+
         let pace_ms = 60_000 / i64::from(cx.config.container_per_minute_max.max(1));
         while now_ms >= self.reaper.next_delete_ms {
             let Some((number, czxid)) = self.reaper.found.pop_front() else { break };
@@ -48,11 +50,13 @@ impl Pipeline {
                 let write = Write::of_server(Op::DELETE_CONTAINER, 0, cx.now);
                 // A pending txn may keep the znode alive; then no txn is made.
                 let is_ttl = matches!(self.tree.kind(number), Kind::Ttl(_));
-                let made = self.make(cx, sequencer, write, |preparer, out| {
-                    let reaped = preparer.reap(&path, out);
-                    reaped.map_or(Prepared::Nothing, |()| Prepared::Body { digest: true })
+                let result = self.make(cx, sequencer, write, |preparer, out| {
+                    match preparer.reap(&path, out) {
+                        Ok(()) => Prepared::Body { digest: true },
+                        Err(_) => Prepared::Nothing,
+                    }
                 });
-                cx.measures.counts.ttl_deleted += u64::from(is_ttl && made.is_ok());
+                cx.measures.counts.ttl_deleted += u64::from(is_ttl && result.is_ok());
             }
         }
     }

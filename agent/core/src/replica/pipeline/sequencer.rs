@@ -84,7 +84,7 @@ pub trait Sequencer {
     }
 
     /// A reconfig has become a txn. Its configuration must be stored before effect number `at`.
-    fn on_reconfig(&mut self, _: &mut Cx, _: Members, _at: usize) {}
+    fn on_reconfig(&mut self, _: &mut Cx, _: Members, _effect_index: usize) {}
 }
 
 /// A standalone server, or a member without a leader.

@@ -40,6 +40,13 @@ enum Running {
     },
 }
 
+/// An amount of transaction log data.
+#[derive(Clone, Copy, Debug, Default)]
+struct LogAmount {
+    txns: u64,
+    bytes: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Snapshots {
     running: Running,
@@ -48,9 +55,9 @@ pub(super) struct Snapshots {
     /// The zxid of the last snapshot that was written.
     last: Zxid,
     /// Txns that were logged since the last snapshot began, and their bytes.
-    logged: (u64, u64),
+    logged: LogAmount,
     /// The next snapshot is due above one of these numbers.
-    limits: (u64, u64),
+    limits: LogAmount,
     /// After a failure no snapshot is due until this time.
     retry_at_ms: Option<i64>,
     /// The pause after the next failure.
@@ -61,13 +68,12 @@ pub(super) struct Snapshots {
 impl Snapshots {
     pub fn new(config: &Config, replayed: u64) -> Snapshots {
         let mut rng = Rng::new(config.seed);
-        let (logged, limits) = ((replayed, 0), draw_limits(config, &mut rng));
         Snapshots {
             running: Running::None,
             waits_for_log: false,
             last: Zxid::NONE,
-            logged,
-            limits,
+            logged: LogAmount { txns: replayed, bytes: 0 },
+            limits: draw_limits(config, &mut rng),
             retry_at_ms: None,
             retry_ms: RETRY_MS_MIN,
             rng,
@@ -75,7 +81,8 @@ impl Snapshots {
     }
 
     pub fn count(&mut self, txn_bytes: usize) {
-        self.logged = (self.logged.0 + 1, self.logged.1 + txn_bytes as u64);
+        self.logged.txns += 1;
+        self.logged.bytes += txn_bytes as u64;
     }
 
     pub fn deadline_ms(&self) -> i64 {
@@ -94,16 +101,19 @@ impl Snapshots {
 
 /// Draws limits between half of the settings and all of them, so that servers do not take their
 /// snapshots at the same time.
-fn draw_limits(config: &Config, rng: &mut Rng) -> (u64, u64) {
+fn draw_limits(config: &Config, rng: &mut Rng) -> LogAmount {
     let mut draw = |half: u64| if half == 0 { u64::MAX } else { half + rng.below(half) };
-    (draw(u64::from(config.snapshot_txns.max(2)) / 2), draw(config.snapshot_log_bytes / 2))
+    LogAmount {
+        txns: draw(u64::from(config.snapshot_txns.max(2)) / 2),
+        bytes: draw(config.snapshot_log_bytes / 2),
+    }
 }
 
 impl Pipeline {
     pub fn is_snapshot_due(&self) -> bool {
         let Snapshots { logged, limits, retry_at_ms, .. } = self.snapshots;
-        (logged.0 > limits.0 || logged.1 > limits.1) && retry_at_ms.is_none()
-            || self.snapshot_waits_for_log()
+        let exceeds_limit = logged.txns > limits.txns || logged.bytes > limits.bytes;
+        (exceeds_limit && retry_at_ms.is_none()) || self.snapshot_waits_for_log()
     }
 
     pub(super) fn snapshot_waits_for_log(&self) -> bool {
@@ -111,7 +121,7 @@ impl Pipeline {
     }
 
     pub fn has_long_log(&self) -> bool {
-        let (txns, bytes) = self.snapshots.logged;
+        let LogAmount { txns, bytes } = self.snapshots.logged;
         let bytes_max = LONG_LOG_BYTES + LONG_LOG_BYTES_PER_ZNODE * self.tree.len() as u64;
         txns.saturating_mul(TXN_BYTES).saturating_add(bytes) > bytes_max
     }
@@ -151,9 +161,12 @@ impl Pipeline {
 
     fn begin_snapshot(&mut self, cx: &mut Cx, running: Running) {
         let snapshots = &mut self.snapshots;
-        (snapshots.running, snapshots.logged) = (running, (0, 0));
+        snapshots.running = running;
+        snapshots.logged = LogAmount::default();
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
-        let (zxid, replaces) = (self.tree.last_zxid(), running == Running::Received);
+
+        let zxid = self.tree.last_zxid();
+        let replaces = running == Running::Received;
         cx.push(Effect::SnapshotBegin { zxid, replaces });
         self.tree.snapshot_begin(self.sessions.iter(), |piece| {
             let piece = cx.encode(|out| out.extend_from_slice(piece));
@@ -191,7 +204,8 @@ impl Pipeline {
 
     /// Returns whether the snapshot was a received database.
     pub fn on_snapshot_taken(&mut self, cx: &mut Cx, zxid: Zxid) -> bool {
-        (self.snapshots.last, self.snapshots.retry_ms) = (zxid, RETRY_MS_MIN);
+        self.snapshots.last = zxid;
+        self.snapshots.retry_ms = RETRY_MS_MIN;
         cx.log(Level::Info, format!("{SNAPSHOT_TAKEN} zxid={zxid}"));
         self.snapshots.end_on_disk()
     }
@@ -203,7 +217,7 @@ impl Pipeline {
         }
         self.snapshots.retry_at_ms = Some(now.mono_ms + self.snapshots.retry_ms);
         self.snapshots.retry_ms = RETRY_MS_MAX.min(2 * self.snapshots.retry_ms);
-        self.snapshots.logged.0 = self.snapshots.limits.0 + 1;
+        self.snapshots.logged.txns = self.snapshots.limits.txns + 1;
         self.snapshots.end_on_disk()
     }
 
@@ -242,7 +256,10 @@ impl Pipeline {
 
     /// Writes the operator's next slice. Returns whether it was the last one; `None` if no export runs.
     pub fn export_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
-        let last = self.exports().then(|| self.tree.wire_slice(bytes_max, out))?;
+        if !self.exports() {
+            return None;
+        }
+        let last = self.tree.wire_slice(bytes_max, out);
         if last {
             self.end_sending();
         }

@@ -36,7 +36,7 @@ const APACHE_PACKET_BYTES_MAX: usize = 2 * APACHE_REQUEST_BYTES_MAX;
 /// For the numbers around paths and data, and for the digest.
 const SPARE_BYTES: usize = 1024;
 /// Pause between two warnings of txns that are too large, in ms.
-const WARNING_PAUSE_MS: i64 = 60_000;
+const WARNING_INTERVAL_MS: i64 = 60_000;
 
 /// A write without its body.
 pub struct Write<'a> {
@@ -122,7 +122,8 @@ impl Pipeline {
         body: Reader<'_>,
         refused: Option<Code>,
     ) -> Result<(), Request> {
-        let (op, forwarded) = (write.request.op, write.request.client.is_none());
+        let op = write.request.op;
+        let forwarded = write.request.client.is_none();
         let refused = refused.or_else(|| sequencer.check_size(cx, body.rest().len()));
         if op == Op::RECONFIG {
             return self.reconfig(cx, sequencer, write, body, refused);
@@ -131,8 +132,13 @@ impl Pipeline {
             self.end_session(cx, sequencer, write);
             return Ok(());
         }
+
         self.make(cx, sequencer, write, |preparer, out| {
-            match refused.map_or_else(|| prepare(preparer, op, body, out), Prepared::Error) {
+            let prepared = match refused {
+                Some(code) => Prepared::Error(code),
+                None => prepare(preparer, op, body, out),
+            };
+            match prepared {
                 Prepared::Nothing if forwarded => Prepared::Error(Code::MARSHALLING_ERROR),
                 prepared => prepared,
             }
@@ -153,11 +159,15 @@ impl Pipeline {
         {
             return self.make_reconfig(cx, sequencer, write, Err(code));
         }
+
         let planned = match ReconfigRequest::decode(&mut body) {
             Err(_) if write.request.client.is_some() => return Err(write.request),
             Err(_) => Err(Code::MARSHALLING_ERROR),
             Ok(_) if !cx.config.reconfig_enabled => Err(Code::RECONFIG_DISABLED),
-            Ok(request) => refused.map_or_else(|| sequencer.plan_members(cx.config, &request), Err),
+            Ok(request) => match refused {
+                Some(code) => Err(code),
+                None => sequencer.plan_members(cx.config, &request),
+            },
         };
         self.make_reconfig(cx, sequencer, write, planned)
     }
@@ -177,16 +187,17 @@ impl Pipeline {
         write: Write<'_>,
         planned: Result<Ensemble, Code>,
     ) -> Result<(), Request> {
-        let (at, mut next) = (cx.effects.list.len(), None);
+        let first_effect = cx.effects.list.len();
+        let mut next = None;
         self.make(cx, sequencer, write, |preparer, out| {
-            match planned.and_then(|list| preparer.reconfig(list, out)) {
+            match planned.and_then(|membership| preparer.reconfig(membership, out)) {
                 Ok(members) => next = Some(members),
                 Err(code) => return Prepared::Error(code),
             }
             Prepared::Body { digest: true }
         })?;
         if let Some(next) = next {
-            sequencer.on_reconfig(cx, next, at);
+            sequencer.on_reconfig(cx, next, first_effect);
         }
         Ok(())
     }
@@ -198,11 +209,11 @@ impl Pipeline {
         write: Write<'_>,
         timeout_ms: i32,
     ) {
-        let made = self.make(cx, sequencer, write, |_, out| {
+        let result = self.make(cx, sequencer, write, |_, out| {
             out.put_int(timeout_ms);
             Prepared::Body { digest: true }
         });
-        made.expect("createSession always becomes a txn");
+        result.expect("createSession always becomes a txn");
     }
 
     /// Logs that a client has returned to its session, if this server is a leader that does so.
@@ -220,8 +231,8 @@ impl Pipeline {
     fn make_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
         let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
         let write = Write::new(Request::new(None, header, cx.now), session);
-        let made = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
-        made.expect("a resume always becomes a txn");
+        let result = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
+        result.expect("a resume always becomes a txn");
     }
 
     /// The error for a write of a session that has ended, or has moved to another server. `learner`
@@ -232,19 +243,19 @@ impl Pipeline {
         learner: Option<PeerId>,
         may_be_local: impl FnOnce() -> bool,
     ) -> Option<Code> {
-        let Some(found) = self.sessions.find_mut(session) else {
+        let Some(entry) = self.sessions.find_mut(session) else {
             // A quorum of learners may have created the session before this server has applied that.
             let known = may_be_local() || self.pending.opens_session(session);
             return (!known).then_some(Code::SESSION_EXPIRED);
         };
-        if refuses_writes(found) {
+        if refuses_writes(entry) {
             return Some(Code::SESSION_EXPIRED);
         }
-        if learner.is_some() && found.learner.is_none() && found.owner.is_none() && !found.was_here
+        if learner.is_some() && entry.learner.is_none() && entry.owner.is_none() && !entry.was_here
         {
-            found.learner = learner;
+            entry.learner = learner;
         }
-        (found.learner != learner).then_some(Code::SESSION_MOVED)
+        (entry.learner != learner).then_some(Code::SESSION_MOVED)
     }
 
     /// Makes a txn with the next zxid, logs it and proposes it. Returns the request if `body` prepares
@@ -257,12 +268,17 @@ impl Pipeline {
         body: impl FnOnce(&mut Preparer<'_>, &mut Vec<u8>) -> Prepared,
     ) -> Result<(), Request> {
         let Write { request, session, ids, no_ephemerals } = write;
-        let (next_epoch, apache) = (sequencer.next_epoch(), sequencer.has_apache_member());
+        let next_epoch = sequencer.next_epoch();
+        let apache = sequencer.has_apache_member();
         let zxid = self.next_zxid(sequencer.duty(), next_epoch);
-        let (out, time_ms) = (&mut cx.effects.bytes, cx.now.wall_ms);
-        let (start, bytes_max) = (out.len(), txn_bytes_max(cx.config, apache));
+
+        let out = &mut cx.effects.bytes;
+        let time_ms = cx.now.wall_ms;
+        let start = out.len();
+        let bytes_max = txn_bytes_max(cx.config, apache);
         let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
         header.encode(out);
+
         // Each pending txn counts as if it added all its bytes. A create makes two changes.
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
         let mut preparer = Preparer {
@@ -285,6 +301,7 @@ impl Pipeline {
             apache,
             hides_create2: request.op == Op::MULTI && sequencer.hides_create2(cx.config),
         };
+
         let prepared = body(&mut preparer, out);
         let Preparer { digest, soft_quota, is_too_large, .. } = preparer;
         match prepared {
@@ -297,14 +314,15 @@ impl Pipeline {
                 TxnHeader::set_op(out, Op::ERROR);
                 out.put_int(code.0);
             }
-            Prepared::Body { digest: wanted } => {
+            Prepared::Body { digest: allows_digest } => {
                 self.outstanding.set_digest(digest);
-                if wanted && cx.config.digest_enabled {
+                if allows_digest && cx.config.digest_enabled {
                     encode_digest(out, digest);
                     self.authors.encode(cx.config, ids, apache, out);
                 }
             }
         }
+
         let txn = start..out.len();
         self.enqueue(zxid, request, &out[start..]);
         if soft_quota {
@@ -332,7 +350,7 @@ impl Pipeline {
 
     #[cold]
     fn warn_of_size(&mut self, cx: &mut Cx, session: i64, bytes_max: usize) {
-        if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
+        if self.size_warnings.try_acquire(cx.now, WARNING_INTERVAL_MS) {
             let reason = "its txn would be too large; split the multi, or use shorter ACLs";
             let line = format!("session={session:#x} txn_bytes_max={bytes_max} reason={reason:?}");
             cx.log(Level::Warn, format!("session: write_refused {line}"));
@@ -342,14 +360,15 @@ impl Pipeline {
 
 /// The largest txn that is made. A request grows by sequence numbers, and by the identities in its ACLs.
 #[inline]
-fn txn_bytes_max(config: &Config, apache: bool) -> usize {
-    let own = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
-    match config.ensemble {
-        _ if bugs::on(Bug::TxnUnbounded) => usize::MAX / 2,
-        _ if apache => APACHE_PACKET_BYTES_MAX - SPARE_BYTES,
-        Some(_) => own.min(packet::DATA_BYTES_MAX),
-        None => own,
+fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
+    if bugs::on(Bug::TxnUnbounded) {
+        return usize::MAX / 2;
     }
+    if is_mixed {
+        return APACHE_PACKET_BYTES_MAX - SPARE_BYTES;
+    }
+    let limit = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
+    if config.ensemble.is_some() { limit.min(packet::DATA_BYTES_MAX) } else { limit }
 }
 
 fn refuses_writes(session: &Session) -> bool {

@@ -81,7 +81,9 @@ impl Driver {
                 other => panic!("a server that is alone wants {other:?}"),
             }
         }
-        if let Some(zxid) = durable.filter(|_| !self.hold) {
+        if !self.hold
+            && let Some(zxid) = durable
+        {
             self.step(Event::Durable { zxid });
         }
     }
@@ -124,7 +126,12 @@ impl Driver {
     pub(super) fn headers(&mut self) -> Vec<(u32, i32, i64, Code)> {
         let sent = std::mem::take(&mut self.sent);
         let header = |bytes: &[u8]| ReplyHeader::decode(&mut Reader::new(bytes)).unwrap();
-        sent.iter().map(|(c, b)| (c.0, header(b).xid, header(b).zxid.0, header(b).code)).collect()
+        sent.iter()
+            .map(|(conn, bytes)| {
+                let ReplyHeader { xid, zxid, code } = header(bytes);
+                (conn.0, xid, zxid.0, code)
+            })
+            .collect()
     }
 }
 

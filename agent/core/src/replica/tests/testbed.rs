@@ -90,7 +90,8 @@ impl Node {
 
     fn hear(&mut self, conn: ConnId, mut frames: &[u8]) {
         if conn != CONN {
-            return self.guests.entry(conn).or_default().hear(frames);
+            self.guests.entry(conn).or_default().hear(frames);
+            return;
         }
         while let frame::Cut::Frame { length } = frame::cut(frames, usize::MAX) {
             let header = ReplyHeader::decode(&mut Reader::new(&frames[4..4 + length]));
@@ -213,6 +214,7 @@ impl Testbed {
             ..Config::default()
         };
         (self.change)(&mut config);
+
         let node = Node {
             replica: None,
             config,
@@ -252,7 +254,8 @@ impl Testbed {
         let mut text = newest.with_version(0).text;
         text.push_str(&format!("\n{}", line(sid, "participant")));
         let ensemble = self.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap();
-        (ensemble.members, ensemble.proposed) = (Members::parse(&text).unwrap(), None);
+        ensemble.members = Members::parse(&text).unwrap();
+        ensemble.proposed = None;
         self.start(sid);
     }
 
@@ -260,13 +263,15 @@ impl Testbed {
     pub fn crash(&mut self, sid: Sid) {
         let node = self.nodes.get_mut(&sid).unwrap();
         node.replica = None;
-        (node.serves, node.opened, node.connected) = (false, false, false);
+        node.serves = false;
+        node.opened = false;
+        node.connected = false;
         node.guests.clear();
         node.writing = None;
         self.mail.retain(|(to, _)| *to != sid);
         self.waiting.retain(|(to, _)| *to != sid);
-        let of = |end: &&(Sid, PeerId)| end.0 == sid;
-        for end in self.links.keys().filter(of).copied().collect::<Vec<_>>() {
+        let is_own_end = |end: &&(Sid, PeerId)| end.0 == sid;
+        for end in self.links.keys().filter(is_own_end).copied().collect::<Vec<_>>() {
             self.part(end);
         }
     }
@@ -284,10 +289,12 @@ impl Testbed {
         let mut effects = Effects::new();
         replica.step(self.now, event, &mut effects);
         let Effects { list, bytes } = effects;
+
         let mut done = VecDeque::new();
         for effect in list {
             self.carry_out(sid, effect, &bytes, &mut done);
         }
+
         for done in done {
             match done {
                 Done::Epochs(epochs) => self.step(sid, Event::EpochsSaved { epochs }),
@@ -330,7 +337,8 @@ impl Testbed {
                 done.push_back(Done::Closed(conn));
             }
             Effect::Close { conn } => {
-                (node.opened, node.connected) = (false, false);
+                node.opened = false;
+                node.connected = false;
                 done.push_back(Done::Closed(conn));
             }
             Effect::Serve { on } => node.serves = on,
@@ -358,17 +366,19 @@ impl Testbed {
             Effect::SnapshotBytes { piece, last } => {
                 let (_, _, pieces) = node.writing.as_mut().expect("a snapshot is written");
                 pieces.push(bytes[piece].to_vec());
-                match last {
-                    true if self.full.contains(&sid) => done.push_back(Done::Failed),
-                    true => done.push_back(Done::Taken(node.publish())),
-                    false => done.push_back(Done::Slice),
+                if !last {
+                    done.push_back(Done::Slice);
+                } else if self.full.contains(&sid) {
+                    done.push_back(Done::Failed);
+                } else {
+                    done.push_back(Done::Taken(node.publish()));
                 }
             }
             Effect::SnapshotAbandon => node.writing = None,
             Effect::Dial { peer, addresses, port } => self.dial((sid, peer), &addresses, port),
             Effect::SendPeer { peer, bytes: range } => {
-                if let Some((to, there)) = self.links.get(&(sid, peer)).copied() {
-                    self.mail.push_back((to, Mail::Bytes(there, bytes[range].to_vec())));
+                if let Some((to, remote)) = self.links.get(&(sid, peer)).copied() {
+                    self.mail.push_back((to, Mail::Bytes(remote, bytes[range].to_vec())));
                     self.mail.push_back((sid, Mail::Drained(peer)));
                 }
             }
@@ -382,7 +392,7 @@ impl Testbed {
 
     /// A host is named `h`, the server's id, and perhaps a letter.
     fn dial(&mut self, from: (Sid, PeerId), addresses: &[(String, u16)], port: Port) {
-        let place = |(host, _): &(String, u16)| {
+        let resolve = |(host, _): &(String, u16)| {
             let sid = host.trim_matches(|c: char| c.is_alphabetic()).parse::<Sid>().ok()?;
             let node = self.nodes.get(&sid).filter(|node| node.replica.is_some())?;
             let own = &node.config.ensemble.as_ref().unwrap().members.servers;
@@ -390,14 +400,16 @@ impl Testbed {
             let own = own.get(&sid).is_none_or(|own| own.quorum[0].0 == *host);
             own.then_some(sid)
         };
-        let Some(to) = addresses.iter().find_map(place) else {
-            return self.mail.push_back((from.0, Mail::Closed(from.1)));
+        let Some(to) = addresses.iter().find_map(resolve) else {
+            self.mail.push_back((from.0, Mail::Closed(from.1)));
+            return;
         };
+
         self.next_accepted += 1;
-        let there = (to, PeerId(self.next_accepted));
-        self.links.insert(from, there);
-        self.links.insert(there, from);
-        self.mail.push_back((to, Mail::Accepted(there.1, port)));
+        let remote = (to, PeerId(self.next_accepted));
+        self.links.insert(from, remote);
+        self.links.insert(remote, from);
+        self.mail.push_back((to, Mail::Accepted(remote.1, port)));
         self.mail.push_back((from.0, Mail::Connected(from.1)));
     }
 
@@ -466,8 +478,12 @@ impl Testbed {
         while self.now.mono_ms < end_ms {
             self.now.mono_ms += 5;
             self.now.wall_ms += 5;
-            let due: Vec<Sid> =
-                self.nodes.iter().filter(|(_, n)| self.is_due(n)).map(|(s, _)| *s).collect();
+            let due: Vec<Sid> = self
+                .nodes
+                .iter()
+                .filter(|(_, node)| self.is_due(node))
+                .map(|(sid, _)| *sid)
+                .collect();
             for sid in due {
                 self.step(sid, Event::Tick);
             }
@@ -478,7 +494,9 @@ impl Testbed {
     fn is_due(&self, node: &Node) -> bool {
         // As the loop does, every server wakes once a second.
         let wakes = self.now.mono_ms % 1_000 < 5;
-        node.replica.as_ref().is_some_and(|r| wakes || r.deadline(self.now) <= self.now.mono_ms)
+        node.replica
+            .as_ref()
+            .is_some_and(|replica| wakes || replica.deadline(self.now) <= self.now.mono_ms)
     }
 
     /// The established leader of the newest epoch.
@@ -505,6 +523,7 @@ impl Testbed {
             self.step(sid, Event::ClientRequest { conn: CONN, frame: &bytes });
             self.deliver();
         }
+
         let node = self.nodes.get_mut(&sid).unwrap();
         node.xid += 1;
         let xid = node.xid;
@@ -572,7 +591,8 @@ impl Testbed {
 
     /// The servers' logs, for a failed test.
     pub fn story(&self) -> String {
-        let of = |(sid, node): (&Sid, &Node)| format!("{sid}:\n  {}", node.lines.join("\n  "));
-        self.nodes.iter().map(of).collect::<Vec<_>>().join("\n")
+        let format_log =
+            |(sid, node): (&Sid, &Node)| format!("{sid}:\n  {}", node.lines.join("\n  "));
+        self.nodes.iter().map(format_log).collect::<Vec<_>>().join("\n")
     }
 }
