@@ -1,4 +1,4 @@
-//! What every part of the replica gets during a step: time, settings, effects and measures.
+//! The context that all components of the replica share during a step.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use crate::time::Now;
 use crate::zab::message::Message;
 use crate::zab::packet;
 
-/// The context of one step.
+/// The current time and settings, and the destinations for a step's effects and metrics.
 pub struct Cx<'a> {
     pub now: Now,
     pub config: &'a Config,
@@ -33,7 +33,7 @@ impl Cx<'_> {
         self.effects.log(level, line.into());
     }
 
-    /// Lets `encode` add to the bytes of the effects, and returns the range that it added.
+    /// Calls `encode` to append to the effects buffer, and returns the range of the new bytes.
     pub fn encode(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Range<usize> {
         let start = self.effects.bytes.len();
         encode(&mut self.effects.bytes);

@@ -1,15 +1,17 @@
-//! Gives an operator the database in Apache's form, a slice at a time while writes go on.
+//! Exports the database in ZooKeeper's snapshot format, in slices, while writes continue.
 //!
-//! It uses the tree's snapshot cursor, so it holds the state at one zxid. It has the lowest priority:
-//! a learner that needs the cursor, or a change of role, ends it.
+//! An export uses the tree's snapshot cursor, so it captures the state at a single zxid. It has the
+//! lowest priority, and is canceled if a learner needs the cursor or the server's role changes.
 
 use zk_wire::Zxid;
 
 use super::Replica;
 
 impl Replica {
-    /// Begins an export, and writes sessions and ACLs to `out`. Returns the zxid and the digest of the
-    /// state; `None` while the cursor is in use or the state is not served.
+    /// Starts an export by writing the sessions and ACLs to `out`.
+    ///
+    /// Returns the zxid and digest of the exported state, or `None` if the snapshot cursor is in
+    /// use or the server is not serving.
     pub fn begin_export(&mut self, out: &mut Vec<u8>) -> Option<(Zxid, u64)> {
         let is_served = self.clients.are_served() || self.clients.are_read_only();
         if !is_served || self.tree().snapshot_runs() {
@@ -19,13 +21,13 @@ impl Replica {
         Some((self.pipeline.applied(), self.tree().digest()))
     }
 
-    /// Writes about `bytes_max` more bytes. Returns whether they were the last ones; `None` if the export
-    /// was ended.
+    /// Writes the next slice of about `bytes_max` bytes. Returns whether the export is complete, or
+    /// `None` if it was canceled.
     pub fn export_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
         self.pipeline.export_slice(bytes_max, out)
     }
 
-    /// Ends the export, if one runs.
+    /// Cancels the export, if one is in progress.
     pub fn end_export(&mut self) {
         self.pipeline.end_export();
     }

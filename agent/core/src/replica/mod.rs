@@ -1,10 +1,11 @@
-//! The entry to the core: [`Replica::step`] takes one event and appends the resulting effects.
+//! The entry point of the core. [`Replica::step`] handles one event and produces its effects.
 //!
-//! The replica hands each event to one of three parts, which own all state. The `ensemble` uses the
-//! `clients`, and both use the `pipeline`. In the other direction a part knows the server's role only
-//! as a trait: the pipeline as `Sequencer`, the clients as `Upstream`.
+//! The replica dispatches each event to one of three components, which own all state. `ensemble`
+//! depends on `clients`, and both depend on `pipeline`. The lower components access the server's
+//! role only through a trait: `TxnSequencer` for the pipeline and `UpstreamRole` for the clients.
 //!
-//! A standalone server runs the same clients and pipeline, and commits a txn when it is durable.
+//! A standalone server uses the same `clients` and `pipeline`, and commits each transaction as soon
+//! as it is durable.
 
 mod cx;
 mod rate_limit;
@@ -38,19 +39,19 @@ pub use ensemble::{
 use pipeline::{Duty, Pipeline};
 pub use status::{SessionStatus, Status};
 
-/// All state of a server, without clock, disk or network.
+/// The state machine of one server. It has no access to clocks, disks or the network.
 #[derive(Debug)]
 pub struct Replica {
     config: Config,
     pipeline: Pipeline,
     clients: Clients,
-    /// `None` on a standalone server.
+    /// The replication state, or `None` on a standalone server.
     ensemble: Option<Box<Ensemble>>,
     measures: Measures,
 }
 
 impl Replica {
-    /// Continues from the state that was found on disk. Every session gets its full timeout from now.
+    /// Creates a replica from the state recovered from disk. All session timeouts restart now.
     pub fn new(config: Config, recovered: Recovered, now: Now) -> Replica {
         let Recovered { tree, sessions, epochs, history, txns_replayed, .. } = recovered;
         let mut pipeline = Pipeline::new(&config, tree, sessions, txns_replayed, now);
@@ -63,9 +64,9 @@ impl Replica {
         Replica { config, pipeline, clients, ensemble, measures }
     }
 
-    /// Takes one event and appends its effects to `effects`, in order.
+    /// Handles one event and appends its effects to `effects` in order.
     ///
-    /// The same state and the same event always give the same effects.
+    /// The same state and event always produce the same effects.
     #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn step(&mut self, now: Now, event: Event<'_>, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
@@ -205,7 +206,7 @@ impl Replica {
         pipeline.sweep_acls();
     }
 
-    /// The monotonic time in ms at which a `Tick` has something to do.
+    /// Returns the monotonic time in milliseconds at which the next `Tick` event is needed.
     pub fn deadline(&self, now: Now) -> i64 {
         let ensemble = self.ensemble.as_deref();
         let makes_txns = ensemble.is_none_or(|ensemble| ensemble.leads().is_some());
@@ -218,12 +219,12 @@ impl Replica {
         self.clients.are_served() && !(self.pipeline.pending().is_empty() && self.is_idle())
     }
 
-    /// Frees memory after many clients have left. No later effect depends on it.
+    /// Releases unused memory after many clients have disconnected. This does not change behavior.
     pub fn shrink(&mut self) {
         self.pipeline.shrink();
     }
 
-    /// Whether no client of this server or of its learners waits for a write or a sync.
+    /// Returns true if no client of this server or its learners is waiting for a write or a sync.
     pub fn is_idle(&self) -> bool {
         match &self.ensemble {
             Some(ensemble) => ensemble.is_idle(&self.pipeline),
@@ -232,8 +233,10 @@ impl Replica {
     }
 }
 
-/// Whether a snapshot may begin. Without clients, that is only while a member logs the transactions
-/// that it has missed, which may not all fit on its disk at once.
+/// Returns whether a snapshot may start.
+///
+/// A member that is not serving takes snapshots only while it catches up, because the transactions
+/// that it missed may not all fit on its disk at once.
 fn may_snapshot(pipeline: &Pipeline, clients: &Clients, ensemble: &Option<Box<Ensemble>>) -> bool {
     let has_backlog = pipeline.committed() > pipeline.durable();
     clients.are_served() || has_backlog && ensemble.as_deref().is_some_and(Ensemble::is_catching_up)

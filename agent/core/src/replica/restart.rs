@@ -1,7 +1,8 @@
-//! A stopping server hands its held clients to the next process, which goes on with the hold.
+//! Hands held clients over from a stopping server to the next process, which continues the hold.
 //!
-//! That is sound only if the next process loads exactly the state that the clients have seen: they would
-//! miss the watch events of any later txn.
+//! This is safe only if the next process loads exactly the state that the clients have seen.
+//! Otherwise they would miss the watch events of later transactions. The header identifies that
+//! state:
 //!
 //! ```text
 //! head = is a member, the tree's zxid, the last txn, the tree's digest,
@@ -20,7 +21,7 @@ use crate::ids::ConnId;
 use crate::log_events::{ADOPTED, NOT_ADOPTED};
 use crate::time::Now;
 
-/// The expected time of a restart is `RESTART_MS`, plus 1 ms for every `ZNODES_PER_MS` znodes.
+/// A restart is estimated to take `RESTART_MS`, plus 1 ms for every `ZNODES_PER_MS` znodes.
 const RESTART_MS: i64 = 300;
 const ZNODES_PER_MS: usize = 1500;
 
@@ -54,33 +55,35 @@ impl Replica {
         RESTART_MS + (self.tree().len() / ZNODES_PER_MS) as i64
     }
 
-    /// Whether clients could be held from now until the next process serves.
+    /// Returns whether clients could be held until the next process is ready to serve them.
     pub fn can_hand_over(&self, now: Now) -> bool {
         let would_hold = self.ensemble.as_ref().is_none_or(|ensemble| ensemble.would_hold(now));
         (would_hold || self.clients.contact().is_some()) && self.restart_ms() <= self.config.hold_ms
     }
 
-    /// Whether a snapshot would make the next start much shorter.
+    /// Returns whether a snapshot would make the next startup significantly faster.
     pub fn has_long_log(&self) -> bool {
         self.pipeline.has_long_log()
     }
 
-    /// Whether a snapshot of the server's own tree is on its way to the disk.
+    /// Returns whether a snapshot of this server's own tree is being written or is about to start.
     pub fn writes_snapshot(&self) -> bool {
         self.pipeline.writes_snapshot()
     }
 
-    /// Whether a stopping server has applied and synced all that it has logged, or no longer can.
+    /// Returns whether a stopping server has finished applying and syncing its logged transactions,
+    /// or can make no further progress.
     pub fn is_settled(&self) -> bool {
         self.pipeline.pending().is_empty() && self.pipeline.is_all_durable()
             || !self.clients.are_served()
     }
 
-    /// After [`Event::HandingOver`](crate::Event::HandingOver): the head of the state for the next
-    /// process. `stopped_ms` is the time since which no client was read.
+    /// Encodes the handover header. Call this after
+    /// [`Event::HandingOver`](crate::Event::HandingOver). `stopped_ms` is the time at which the
+    /// server stopped reading from clients.
     ///
     /// # Errors
-    /// Why no connection can be kept.
+    /// Returns the reason if no connections can be handed over.
     pub fn hand_over(&self, stopped_ms: i64) -> Result<Vec<u8>, &'static str> {
         let contact = self.clients.contact().ok_or("no client can be held")?;
         if !self.pipeline.pending().is_empty() && !bugs::on(Bug::AdoptedAbove) {
@@ -101,10 +104,11 @@ impl Replica {
         Ok(out)
     }
 
-    /// Adds the state of one connection to `out`, and returns when its hold ends, `Now::mono_ms`.
+    /// Appends the state of one connection to `out`, and returns the monotonic time at which its
+    /// hold expires.
     ///
     /// # Errors
-    /// Why it is closed instead.
+    /// Returns the reason if the connection must be closed instead.
     pub fn hand_over_conn(
         &self,
         now: Now,
@@ -115,11 +119,11 @@ impl Replica {
         self.clients.encode_held(conn, self.config.hold_ms, until_ms, out)
     }
 
-    /// Verifies that the loaded state is the one which the last process has served.
+    /// Verifies that the loaded state matches the state that the previous process served.
     fn check_head(&self, now: Now, head: &[u8]) -> Result<Head, String> {
         let head = Head::decode(&mut Reader::new(head)).map_err(|error| error.to_string())?;
         let loaded = self.pipeline.applied();
-        // A leader's epoch begins with a zxid that is in no log.
+        // The first zxid of an epoch has no transaction, so it never appears in the log.
         let entered = self.ensemble.as_ref().map_or(-1, |ensemble| ensemble.current_epoch());
         let begins_epoch =
             head.applied.counter() == 0 && head.applied > loaded && head.applied.epoch() <= entered;

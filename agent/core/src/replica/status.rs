@@ -1,4 +1,4 @@
-//! What operators, tools and tests can read of a replica.
+//! Exposes a replica's state and statistics to operators, tools and tests.
 
 use std::collections::BTreeMap;
 
@@ -15,52 +15,45 @@ use crate::time::Now;
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
-/// The figures of `srvr` and `mntr`.
+/// The values reported by the `srvr` and `mntr` commands.
 #[derive(Clone, Debug)]
 pub struct Status {
-    /// Counters and latencies.
     pub stats: ServerStats,
     /// The last applied zxid.
     pub zxid: Zxid,
-    /// The last logged zxid.
     pub logged: Zxid,
-    /// Znodes as Apache counts them: the root twice.
+    /// The number of znodes. As in ZooKeeper, the root is counted twice.
     pub znodes: usize,
-    /// Ephemeral znodes.
     pub ephemerals: usize,
-    /// Bytes of paths and data.
+    /// The total size of all paths and data.
     pub content_bytes: u64,
-    /// Watches on data.
     pub data_watches: usize,
-    /// Watches on children.
     pub child_watches: usize,
-    /// Global sessions.
+    /// The number of global sessions.
     pub sessions: usize,
-    /// Local sessions.
     pub local_sessions: usize,
-    /// Connections of clients.
+    /// The number of client connections.
     pub connections: usize,
-    /// Pending txns.
+    /// The number of transactions that are logged but not yet applied.
     pub outstanding: usize,
-    /// Whether writes are accepted.
+    /// Whether there is enough disk space to accept writes.
     pub disk_has_room: bool,
 }
 
-/// A session, for operators.
+/// The state of a session, as shown to operators.
 #[derive(Clone, Copy, Debug)]
 pub struct SessionStatus {
-    /// Its id.
     pub id: i64,
-    /// Its timeout in ms.
     pub timeout_ms: i32,
-    /// When it would expire, in ms after the last step. A learner knows that only of local sessions.
+    /// The time until the session expires, measured from the last step. On a learner, this is
+    /// meaningful only for local sessions.
     pub expires_in_ms: i64,
-    /// Its connection, if that is on this server.
+    /// The session's connection, if the client is connected to this server.
     pub conn: Option<ConnId>,
 }
 
 impl Replica {
-    /// The global or the local sessions from an id on, ascending.
+    /// Returns either the local or the global sessions in ID order, starting at `first`.
     pub fn sessions_from(&self, local: bool, first: i64) -> impl Iterator<Item = SessionStatus> {
         let table = if local { self.clients.local_sessions() } else { self.pipeline.sessions() };
         table.from_id(first).map(|(session, expires_in_ms)| SessionStatus {
@@ -71,61 +64,60 @@ impl Replica {
         })
     }
 
-    /// The settings.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// The watches of this server's clients.
+    /// Returns the watches of this server's clients.
     pub fn watches(&self) -> &WatchTable {
         self.clients.watches()
     }
 
-    /// What was counted for metrics. The caller may take from it, or reset it.
+    /// Returns the collected metrics, which the caller may drain or reset.
     #[inline]
     pub fn measures(&mut self) -> &mut Measures {
         &mut self.measures
     }
 
-    /// The phase of a member; a standalone server always serves.
+    /// Returns the current ZAB phase. A standalone server is always in the broadcast phase.
     #[inline]
     pub fn phase(&self) -> ZabPhase {
         self.ensemble.as_deref().map_or(ZabPhase::Broadcast, Ensemble::phase)
     }
 
-    /// What a member knows of the others.
+    /// Returns this member's view of the ensemble, or `None` on a standalone server.
     pub fn overview(&self) -> Option<Overview> {
         self.ensemble.as_deref().map(|ensemble| ensemble.overview(&self.pipeline))
     }
 
-    /// Why this member's data must not be served.
+    /// Returns the problem that makes this member's data unfit to serve, if any.
     pub fn trouble(&self) -> Option<(Trouble, String)> {
         self.ensemble.as_ref()?.trouble(&self.pipeline)
     }
 
-    /// What an operator should know about this member's data and list.
+    /// Returns warnings for the operator about this member's data and membership.
     pub fn warnings(&self, now: Now) -> Vec<String> {
         self.ensemble.as_ref().map_or_else(Vec::new, |ensemble| ensemble.warnings(now))
     }
 
-    /// The leader's answer to one of the last orders. None comes if there is no leader, or it is lost.
+    /// Returns the leader's answer to a recent operator command. No answer arrives if there is no
+    /// leader or the leader fails.
     pub fn answer(&self, number: i64) -> Option<&Answer> {
         self.ensemble.as_ref()?.answer(number)
     }
 
-    /// Resets a leader's counts of its observers' packets.
+    /// Resets the leader's packet counters for its observers.
     pub fn reset_observer_counts(&mut self) {
         if let Some(ensemble) = &mut self.ensemble {
             ensemble.reset_observer_counts();
         }
     }
 
-    /// Bytes of memory for the txns that are kept for learners.
+    /// Returns the memory used by the transactions that are cached for learners.
     pub fn history_bytes(&self) -> usize {
         self.ensemble.as_ref().map_or(0, |ensemble| ensemble.history().memory_bytes())
     }
 
-    /// The current figures.
     pub fn status(&self) -> Status {
         let Replica { pipeline, clients, .. } = self;
         let tree = pipeline.tree();
@@ -147,32 +139,33 @@ impl Replica {
         }
     }
 
-    /// A connection's figures; `None` for a number that is not in use.
+    /// Returns the status of a connection, or `None` if the ID is not in use.
     pub fn conn_status(&self, conn: ConnId) -> Option<ConnStatus<'_>> {
         self.clients.status_of(conn)
     }
 
-    /// `srst`: resets the server's counters.
+    /// Resets the server's statistics for the `srst` command.
     pub fn reset_stats(&mut self) {
         self.clients.reset_stats();
     }
 
-    /// `crst`: resets the counters of every connection.
+    /// Resets the statistics of all connections for the `crst` command.
     pub fn reset_conn_stats(&mut self) {
         self.clients.reset_conn_stats();
     }
 
-    /// Global sessions, by the ms from now at which they would expire.
+    /// Returns the global sessions, grouped by the milliseconds left until they expire.
     pub fn sessions_by_expiry(&self) -> BTreeMap<i64, Vec<i64>> {
         self.pipeline.sessions().by_expiry()
     }
 
-    /// The same for local sessions; `None` unless new sessions are local.
+    /// Returns the local sessions, grouped by the milliseconds left until they expire, or `None` if
+    /// local sessions are not in use.
     pub fn local_sessions_by_expiry(&self) -> Option<BTreeMap<i64, Vec<i64>>> {
         self.clients.opens_locally(&self.config).then(|| self.clients.local_sessions().by_expiry())
     }
 
-    /// The sessions that have ephemerals, with their paths.
+    /// Returns the paths of all ephemeral znodes, grouped by session.
     pub fn ephemerals(&self) -> Vec<(i64, Vec<String>)> {
         let tree = self.tree();
         tree.owners()
@@ -180,12 +173,12 @@ impl Replica {
             .collect()
     }
 
-    /// The tree's digest at every 128th zxid, oldest first.
+    /// Returns the recent tree digests, which are recorded at every 128th zxid, oldest first.
     pub fn digests(&self) -> impl Iterator<Item = (Zxid, u64)> + '_ {
         self.pipeline.digests()
     }
 
-    /// The paths that have watches on data, with the sessions that watch them.
+    /// Returns each path that has data watches, together with the sessions that watch it.
     pub fn watched_paths(&self) -> Vec<(String, Vec<i64>)> {
         let mut paths = Vec::new();
         for (path, watchers) in self.clients.watches().iter() {
@@ -200,44 +193,44 @@ impl Replica {
         paths
     }
 
-    /// The applied tree.
+    /// Returns the tree as of the last applied transaction.
     pub fn tree(&self) -> &DataTree {
         self.pipeline.tree()
     }
 
-    /// Global sessions and their timeouts in ms.
+    /// Returns the ID and the timeout in milliseconds of each global session.
     pub fn sessions(&self) -> impl Iterator<Item = (i64, i32)> + '_ {
         self.pipeline.sessions().iter()
     }
 
-    /// Whether a global session is known.
+    /// Returns whether a global session with this ID exists.
     pub fn knows_session(&self, session: i64) -> bool {
         self.pipeline.sessions().find(session).is_some()
     }
 
-    /// The epoch that this server leads, once it is established.
+    /// Returns the epoch if this server is an established leader.
     pub fn leads(&self) -> Option<i64> {
         self.ensemble.as_ref()?.leads()
     }
 
-    /// This server's role.
     pub fn role(&self) -> ServerRole {
         self.ensemble
             .as_ref()
             .map_or(ServerRole::Standalone, |ensemble| ensemble.role(&self.clients))
     }
 
-    /// The last applied txn. Unlike the tree's zxid it is not moved by the beginning of an epoch.
+    /// Returns the zxid of the last applied transaction. Unlike the tree's zxid, it does not
+    /// advance when an epoch begins.
     pub fn applied_txn(&self) -> Zxid {
         self.ensemble.as_ref().map_or(self.pipeline.applied(), |ensemble| ensemble.history().last())
     }
 
-    /// The applied txns that are kept in memory for learners, oldest first.
+    /// Returns the zxids of the transactions that are cached for learners, oldest first.
     pub fn committed_log(&self) -> impl DoubleEndedIterator<Item = Zxid> + '_ {
         self.ensemble.iter().flat_map(|ensemble| ensemble.history().zxids())
     }
 
-    /// Whether a snapshot for the disk has more slices.
+    /// Returns whether the snapshot being written to disk has slices left to encode.
     pub fn snapshot_runs(&self) -> bool {
         self.pipeline.has_snapshot_pieces()
     }

@@ -8,7 +8,7 @@ use zk_wire::{Op, frame};
 use super::Replica;
 use crate::tree::Warmer;
 
-/// Passes on the paths of a request, as bytes. It is not decoded: a malformed one is refused later.
+/// Calls `add` with each path in a request. Validation is left to the request's handler.
 fn visit_paths(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
     let reader = &mut Reader::new(body);
     match RequestHeader::decode(reader)?.op {
@@ -39,8 +39,10 @@ fn visit_paths(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
 }
 
 impl Replica {
-    /// Prefetches for requests that are about to be stepped, and changes nothing. Each item holds the
-    /// frames of one client, with their lengths; the last frame may be incomplete.
+    /// Prefetches the znodes for requests that are about to be handled, without changing any state.
+    ///
+    /// Each item contains the length-prefixed frames of one client. The last frame may be
+    /// incomplete.
     #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn warm<'a>(&self, clients: impl Iterator<Item = &'a [u8]>) {
         let mut warmer = Warmer::new(self.tree());

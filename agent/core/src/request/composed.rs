@@ -1,4 +1,6 @@
-//! Multis that no client has sent as such. Apache's servers apply them like any other.
+//! Builds the multi transactions that the server generates for session cleanup and restoreZnode.
+//!
+//! They are ordinary multis, so ZooKeeper members can apply them too.
 
 use zk_wire::request::{RestoreRequest, flags};
 use zk_wire::{Code, Op, StatPersisted, Writer};
@@ -7,12 +9,12 @@ use super::outstanding::View;
 use super::prepare::Preparer;
 use crate::txn;
 
-/// A multi of deletes ends after this many bytes.
+/// No more deletes are added to a multi once it exceeds this size.
 const DELETES_BYTES_MAX: usize = 256 << 10;
-/// The child that restoreZnode creates and deletes, to set its parent's counter.
+/// The name of the temporary child that restoreZnode uses to set a znode's sequence counter.
 const COUNTER_CHILD: &str = "counter";
 
-/// The body of a multi that is being written.
+/// An encoder for the body of a multi transaction.
 struct Parts<'o> {
     out: &'o mut Vec<u8>,
     start: usize,
@@ -38,8 +40,8 @@ impl Parts<'_> {
 }
 
 impl Preparer<'_> {
-    /// Deletes those of the znodes that are the session's ephemerals, and returns their number. It may
-    /// leave some in the iterator.
+    /// Deletes each of the given znodes that is an ephemeral of this session, and returns how many
+    /// were deleted. Stops early if the multi reaches its size limit.
     pub fn delete_ephemerals(
         &mut self,
         znodes: impl Iterator<Item = u32>,
@@ -51,7 +53,7 @@ impl Preparer<'_> {
                 continue;
             }
             let path = self.tree.path(number);
-            // A pending txn may have deleted or replaced it.
+            // A pending transaction may have deleted or replaced the znode.
             if let Some(view) =
                 self.view(&path).filter(|view| view.stat.ephemeral_owner == self.session)
             {
@@ -65,8 +67,10 @@ impl Preparer<'_> {
         multi.count
     }
 
-    /// restoreZnode: a create, a setData with the version, and a child that sets the counter and is
-    /// deleted again. It needs only the permissions of the create.
+    /// Prepares a restoreZnode, which requires only the permissions for a create.
+    ///
+    /// The multi creates the znode, restores its version with a setData, and restores its sequence
+    /// counter by creating and deleting a child.
     pub fn restore(&mut self, request: &RestoreRequest<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
         if request.version < 0 || request.counter < 0 {
             return Err(Code::BAD_ARGUMENTS);
@@ -108,7 +112,8 @@ impl Preparer<'_> {
         self.put(path, Some(&view), View { stat, ..view });
     }
 
-    /// The child has its parent's ACL, so that its events reach no other clients than the parent's.
+    /// Restores the sequence counter. The temporary child gets its parent's ACL, so only clients
+    /// that can read the parent see its watch events.
     fn put_counter(&mut self, path: &str, counter: i32, multi: &mut Parts<'_>) {
         if counter <= 0 {
             return;

@@ -1,11 +1,12 @@
-//! Whether a request creates an ephemeral, for which a local session must be upgraded first.
+//! Detects requests that create an ephemeral znode, which requires a global session.
 
 use zk_wire::Op;
 use zk_wire::jute::Reader;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, flags};
 
-/// Looks at create and create2, also in a multi. False for a malformed request.
+/// Returns whether a create, create2 or multi creates an ephemeral znode. Returns false if the
+/// request is malformed.
 pub fn creates_ephemeral(op: Op, mut reader: Reader<'_>) -> bool {
     match op {
         Op::CREATE | Op::CREATE2 => {

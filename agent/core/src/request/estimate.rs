@@ -1,7 +1,8 @@
-//! How large the reply to a read will be, before it is answered.
+//! Estimates the size of a read's reply before the read is executed.
 //!
-//! Reads that wait for a write are answered in one step, because the next write must not show in them.
-//! So their replies count towards the connection's limit while they wait.
+//! All reads queued behind a write are answered in a single step, because they must not see the
+//! next write. To bound memory use, their estimated replies count toward the connection's limit
+//! while they wait.
 
 use zk_wire::Op;
 use zk_wire::jute::Reader;
@@ -10,24 +11,24 @@ use zk_wire::request::decode_path;
 
 use crate::tree::DataTree;
 
-/// What is assumed for the path of an ephemeral.
+/// The assumed length of an ephemeral znode's path.
 const PATH_BYTES: usize = 128;
-/// What is assumed for the identities of a client.
+/// The assumed total size of a client's identities.
 const IDS_BYTES: usize = 16 << 10;
 
-/// The state that a read will meet.
+/// The state from which reply sizes are estimated.
 #[derive(Clone, Copy, Debug)]
 pub struct Estimate<'a> {
-    /// The tree now.
     pub tree: &'a DataTree,
     /// The caller's session.
     pub session: i64,
-    /// The largest write that will be applied before the read. Any znode may have become that large.
+    /// The size of the largest write that will be applied before the read. Any znode could grow to
+    /// this size.
     pub write_bytes: usize,
 }
 
 impl Estimate<'_> {
-    /// Whether the size of an operation's reply depends on the state.
+    /// Returns whether the reply size of an operation depends on the server's state.
     #[inline]
     pub fn varies(op: Op) -> bool {
         let reads_znode =
@@ -35,7 +36,7 @@ impl Estimate<'_> {
         reads_znode || matches!(op, Op::MULTI_READ | Op::GET_EPHEMERALS | Op::WHO_AM_I)
     }
 
-    /// The bytes of such a reply, without its parts of a fixed size.
+    /// Estimates the size of the variable-length part of a reply.
     pub fn of(&self, op: Op, mut body: Reader<'_>) -> usize {
         match op {
             Op::MULTI_READ => {

@@ -1,7 +1,8 @@
-//! A very long list of children or of ephemerals, encoded in slices while the tree goes on changing.
+//! Encodes a very long list of children or ephemerals in slices while the tree keeps changing.
 //!
-//! When it is complete it is the list of that moment: new children come last, so the cursor reaches them,
-//! and the entries of deleted znodes are cut out. A session creates no ephemeral while its read waits.
+//! The result reflects the tree at the time of the last slice. New children are appended, so the
+//! cursor eventually reaches them, and entries for deleted znodes are removed at the end. A session
+//! cannot create ephemerals while its read is waiting.
 
 use zk_wire::Writer;
 use zk_wire::header::ReplyHeader;
@@ -9,41 +10,40 @@ use zk_wire::header::ReplyHeader;
 use crate::tree::DataTree;
 use crate::tree::znode::NIL;
 
-/// Room for what precedes the first entry of a reply: its length, its header, and the count.
+/// The space reserved before the first entry for the frame length, reply header and entry count.
 const HEAD_BYTES: usize = 4 + ReplyHeader::BYTES + 4;
-/// A longer list leaves no room in a frame for the rest of its reply.
+/// The maximum size of a list. A longer one would leave no space in the frame for the rest of the
+/// reply.
 pub const LIST_BYTES_MAX: usize = 2000 << 20;
 
-/// What is listed.
+/// The set of znodes to list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// The children of this znode; `NIL` when it was deleted meanwhile.
+    /// The children of a znode. The index becomes `NIL` if the znode is deleted.
     Children(u32),
-    /// The ephemerals of a session whose paths have this prefix.
+    /// A session's ephemerals whose paths start with the given prefix.
     Ephemerals(i64, String),
 }
 
-/// A list that is being encoded. It takes memory from its first slice on.
+/// A partially encoded list. It allocates no buffers until the first slice is encoded.
 #[derive(Debug)]
 pub struct Listing {
-    /// What is listed.
     pub source: Source,
     /// The last child that is encoded and still exists, or `NIL`.
     last: u32,
-    /// The ephemerals that are still to be looked at.
+    /// The ephemerals that have not been visited yet.
     left: Vec<u32>,
-    /// [`HEAD_BYTES`], then the entries.
+    /// The encoded entries, preceded by [`HEAD_BYTES`] of reserved space.
     bytes: Vec<u8>,
-    /// By the number of a znode, where its entry begins; 0 if it has none.
+    /// The offset of each znode's entry, or 0 if it has none, indexed by znode.
     offsets: Vec<u32>,
-    /// Where the entries of deleted znodes begin.
+    /// The offsets of entries whose znodes have been deleted.
     holes: Vec<u32>,
-    /// Entries, without the holes.
+    /// The number of entries, excluding deleted ones.
     count: i32,
 }
 
 impl Listing {
-    /// A list of which nothing is encoded yet.
     pub fn new(source: Source) -> Listing {
         Listing {
             source,
@@ -56,7 +56,8 @@ impl Listing {
         }
     }
 
-    /// Looks at this many more znodes. Returns true when the list is complete, or too long for a frame.
+    /// Visits up to `znodes` more znodes. Returns true if the list is complete or too long for a
+    /// frame.
     pub fn advance(&mut self, tree: &DataTree, znodes: usize) -> bool {
         if self.bytes.is_empty() {
             self.bytes = vec![0; HEAD_BYTES];
@@ -74,6 +75,7 @@ impl Listing {
         false
     }
 
+    /// Visits the next znode. Returns `None` at the end of the list.
     fn add_next(&mut self, tree: &DataTree) -> Option<()> {
         let offset = self.bytes.len() as u32;
         let number = match &self.source {
@@ -112,7 +114,8 @@ impl Listing {
         Some(())
     }
 
-    /// Must be called before any znode is deleted, from the first slice on.
+    /// Removes a znode from the list. Once encoding has started, this must be called before any
+    /// znode is deleted.
     pub fn forget(&mut self, tree: &DataTree, number: u32) {
         if let Some(offset @ 1..) = self.offsets.get_mut(number as usize).map(std::mem::take) {
             self.holes.push(offset);
@@ -129,13 +132,13 @@ impl Listing {
 
     /// Writes the complete list.
     pub fn put(mut self, out: &mut Vec<u8>) {
-        // A list that was cut short stays too long, so that it is refused.
+        // Do not compact a truncated list. It must stay over the limit so that the read is refused.
         if self.bytes.len() <= LIST_BYTES_MAX {
             self.close_holes();
         }
         out.put_int(self.count);
         if out.len() == HEAD_BYTES {
-            // The reply is alone in the output, which saves a copy.
+            // The output contains only this reply, so swap in our buffer instead of copying it.
             self.bytes[..HEAD_BYTES].copy_from_slice(out);
             *out = self.bytes;
         } else {
@@ -165,7 +168,7 @@ mod tests {
     use crate::hash::Rng;
     use crate::tree::acl_table::OPEN;
 
-    /// Goal: whatever is created and deleted between the slices, the list is that of its last moment.
+    /// Goal: the list matches the final state of the tree, regardless of changes between slices.
     #[test]
     fn a_list_in_slices_is_that_of_its_end() {
         for seed in 0..300 {

@@ -1,4 +1,4 @@
-//! From a request to a txn or an error, and from a read to its answer.
+//! Validates writes, turns them into transactions, and answers reads.
 
 pub mod outstanding;
 pub mod prepare;

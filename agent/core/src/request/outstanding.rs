@@ -1,7 +1,7 @@
-//! What the tree will look like once the pending txns are applied.
+//! Tracks the changes that pending transactions will make to the tree.
 //!
-//! A write is checked against the tree plus these changes, so that pipelined writes see each other.
-//! A change is dropped when its txn is applied, or when its multi fails.
+//! A write is validated against the tree plus these changes, so pipelined writes see each other. A
+//! change is dropped when its transaction is applied or its multi fails.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -10,23 +10,21 @@ use zk_wire::{StatPersisted, Zxid};
 
 use crate::tree::DataTree;
 
-/// Above this many records, their memory is freed when no change is pending.
+/// If more records than this have been allocated, they are freed as soon as no change is pending.
 const RECORDS_KEPT_MAX: usize = 32_768;
 
-/// A znode as it will be.
+/// The state that a znode will have after all pending transactions are applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct View {
     /// False if a delete is pending.
     pub exists: bool,
-    /// Its stat.
     pub stat: StatPersisted,
-    /// Number of its children.
+    /// The number of children.
     pub children: u32,
-    /// Number of its ACL.
+    /// The index of the znode's ACL in the ACL table.
     pub acl: u32,
-    /// Bytes of its data.
     pub data_bytes: usize,
-    /// CRC-32 of path and data.
+    /// The CRC-32 of the path and data.
     pub crc: u32,
 }
 
@@ -36,13 +34,13 @@ struct Record {
     hash: u64,
     zxid: Zxid,
     view: View,
-    /// Next record under the same hash, as number + 1.
+    /// The one-based index of the next record with the same hash, or 0 at the end of the chain.
     next: u32,
-    /// Entries of the queue that name this record.
+    /// The number of queue entries that refer to this record.
     entries: u32,
 }
 
-/// The keys are hashes already.
+/// A hasher that passes its input through, for keys that are already hashes.
 #[derive(Debug, Default)]
 struct Ready(u64);
 
@@ -58,32 +56,31 @@ impl Hasher for Ready {
     }
 }
 
-/// The pending changes.
+/// The changes from transactions that are prepared but not yet applied, indexed by path.
 #[derive(Debug, Default)]
 pub struct Outstanding {
     records: Vec<Record>,
     free: Vec<u32>,
-    /// Hash of the path to the first record under it, as number + 1.
+    /// Maps a path hash to the one-based index of the first record in its chain.
     heads: HashMap<u64, u32, BuildHasherDefault<Ready>>,
     /// One entry for each change, in zxid order.
     queue: VecDeque<(Zxid, u32)>,
-    /// The tree's digest after the newest change, while there is one.
+    /// The tree digest after the newest change, or `None` if no change is pending.
     digest: Option<u64>,
     undo: Vec<(u32, Option<(Zxid, View)>)>,
     recording: bool,
-    /// Owners and records of the ephemerals that the changes through `owners_through` leave, and
-    /// stale pairs. It is brought up to date only when a session closes, so other writes pay nothing.
+    /// The owner and record index of each pending ephemeral, up to `owners_through`. It may contain
+    /// stale entries. It is updated only when a session closes, so it adds no cost to other writes.
     owners: BTreeSet<(i64, u32)>,
     owners_through: Zxid,
 }
 
 impl Outstanding {
-    /// The number of changes.
+    /// Returns the number of pending changes.
     pub fn len(&self) -> usize {
         self.queue.len()
     }
 
-    /// True when no change is pending.
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
@@ -103,7 +100,7 @@ impl Outstanding {
         None
     }
 
-    /// A znode as it will be; `None` when it does not exist then.
+    /// Returns the state of a znode after all pending changes, or `None` if it will not exist.
     pub fn view(&self, tree: &DataTree, path: &str) -> Option<View> {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
@@ -121,7 +118,7 @@ impl Outstanding {
         })
     }
 
-    /// Records the state that a txn will give a znode.
+    /// Records the state that a znode will have after the transaction `zxid`.
     pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: View) {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
@@ -150,7 +147,7 @@ impl Outstanding {
         let head = self.heads.entry(hash).or_insert(0);
         let next = std::mem::replace(head, index + 1);
         let record = &mut self.records[index as usize];
-        // The string keeps its memory from one use to the next.
+        // Reuse the string's allocation.
         record.path.clear();
         record.path.push_str(path);
         record.hash = hash;
@@ -179,14 +176,14 @@ impl Outstanding {
         self.free.push(index);
     }
 
-    /// A txn was applied: its changes are in the tree now.
+    /// Drops the changes up to and including `zxid`, which have now been applied to the tree.
     pub fn settle(&mut self, zxid: Zxid) {
         while let Some((change_zxid, index)) = self.queue.front().copied() {
             if change_zxid > zxid {
                 break;
             }
             self.queue.pop_front();
-            // A later change of the same znode keeps the record.
+            // Keep the record if a later change to the same znode is pending.
             let record = &mut self.records[index as usize];
             record.entries -= 1;
             if record.entries == 0 {
@@ -206,31 +203,31 @@ impl Outstanding {
         }
     }
 
-    /// The tree's digest once all pending txns are applied.
+    /// Returns the digest that the tree will have once all pending transactions are applied.
     pub fn digest(&self, tree: &DataTree) -> u64 {
         self.digest.unwrap_or_else(|| tree.digest())
     }
 
-    /// Sets that digest. It is forgotten when no change is pending.
+    /// Records the tree digest after the newest change. Does nothing if no change is pending.
     pub fn set_digest(&mut self, digest: u64) {
         if !self.queue.is_empty() {
             self.digest = Some(digest);
         }
     }
 
-    /// Sets the point to which `rollback` returns.
+    /// Sets a savepoint to which `rollback` can return.
     pub fn record(&mut self) {
         self.undo.clear();
         self.recording = true;
     }
 
-    /// Keeps the changes since `record`.
+    /// Keeps the changes made since the savepoint.
     pub fn commit(&mut self) {
         self.undo.clear();
         self.recording = false;
     }
 
-    /// Undoes the changes since `record`.
+    /// Undoes the changes made since the savepoint.
     pub fn rollback(&mut self) {
         self.recording = false;
         while let Some((index, before)) = self.undo.pop() {
@@ -248,8 +245,10 @@ impl Outstanding {
         }
     }
 
-    /// The session's ephemerals that pending txns create (true), and some that they delete (false).
-    /// No change of the newest txn may follow.
+    /// Returns the session's ephemerals that have pending changes, each with whether it will exist.
+    /// The result includes all pending creates, but not necessarily all pending deletes.
+    ///
+    /// No further change may be added to the newest transaction after this call.
     pub fn ephemerals(&mut self, session: i64) -> impl Iterator<Item = (&str, bool)> + '_ {
         if self.owners.len() > 2 * self.queue.len() {
             self.owners = BTreeSet::new();

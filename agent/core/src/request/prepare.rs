@@ -1,7 +1,8 @@
-//! Checks a write, and turns it into the body of a txn or into an error.
+//! Validates a write and turns it into a transaction body or an error.
 //!
-//! The order of the checks is that of Apache's PrepRequestProcessor: the first that fails decides
-//! the error. A write that passes records its changes in [`Outstanding`], and cannot fail later.
+//! The first failing check determines the error, so the checks run in the same order as in
+//! ZooKeeper's `PrepRequestProcessor`. A valid write records its changes in [`OutstandingChanges`]
+//! and cannot fail later.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,56 +28,54 @@ use crate::txn;
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 /// Paths that cannot be deleted.
 const RESERVED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG_PATH];
-/// One part in this many of the tree's limit is kept for small writes, so that locks and registrations go
-/// on after a client has filled the tree with large values.
+/// The tree's memory limit divided by this number is reserved for small writes. Locks and service
+/// registrations then keep working after a client has filled the tree with large values.
 const KEPT_FOR_SMALL_WRITES: u64 = 20;
-/// The most weight that a small write adds.
+/// A write is small if it adds at most this much to the tree's estimated memory use.
 const SMALL_WRITE_BYTES_MAX: u64 = 1024;
 
-/// Everything that a write is checked against, and the resulting digest.
+/// The state needed to validate one write and encode its transaction.
 #[derive(Debug)]
 pub struct Preparer<'a> {
-    /// Switches.
     pub config: &'a Config,
-    /// The state; only its table of ACL lists is added to.
+    /// The applied tree. Preparing a write may add to its ACL table, but changes nothing else.
     pub tree: &'a mut DataTree,
-    /// The pending changes.
     pub outstanding: &'a mut Outstanding,
-    /// Identities of the caller.
+    /// The client's identities.
     pub ids: &'a [Id],
-    /// Session of the caller; 0 for the server itself.
+    /// The client's session, or 0 for a write issued by the server.
     pub session: i64,
-    /// The zxid that the txn will have.
+    /// The zxid of the new transaction.
     pub zxid: Zxid,
-    /// Its time, wall clock in ms.
+    /// The wall-clock time of the new transaction.
     pub time_ms: i64,
-    /// Digest of the tree after everything prepared so far.
+    /// The tree digest after all changes prepared so far.
     pub digest: u64,
-    /// Whether a soft limit was exceeded.
+    /// Whether the write has exceeded a soft quota.
     pub soft_quota: bool,
-    /// Counts the writes that a hard quota refuses, by namespace.
+    /// The number of writes rejected by a hard quota in each namespace.
     pub quota_refusals: &'a mut BTreeMap<String, u64>,
-    /// The error for creating an ephemeral, if the caller may not have any.
+    /// The error for an ephemeral create, if the session is not allowed to own ephemerals.
     pub no_ephemerals: Option<Code>,
-    /// A member of the ensemble may be Apache's.
+    /// Whether any member may be running ZooKeeper.
     pub apache: bool,
-    /// A create2 in a multi is logged as a create; see [`txn::WAS_CREATE2`].
+    /// Whether a create2 in a multi is logged as a create. See [`txn::WAS_CREATE2`].
     pub hides_create2: bool,
-    /// The weight that is left below the tree's limit.
+    /// The memory that remains before the tree reaches its limit.
     pub room_bytes: u64,
-    /// The weight that this write has added so far.
+    /// The estimated memory that this write has added so far.
     pub added_bytes: u64,
-    /// The length of the output at which the txn would be larger than a member accepts.
+    /// The output length beyond which the transaction would be too large for a member.
     pub end_max: usize,
-    /// Whether the write is refused for that.
+    /// Whether the write was refused because its transaction would be too large.
     pub is_too_large: bool,
-    /// What the caller was found to be permitted.
+    /// The cached results of this write's permission checks.
     pub permits: Permits,
 }
 
 type PrepareResult = Result<(), Code>;
 
-/// The version after this one: 32 bits, and never -1.
+/// Returns the next version, wrapping on overflow and skipping the wildcard value -1.
 fn next_version(version: i32) -> i32 {
     match version.wrapping_add(1) {
         -1 => 0,
@@ -88,8 +87,10 @@ fn check_version(current: i32, expected: i32) -> PrepareResult {
     if expected != -1 && expected != current { Err(Code::BAD_VERSION) } else { Ok(()) }
 }
 
-/// Whether a znode without children is to be deleted: a container that had children or was unused
-/// for the configured time, or a TTL znode that was not changed for its TTL.
+/// Returns whether a childless znode should be deleted automatically.
+///
+/// A container is deleted if it once had children or has been unused for the configured time. A TTL
+/// znode is deleted if it has not been modified within its TTL.
 pub fn is_due(kind: Kind, cversion: i32, age_ms: i64, config: &Config) -> bool {
     let never_used_ms = config.container_never_used_ms;
     match kind {
@@ -127,14 +128,14 @@ impl Preparer<'_> {
         self.outstanding.put(self.tree, path, self.zxid, after);
     }
 
-    /// Refuses the write if `bytes` more would make its txn too large for a member.
+    /// Refuses the write if adding `bytes` would make its transaction too large for a member.
     #[inline]
     pub(super) fn check_size(&mut self, out: &[u8], bytes: usize) -> PrepareResult {
         self.is_too_large |= out.len() + bytes > self.end_max;
         if self.is_too_large { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
     }
 
-    /// The number of the ACL that is stored for a requested one.
+    /// Validates and expands a requested ACL, and returns its index in the ACL table.
     fn acl(&mut self, requested: &zk_wire::request::AclList<'_>, out: &[u8]) -> Result<u32, Code> {
         if requested.bytes() == self.tree.acls.bytes(OPEN) {
             return Ok(OPEN);
@@ -147,7 +148,8 @@ impl Preparer<'_> {
         Ok(self.tree.acls.intern(&bytes))
     }
 
-    /// The create family. `op` decides what is stored, the flags decide about suffix and owner.
+    /// Prepares any of the create operations. `op` determines the transaction type, and the flags
+    /// determine the sequence suffix and the owner.
     pub fn create(
         &mut self,
         op: Op,
@@ -159,7 +161,7 @@ impl Preparer<'_> {
         if ephemeral && let Some(code) = self.no_ephemerals {
             return Err(code);
         }
-        // Apache's server fails at a null path here, and the request counts as malformed.
+        // ZooKeeper throws on a null path here and reports the request as malformed.
         let requested = request.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
         if !requested.contains('/') || requested.contains('\0') {
             return Err(Code::BAD_ARGUMENTS);
@@ -226,7 +228,7 @@ impl Preparer<'_> {
 
         let mut after = parent;
         after.children += 1;
-        // At 2^31 - 1 the count stays where it is, as it does when the txn is applied.
+        // The counter saturates at 2^31 - 1, as it does when the transaction is applied.
         if next_cversion > parent.stat.cversion {
             after.stat.cversion = next_cversion;
             after.stat.pzxid = self.zxid.0;
@@ -235,7 +237,8 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// See [`DataTree::claim`] for owners that only look like a TTL.
+    /// Returns the kind of a znode. Some session IDs look like an encoded TTL, so the owner field
+    /// alone is not always enough to decide.
     fn kind(&self, path: &str, view: &View) -> Kind {
         let owner = view.stat.ephemeral_owner;
         let kind = Kind::of(owner, self.config.emulate_353_ttl);
@@ -243,7 +246,7 @@ impl Preparer<'_> {
         let is_same_znode = |number: &u32| self.tree.node(*number).stat.czxid == view.stat.czxid;
         match self.tree.find(path).filter(is_same_znode) {
             Some(number) => self.tree.kind(number),
-            // Its create is pending.
+            // The znode's create is still pending.
             None if self.allows_ttl() && owner != self.session => kind,
             None => Kind::Ephemeral(owner),
         }
@@ -272,7 +275,8 @@ impl Preparer<'_> {
         }
     }
 
-    /// Refuses growth beyond the memory limit, with the error of a full disk.
+    /// Reserves memory for the write. Exceeding the tree's limit gives the same error as a full
+    /// disk.
     fn take_room(&mut self, bytes: u64) -> PrepareResult {
         self.added_bytes += bytes;
         let kept_bytes = match self.added_bytes {
@@ -283,12 +287,11 @@ impl Preparer<'_> {
         if fits { Ok(()) } else { Err(Code::SYSTEM_ERROR) }
     }
 
-    /// Refuses a quota that would make an Apache member exit, while there may be such a member.
+    /// Refuses a quota value that would make ZooKeeper exit, if any member may be running it.
     fn check_quota_text(&self, path: &str, data: Option<&[u8]>) -> PrepareResult {
         if self.apache && breaks_apache(path, data) { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
     }
 
-    /// delete.
     pub fn delete(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = request.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
         if !path.contains('/') || path.contains('\0') || RESERVED.contains(&path) {
@@ -308,7 +311,7 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// Records a delete, and the change of the parent.
+    /// Records the deletion of a znode and the resulting change to its parent.
     pub(super) fn put_delete(&mut self, path: &str, view: &View) {
         self.put(path, Some(view), View { exists: false, ..*view });
         let parent_path = path::parent(path).expect("only the root has no parent");
@@ -319,14 +322,14 @@ impl Preparer<'_> {
         self.put(parent_path, Some(&parent), after);
     }
 
-    /// deleteContainer, which only the server itself asks for.
+    /// Prepares a deleteContainer, which only the server itself can issue.
     pub fn reap(&mut self, path: &str, out: &mut Vec<u8>) -> PrepareResult {
         assert!(!RESERVED.contains(&path), "a reserved znode is no container");
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         if view.children > 0 {
             return Err(Code::NOT_EMPTY);
         }
-        // A pending txn may have changed it since it was found.
+        // A pending transaction may have changed the znode since the scan.
         let stat = &view.stat;
         let age_ms = self.time_ms - view.stat.mtime_ms;
         if !is_due(self.kind(path, &view), stat.cversion, age_ms, self.config) {
@@ -338,7 +341,6 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// setData.
     pub fn set_data(&mut self, request: &SetDataRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
@@ -365,7 +367,8 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// reconfig, after the list was checked. Returns the configuration, with its version.
+    /// Prepares a reconfig to an already validated membership. Returns the membership with its new
+    /// version.
     pub fn reconfig(&mut self, mut next: Ensemble, out: &mut Vec<u8>) -> Result<Members, Code> {
         let view = self.view(CONFIG_PATH).ok_or(Code::NO_NODE)?;
         self.permit(&view, perms::WRITE)?;
@@ -387,7 +390,6 @@ impl Preparer<'_> {
         Ok(members)
     }
 
-    /// setACL.
     pub fn set_acl(&mut self, request: &SetAclRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = &*request.path;
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
@@ -409,7 +411,7 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// The check of a multi.
+    /// Prepares a version check inside a multi.
     fn check(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
@@ -421,8 +423,10 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// multi: all of it or nothing. Writes the body in either case. An inner error is one that
-    /// Apache's server attributes to no operation; then nothing was changed.
+    /// Prepares a multi atomically. If an operation fails, its error is encoded in the body.
+    ///
+    /// The inner result is an error only if the request fails as a whole, without an operation to
+    /// blame. No changes are recorded in that case.
     pub fn multi(
         &mut self,
         mut subs: SubRequests<'_>,
@@ -451,7 +455,7 @@ impl Preparer<'_> {
                 continue;
             }
             let part_start = out.len();
-            // Type and length are filled in after the body.
+            // The type and length are filled in once the body has been encoded.
             out.extend_from_slice(&[0; 8]);
             match self.sub(sub, out) {
                 Ok(op) => {
@@ -500,9 +504,10 @@ impl Preparer<'_> {
         }
     }
 
-    /// closeSession: all ephemerals of the session are deleted under one zxid. Returns whether
-    /// their paths are listed. Without the list no digest may follow, because a reader would take
-    /// it for the list.
+    /// Prepares a closeSession, which deletes all of the session's ephemerals under one zxid.
+    ///
+    /// Returns whether the transaction lists their paths. If it does not, no digest may be
+    /// appended, because a reader would mistake the digest for the list.
     pub fn close_session(&mut self, out: &mut Vec<u8>) -> bool {
         let mut paths: BTreeSet<String> =
             self.tree.ephemerals_of(self.session).into_iter().collect();
@@ -513,7 +518,7 @@ impl Preparer<'_> {
                 paths.remove(path);
             }
         }
-        // A pending txn may have replaced one of its ephemerals with another session's znode.
+        // A pending transaction may have replaced an ephemeral with another session's znode.
         paths.retain(|path| self.view(path).is_some_and(|view| is_owned(&view, self.session)));
 
         for path in &paths {
@@ -522,7 +527,7 @@ impl Preparer<'_> {
         }
 
         let bytes: usize = paths.iter().map(|path| path.len() + 4).sum();
-        // Servers read no string table above their packet limit, so a longer list is left out.
+        // Omit a list that exceeds the packet limit, because servers would refuse to read it.
         let bytes_max = self.config.request_bytes_max.min(self.end_max - out.len());
         if !self.config.close_session_paths || bytes > bytes_max {
             return false;
@@ -552,7 +557,7 @@ fn encode_sub_error(code: Code, out: &mut Vec<u8>) {
     out.put_int(code.0);
 }
 
-/// Checks flags and TTL, which comes before all other checks.
+/// Validates the flags and TTL of a create. This must be the first check.
 fn check_flags(allows_ttl: bool, op: Op, request: &CreateRequest<'_>) -> PrepareResult {
     let ttl = match request.flags {
         flags::PERSISTENT..=flags::CONTAINER => false,
@@ -562,7 +567,7 @@ fn check_flags(allows_ttl: bool, op: Op, request: &CreateRequest<'_>) -> Prepare
     if ttl && !allows_ttl {
         return Err(Code::UNIMPLEMENTED);
     }
-    // A createTTL without a TTL flag breaks Apache's server when it is applied: refused here.
+    // Refuse a createTTL without a TTL flag, because ZooKeeper fails when it applies one.
     let fits = if ttl { (1..=TTL_MAX_MS).contains(&request.ttl_ms) } else { request.ttl_ms < 0 };
     if !fits || (op == Op::CREATE_TTL && !ttl) { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
 }

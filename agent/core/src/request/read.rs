@@ -1,6 +1,6 @@
 //! Answers reads from the tree, and sets watches.
 //!
-//! A read writes its record directly after the reply header. It changes nothing but watches.
+//! A read encodes its result directly after the reply header. It changes no state except watches.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -18,20 +18,21 @@ use crate::session::auth::{Permits, permitted, user_of};
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
-/// Why a read is refused.
+/// The outcome of a read that did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// The error of the reply.
+    /// The error code for the reply header.
     pub code: Code,
     /// Whether the body that was written so far is sent with the error.
     pub keep_body: bool,
 }
 
 impl Refused {
-    /// No reply yet: the read must be repeated when the listing that it has left in the cache is complete.
+    /// Signals that the read is deferred. It has stored a listing in the cache and must be repeated
+    /// once that listing is complete.
     pub const LATER: Refused = Refused { code: Code::OK, keep_body: false };
 
-    /// With a header only: the common case.
+    /// Creates an error whose reply has no body, which is the common case.
     pub fn with(code: Code) -> Refused {
         Refused { code, keep_body: false }
     }
@@ -51,24 +52,18 @@ impl From<Code> for Refused {
 
 type ReadResult = Result<(), Refused>;
 
-/// What a read needs.
+/// The state needed to answer one read.
 #[derive(Debug)]
 pub struct Read<'a> {
-    /// Switches.
     pub config: &'a Config,
-    /// The tree.
     pub tree: &'a DataTree,
-    /// The table for the watches that it sets.
     pub watches: &'a mut WatchTable,
-    /// Lists of children that were encoded before.
     pub cache: &'a mut ChildrenCache,
-    /// Identities of the caller.
+    /// The client's identities.
     pub ids: &'a [Id],
-    /// The caller.
     pub conn: ConnId,
-    /// The caller's session.
     pub session: i64,
-    /// Within a multi: what the caller was found to be permitted.
+    /// The cached results of permission checks. It is set only inside a multi.
     pub permits: Option<&'a mut Permits>,
 }
 
@@ -94,7 +89,7 @@ impl Read<'_> {
             Op::GET_ALL_CHILDREN_NUMBER => {
                 let path = require_path(decode_path(reader)?)?;
                 let number = self.readable(&path)?;
-                // Asked for "" instead of "/", Apache counts "/" as well.
+                // If the path is "" rather than "/", ZooKeeper counts "/" as a descendant.
                 let count = self.tree.descendants(number) + u64::from(path.is_empty());
                 out.put_int(count as i32);
                 Ok(())
@@ -103,7 +98,8 @@ impl Read<'_> {
                 self.get_ephemerals(decode_path(reader)?.as_deref().unwrap_or(""), out)
             }
             Op::WHO_AM_I => {
-                // Apache's order is that of a hash. Sorting also puts a digest before the address.
+                // ZooKeeper returns these in hash order. Sorting is deterministic and likewise puts
+                // a digest identity before the IP address.
                 let mut identities: Vec<_> =
                     self.ids.iter().map(|id| (id.scheme(), user_of(id))).collect();
                 identities.sort_unstable();
@@ -147,7 +143,7 @@ impl Read<'_> {
         if is_permitted { Ok(()) } else { Err(Refused::with(Code::NO_AUTH)) }
     }
 
-    /// A znode that exists and that the caller may read.
+    /// Looks up a znode and checks that the client may read it.
     #[inline]
     fn readable(&mut self, path: &str) -> Result<u32, Refused> {
         let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
@@ -209,7 +205,7 @@ impl Read<'_> {
     }
 
     fn get_ephemerals(&mut self, prefix: &str, out: &mut Vec<u8>) -> ReadResult {
-        // Java's trim: everything up to the blank.
+        // Match Java's `String.trim`, which strips all characters up to U+0020.
         let prefix =
             if matches!(prefix.trim_matches(|c| c <= ' '), "" | "/") { "" } else { prefix };
         if self.tree.owned_by(self.session).0 > self.config.listed_at_once_max {
@@ -222,7 +218,7 @@ impl Read<'_> {
         check_length(out)
     }
 
-    /// Writes a long list that was encoded for this read, or asks for that.
+    /// Writes the completed listing for `source`, or starts one and defers the read.
     #[cold]
     fn put_long(&mut self, source: Source, out: &mut Vec<u8>) -> ReadResult {
         let Some(listing) = self.cache.long.take().filter(|listing| listing.source == source)
@@ -246,7 +242,7 @@ impl Read<'_> {
             for entry in list {
                 out.put_int(entry.perms);
                 out.put_ustring(entry.id.scheme.as_deref());
-                // The hash after the name would let the caller guess the password.
+                // Hide the hash, which could be used to guess the password.
                 match (entry.id.scheme(), entry.id.id().split_once(':')) {
                     ("digest", Some((user, _))) => out.put_string(&format!("{user}:x")),
                     _ => out.put_ustring(entry.id.id.as_deref()),
@@ -257,7 +253,7 @@ impl Read<'_> {
         Ok(())
     }
 
-    /// checkWatches and removeWatches. Types: 1 children, 2 data, 3 any, 4 persistent, 5 recursive.
+    /// Answers checkWatches, or removeWatches if `remove` is true.
     fn some_watches(&mut self, request: &PathIntRequest<'_>, remove: bool) -> ReadResult {
         let marks = match request.number {
             1 => mark::CHILD,
@@ -283,7 +279,7 @@ impl Read<'_> {
             requests.push(sub);
         }
         if requests.first().is_some_and(|sub| !sub.is_read()) {
-            // Writes decode and are then refused: Apache sends the results so far, which are none.
+            // ZooKeeper decodes the writes and then fails, replying with an empty result list.
             encode_end(out);
             return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
         }
@@ -294,7 +290,7 @@ impl Read<'_> {
                 return Err(Refused::with(Code::BAD_ARGUMENTS));
             }
             if sub.path().is_none() {
-                // Apache's server fails here, and sends the results so far.
+                // ZooKeeper fails on a null path and replies with the results so far.
                 encode_end(out);
                 return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
             }
@@ -320,8 +316,9 @@ impl Read<'_> {
         Ok(())
     }
 
-    /// setWatches and setWatches2: sets the watches whose znodes have not changed, and writes an
-    /// event for each other one. Returns the number of events, and the error of a null list.
+    /// Restores a client's watches for setWatches or setWatches2. A watch whose znode has changed
+    /// fires immediately instead. Returns the number of events written and the result, which is an
+    /// error if a list is null.
     ///
     /// If the caller may not read a znode that has changed, its watch is consumed without an event,
     /// as it would have been had the caller stayed connected.
@@ -359,7 +356,7 @@ impl Read<'_> {
         (events, Ok(()))
     }
 
-    /// Whether the caller may receive a missed event. A deleted znode has no ACL left to check.
+    /// Returns whether the client may receive a missed event. A deleted znode has no ACL to check.
     fn may_notify(&self, path: &str, permits: &mut Permits) -> bool {
         self.tree.find(path).is_none_or(|number| {
             let acl = self.tree.node(number).acl;
@@ -367,7 +364,10 @@ impl Read<'_> {
         })
     }
 
-    /// Returns the marks to set for a watch of list `number`, or the event that it has missed.
+    /// Returns the watch type to restore, or `Err` with the event that the watch has missed.
+    ///
+    /// The request's lists contain, in order, data, exists, child, persistent and recursive
+    /// watches.
     fn missed(&self, list_index: usize, path: &str, since: i64) -> Result<u32, i32> {
         let node = self.tree.find(path).map(|znode| self.tree.node(znode));
         match (list_index, node) {
@@ -383,12 +383,13 @@ impl Read<'_> {
     }
 }
 
-/// Refuses a list that no frame can hold.
+/// Refuses a list that is too long for a frame.
 fn check_length(out: &[u8]) -> ReadResult {
     if out.len() > LIST_BYTES_MAX { Err(Refused::with(Code::BAD_ARGUMENTS)) } else { Ok(()) }
 }
 
-/// A multi of reads is refused if a further part would follow this many bytes of results.
+/// Returns the reply size limit of a read-only multi. The multi is refused if operations remain
+/// after its results have exceeded this size.
 pub fn multi_reply_bytes_max(config: &Config) -> usize {
     32 * config.request_bytes_max.max(1 << 20)
 }
@@ -402,28 +403,30 @@ pub fn put_event(out: &mut Vec<u8>, zxid: Zxid, kind: i32, path: &str) {
     frame::end(out, at);
 }
 
-/// Lists of at least this many children are kept encoded.
+/// The minimum number of children for which the encoded list is cached.
 const CACHED_FROM: usize = 64;
-/// Lists kept at most.
+/// The maximum number of cached lists. The oldest is evicted first.
 const CACHED_MAX: usize = 16;
-/// A longer list is not kept, in bytes.
+/// The size above which an encoded list is not cached.
 const CACHED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
 struct Cached {
     number: u32,
-    /// czxid, cversion, pzxid and the count: every change of the children changes one of them.
+    /// The parent's czxid, cversion, pzxid and child count. Any change to the children alters at
+    /// least one of them.
     state: (i64, i32, i64, u32),
     bytes: Vec<u8>,
 }
 
-/// The encoded children of large parents. A read detects a stale entry, so writes need not look
-/// here.
+/// A cache of large encoded child lists. Reads detect stale entries, so writes do not need to
+/// invalidate them.
 #[derive(Debug, Default)]
 pub struct ChildrenCache {
-    /// Oldest first.
+    /// The cached lists, oldest first.
     entries: VecDeque<Cached>,
-    /// Within one step: a long list that a read has asked for, or that is complete for it.
+    /// A new or completed listing that is being passed between a read and its caller. It is set
+    /// only within a step.
     pub long: Option<Listing>,
 }
 

@@ -1,7 +1,7 @@
-//! From a reconfig to the configuration that it asks for.
+//! Computes the membership that a reconfig request asks for.
 //!
-//! The order of the checks and their errors are those of Apache's PrepRequestProcessor. The leader
-//! checks the quorum.
+//! The order of the checks and their error codes match ZooKeeper's `PrepRequestProcessor`. The
+//! leader separately checks that the new membership has a quorum.
 
 use std::net::IpAddr;
 
@@ -11,10 +11,12 @@ use zk_wire::request::ReconfigRequest;
 
 use crate::members::LENIENT;
 
-/// The configuration that is asked for, without a version. `last`: the text of the newest one.
+/// Returns the requested membership, without assigning it a version. `last` is the text of the
+/// latest membership.
 ///
 /// # Errors
-/// BADARGUMENTS; MARSHALLINGERROR where Apache's server has an unexpected exception.
+/// Returns BADARGUMENTS for an invalid request, or MARSHALLINGERROR in the cases where ZooKeeper
+/// throws an unexpected exception.
 pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<Ensemble, Code> {
     let next = match &request.members {
         Some(text) => {
@@ -28,7 +30,8 @@ pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<
     if next.voters().count() < voters_min || !fits { Err(Code::BAD_ARGUMENTS) } else { Ok(next) }
 }
 
-/// Such a text would also cause an exception in the thread that reads Apache's notifications.
+/// Maps a parse error to ZooKeeper's error code. MARSHALLINGERROR is used for input that would also
+/// cause an exception in ZooKeeper's election thread.
 fn error_code(fault: Fault) -> Code {
     if fault.stops_elections() { Code::MARSHALLING_ERROR } else { Code::BAD_ARGUMENTS }
 }
@@ -61,13 +64,13 @@ fn incremental(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Resu
     Ok(next)
 }
 
-/// The trimmed, non-empty parts between separators.
+/// Splits `text` at `separator` and returns the trimmed, non-empty parts.
 fn items(text: Option<&str>, separator: char) -> Vec<&str> {
     let items = text.unwrap_or("").split(separator).map(str::trim);
     items.filter(|item| !item.is_empty()).collect()
 }
 
-/// All addresses at which a server listens.
+/// Returns all addresses on which a server listens.
 fn listen_addresses(server: &Server) -> Vec<(&str, u16)> {
     let peers = server.addresses.iter().flat_map(|address| {
         let host = address.host.as_str();
@@ -77,7 +80,7 @@ fn listen_addresses(server: &Server) -> Vec<(&str, u16)> {
     peers.chain(clients.map(|client| (client.host.as_str(), client.port))).collect()
 }
 
-/// Whether a host means a different machine for each server.
+/// Returns whether a host is a loopback or wildcard address, which several servers can share.
 pub fn is_special(host: &str) -> bool {
     let special = |ip: IpAddr| ip.is_unspecified() || ip.is_loopback();
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(special)
@@ -128,7 +131,7 @@ mod tests {
         assert!(reconfigure("", "", Some(groups)).unwrap().ends_with("weight.1=1 weight.2=1"));
     }
 
-    /// Goal: each fault has the answer that an Apache server gives.
+    /// Goal: each invalid request gets the same error code as in ZooKeeper.
     #[test]
     fn faults_are_answered_as_apaches_servers_do() {
         for (joining, leaving, expected) in [

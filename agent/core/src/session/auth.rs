@@ -1,4 +1,4 @@
-//! Identities and permissions: the schemes, the permission check, and the expansion of an ACL.
+//! Implements the authentication schemes, permission checks and ACL validation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +13,15 @@ use crate::tree::grants::Grants;
 /// The result of an auth packet.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// These identities are added.
+    /// Authentication succeeded, and the connection gains these identities.
     Accepted(Vec<Id>),
-    /// AUTHFAILED, then close.
+    /// The server replies with AUTHFAILED and closes the connection.
     Failed,
-    /// Close without a usable answer, so that the client tries another server.
+    /// The server closes the connection without a reply, so that the client tries another server.
     CloseNow,
 }
 
-/// The identities of a client that has shown a certificate with this subject.
+/// Returns the identities of a client that presented a certificate with this subject.
 pub fn of_certificate(config: &Config, subject: &str) -> Vec<Id> {
     let mut ids = Vec::new();
     if subject.is_empty() || !config.x509 {
@@ -34,7 +34,7 @@ pub fn of_certificate(config: &Config, subject: &str) -> Vec<Id> {
     ids
 }
 
-/// The identities of a user that has authenticated by SASL.
+/// Returns the identities of a user who authenticated with SASL.
 pub fn of_user(config: &Config, user: &str) -> Vec<Id> {
     let mut ids = vec![Id::new("sasl", user)];
     if config.sasl.as_ref().is_some_and(|sasl| sasl.supers.iter().any(|name| name == user)) {
@@ -43,12 +43,12 @@ pub fn of_user(config: &Config, user: &str) -> Vec<Id> {
     ids
 }
 
-/// Checks an auth packet. `ids`: the connection's identities.
+/// Verifies an auth packet. `ids` contains the identities that the connection already has.
 pub fn authenticate(config: &Config, scheme: &str, auth: Option<&[u8]>, ids: &[Id]) -> Verdict {
     match (scheme, auth) {
-        // The address was added when the connection was made.
+        // The IP identity was added when the connection was opened.
         ("ip", _) => Verdict::Accepted(Vec::new()),
-        // So were those of a certificate.
+        // Certificate identities were also added when the connection was opened.
         ("x509", _) if ids.iter().any(|id| id.scheme() == "x509") => Verdict::Accepted(Vec::new()),
         ("digest", Some(bytes)) => match digest_id(config, bytes) {
             Some(ids) => Verdict::Accepted(ids),
@@ -85,13 +85,13 @@ fn digest_id(config: &Config, bytes: &[u8]) -> Option<Vec<Id>> {
     Some(ids)
 }
 
-/// Compares in constant time.
+/// Compares two secrets in a time that does not depend on their contents.
 pub fn same(a: &[u8], b: &[u8]) -> bool {
     let pairs = a.iter().zip(b);
     a.len() == b.len() && pairs.fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
 
-/// Whether the identities have one of the wanted permissions on a list.
+/// Returns whether an ACL grants the identities at least one of the `wanted` permissions.
 #[inline]
 pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[Id]) -> bool {
     if acl == OPEN && wanted & perms::ALL != 0 {
@@ -100,13 +100,14 @@ pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &
     permitted_by(config, acls, acl, wanted, ids)
 }
 
-/// Remembers within one request what [`permitted`] has returned, so that its parts do not look up
-/// many identities again and again.
+/// A per-request cache of permission checks. It avoids repeating the check for each operation when
+/// a client has many identities.
 #[derive(Debug, Default)]
 pub struct Permits(Option<BTreeMap<(u32, i32), bool>>);
 
 impl Permits {
-    /// The same as [`permitted`]. The identities are those of the earlier calls.
+    /// Checks a permission, using a cached result if possible. Every call must pass the same
+    /// identities.
     #[inline(always)]
     pub fn check(
         &mut self,
@@ -140,7 +141,8 @@ fn permitted_by(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[
     }
 }
 
-/// All permissions of the identities, by the same rules as in [`permitted_by_pairs`].
+/// Returns all permissions that an indexed ACL grants the identities. The rules must match
+/// [`permitted_by_pairs`].
 fn granted(config: &Config, list: &[Acl], grants: &Grants, ids: &[Id]) -> i32 {
     let named = |scheme, id| grants.of_id(list, scheme, id);
     let per_identity = ids.iter().map(|id| match (id.scheme(), &config.sasl) {
@@ -165,7 +167,7 @@ fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) ->
         ids.iter().filter(|id| id.scheme() == acl.id.scheme()).any(|id| match id.scheme() {
             "ip" => ip::matches(id.id(), acl.id.id()),
             "digest" | "x509" if is_scheme_enabled(config, id.scheme()) => id.id() == acl.id.id(),
-            // The user of this name passes every ACL of its scheme, as with Apache's servers.
+            // As in ZooKeeper, the SASL user named "super" matches every `sasl` entry.
             "sasl" => config.sasl.as_ref().is_some_and(|sasl| {
                 [acl.id.id(), "super"].contains(&id.id())
                     || sasl.anyone.as_deref() == Some(acl.id.id())
@@ -175,8 +177,10 @@ fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) ->
     })
 }
 
-/// Drops duplicates. Apache's comparison with an earlier entry fails when it reaches a null scheme or
-/// id, and the request counts as malformed.
+/// Removes duplicate ACL entries.
+///
+/// ZooKeeper throws if it reaches a null scheme or ID while comparing an entry with an earlier one,
+/// and reports the request as malformed. This function returns the same error.
 fn unique(requested: &[Acl]) -> Result<Vec<&Acl>, Code> {
     let mut seen = BTreeSet::new();
     let mut list = Vec::with_capacity(requested.len());
@@ -185,7 +189,8 @@ fn unique(requested: &[Acl]) -> Result<Vec<&Acl>, Code> {
         let scheme = acl.id.scheme.as_deref();
         let id = scheme.and(acl.id.id.as_deref());
         let key = (perms, scheme, id);
-        // None sorts first, so this is the earlier entry that has the most in common with a null.
+        // `None` sorts first, so the next key is the earlier entry that best matches the fields
+        // before the null.
         let reaches_null = seen.range(key..).next().is_some_and(|other: &(i32, _, _)| {
             other.0 == perms && (scheme.is_none() || other.1 == scheme && id.is_none())
         });
@@ -199,7 +204,6 @@ fn unique(requested: &[Acl]) -> Result<Vec<&Acl>, Code> {
     Ok(list)
 }
 
-/// Whether the scheme is enabled.
 fn is_scheme_enabled(config: &Config, scheme: &str) -> bool {
     match scheme {
         "ip" | "world" => true,
@@ -210,12 +214,12 @@ fn is_scheme_enabled(config: &Config, scheme: &str) -> bool {
     }
 }
 
-/// Whether `id` is well formed for its scheme.
+/// Returns whether `id` is well formed for its scheme.
 fn is_valid(config: &Config, id: &Id) -> bool {
     match (id.scheme.as_deref(), id.id.as_deref()) {
         (Some("ip"), Some(id)) => ip::is_valid(id),
         (Some(scheme), _) if !is_scheme_enabled(config, scheme) => false,
-        // Two parts once empty ones at the end are left out.
+        // A digest ID must have exactly two parts, ignoring trailing empty parts.
         (Some("digest"), Some(id)) => id.trim_end_matches(':').split(':').count() == 2,
         (Some("x509"), Some(id)) if config.x509_any => !id.is_empty(),
         (Some("x509"), Some(id)) => x500::is_valid(id),
@@ -224,7 +228,7 @@ fn is_valid(config: &Config, id: &Id) -> bool {
     }
 }
 
-/// Whether a text is `user`, `user@REALM` or `user/host@REALM`.
+/// Returns whether `id` has the form `user`, `user@REALM` or `user/host@REALM`.
 fn is_principal(id: &str) -> bool {
     let mut realms = id.split('@');
     let name = realms.next().unwrap_or("");
@@ -236,16 +240,16 @@ fn is_principal(id: &str) -> bool {
     }
 }
 
-/// The length of an identity.
 fn identity_bytes(id: &Id) -> usize {
     id.scheme().len() + id.id().len()
 }
 
-/// Turns a requested ACL into the stored one: drops duplicates, replaces `auth` with the caller's
-/// identities, and refuses entries that no scheme accepts.
+/// Converts a requested ACL to its stored form by removing duplicates and replacing `auth` entries
+/// with the client's identities.
 ///
 /// # Errors
-/// Also BADARGUMENTS, if the identities would add more than `added_bytes_max`.
+/// Returns INVALIDACL or MARSHALLINGERROR for an invalid ACL, and BADARGUMENTS if the identities
+/// would add more than `added_bytes_max`.
 pub fn fix_up(
     config: &Config,
     requested: &[Acl],
@@ -280,7 +284,7 @@ pub fn fix_up(
         }
 
         if acl.id.id.is_none() && is_scheme_enabled(config, acl.id.scheme()) {
-            // Apache's server fails at a null id, and the request counts as malformed.
+            // ZooKeeper throws on a null ID and reports the request as malformed.
             return Err(Code::MARSHALLING_ERROR);
         }
         let anyone = acl.id.scheme() == "world" && acl.id.id() == "anyone";
@@ -292,7 +296,7 @@ pub fn fix_up(
     Ok(list)
 }
 
-/// The user's name in an identity, as whoAmI shows it.
+/// Returns the user name that whoAmI reports for an identity.
 pub fn user_of(id: &Id) -> &str {
     match id.scheme() {
         "digest" => id.id().split(':').next().unwrap_or(""),
@@ -358,7 +362,7 @@ mod tests {
         assert_eq!(fix(&[]), Err(Code::INVALID_ACL));
     }
 
-    /// Goal: the index of a long list lets in exactly whom a walk over the list does.
+    /// Goal: the index of a long ACL grants exactly the same permissions as a linear scan.
     #[test]
     fn an_index_grants_what_its_list_does() {
         let mut rng = crate::hash::Rng::new(1);

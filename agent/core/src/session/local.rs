@@ -1,6 +1,8 @@
-//! Local sessions. They are in no txn and no snapshot, and end when their server stops serving.
+//! Stores local sessions. They never appear in transactions or snapshots, and they end when their
+//! server stops serving.
 //!
-//! While a local session is upgraded to a global one it is in neither table, only in `upgrading`.
+//! A session that is being upgraded is in neither the local nor the global table. It is tracked in
+//! `upgrading` instead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,24 +10,24 @@ use crate::ids::{Client, ConnId};
 use crate::session::SessionTable;
 use crate::time::Now;
 
-/// Ended sessions that are remembered. Their requests can arrive late only under the same leader.
+/// The number of ended sessions to remember. Late requests from such a session can arrive only
+/// while the leader stays the same.
 const ENDED_MAX: usize = 4096;
 
 /// The local sessions of a server.
 #[derive(Debug)]
 pub struct LocalSessions {
-    /// Those that are local.
     pub table: SessionTable,
-    /// Those whose createSession is pending, with their clients.
+    /// The sessions whose createSession is pending, with their clients.
     upgrading: BTreeMap<i64, Client>,
-    /// Global sessions that have ended recently, as a set and oldest first.
+    /// The global sessions that ended recently.
     ended: BTreeSet<i64>,
     /// The entries of `ended`, oldest first.
     ended_order: VecDeque<i64>,
 }
 
 impl LocalSessions {
-    /// `tick_ms`: the width of an expiry bucket.
+    /// Creates an empty table whose expiry buckets are `tick_ms` wide.
     pub fn new(tick_ms: i32, now: Now) -> LocalSessions {
         let table = SessionTable::new(tick_ms, 0, now);
         LocalSessions {
@@ -36,18 +38,18 @@ impl LocalSessions {
         }
     }
 
-    /// Whether a session is local or being upgraded.
+    /// Returns whether a session is local or being upgraded.
     pub fn has(&self, session: i64) -> bool {
         self.table.find(session).is_some() || self.upgrading.contains_key(&session)
     }
 
-    /// The connection on which a session was established last.
+    /// Returns the connection that most recently opened or resumed a session.
     pub fn owner(&self, session: i64) -> Option<ConnId> {
         let upgrading = self.upgrading.get(&session).map(|client| client.conn);
         self.table.find(session).map_or(upgrading, |session| session.owner)
     }
 
-    /// A connection is gone.
+    /// Detaches a closed connection from its session.
     pub fn disown(&mut self, session: i64, conn: ConnId) {
         if let Some(session) = self.table.find_mut(session)
             && session.owner == Some(conn)
@@ -56,19 +58,20 @@ impl LocalSessions {
         }
     }
 
-    /// The createSession of a local session was requested.
+    /// Marks a local session as being upgraded until its createSession is applied.
     pub fn begin_upgrade(&mut self, session: i64, client: Client) {
         let local = self.table.remove(session);
         assert!(local.is_some(), "session {session:#x} is upgraded and was not local");
         self.upgrading.insert(session, client);
     }
 
-    /// A createSession was applied. Returns the client if the session was local here.
+    /// Finishes an upgrade. Returns the client if this server was upgrading the session.
     pub fn end_upgrade(&mut self, session: i64) -> Option<Client> {
         self.upgrading.remove(&session)
     }
 
-    /// A global session has ended. Its late writes must not pass as those of a local session.
+    /// Remembers that a global session has ended, so that its late writes are not mistaken for
+    /// writes from a local session.
     pub fn note_end(&mut self, session: i64) {
         if self.ended.insert(session) {
             self.ended_order.push_back(session);
@@ -80,12 +83,12 @@ impl LocalSessions {
         }
     }
 
-    /// Whether this global session has ended recently.
+    /// Returns whether a global session ended recently.
     pub fn has_ended(&self, session: i64) -> bool {
         self.ended.contains(&session)
     }
 
-    /// Forgets all of them.
+    /// Removes all local sessions, including any that are being upgraded.
     pub fn clear(&mut self) {
         self.table.replace(BTreeMap::new());
         self.upgrading.clear();

@@ -1,12 +1,13 @@
-//! The sessions and when they expire.
+//! Tracks sessions and decides when they expire.
 //!
-//! As in Apache's server, sessions expire in buckets of a tick: between their timeout and one tick
-//! later. A touch only writes the new deadline; the session moves when its old bucket is due. A large
-//! bucket is worked off in batches, so a session in it may expire later still.
+//! As in ZooKeeper, sessions are grouped into buckets that are one tick wide, so a session expires
+//! up to one tick after its timeout. Touching a session only updates its deadline. It moves to a
+//! new bucket when the old one is due. Large buckets are processed in batches, which can delay
+//! expiry further.
 //!
-//! The table has its own clock. A gap between two readings counts as less than a tick and at most
-//! `STALL_MAX_MS`, so that a stall of this process expires no session. The clock must therefore be
-//! read more often than that ([`SessionTable::reading_due_ms`]).
+//! The table has its own clock, so that a stall of this process does not expire sessions. Each
+//! update advances the clock by less than a tick, and by at most `STALL_MAX_MS`. The clock must
+//! therefore be updated more often than that. See [`SessionTable::clock_update_due_ms`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,54 +16,56 @@ use crate::ids::{ConnId, PeerId};
 use crate::slots::Slots;
 use crate::time::Now;
 
-/// A gap between two readings counts for no more than this, in ms.
+/// The maximum amount by which one update advances the table's clock.
 const STALL_MAX_MS: i64 = 1500;
-/// Sessions that have expired and are not removed yet. Further ones wait, so that other clients' writes
-/// do not queue up after all of their txns.
+/// The maximum number of expired sessions awaiting removal. Further expirations are postponed so
+/// that client writes do not queue up behind a flood of closeSession transactions.
 pub const EXPIRING_MAX: usize = 512;
-/// Sessions that one call of [`SessionTable::expired`] looks at. The others are due at once.
+/// The maximum number of sessions that one call to [`SessionTable::take_expired`] examines. The
+/// rest remain due for the next call.
 const EXAMINED_MAX: usize = 2048;
-/// The timeout of a session that is ending in several txns. No client is granted it.
+/// The timeout that marks a session as ending, which means that it is being closed over several
+/// transactions. Clients can never negotiate this value.
 pub const ENDING_TIMEOUT_MS: i32 = 0;
 
-/// A session.
+/// The server's state for one session.
 #[derive(Clone, Debug)]
 pub struct Session {
-    /// Its id.
     pub id: i64,
-    /// Its timeout in ms.
     pub timeout_ms: i32,
-    /// When its bucket falls due, on the table's clock.
+    /// The expiry time on the table's clock, rounded up to a bucket boundary.
     pub deadline_ms: i64,
-    /// The connection that established it last.
+    /// The connection that most recently opened or resumed the session.
     pub owner: Option<ConnId>,
-    /// The learner that has its connection.
+    /// The learner that the session's client is connected to, if any.
     pub learner: Option<PeerId>,
-    /// It has had a connection to this server, so a learner gets it only by a REVALIDATE.
+    /// Whether the session has been connected to this server. If so, it can move to a learner only
+    /// through a REVALIDATE.
     pub was_here: bool,
-    /// Its closeSession is pending, or it is ending.
+    /// Whether the session is ending or has a pending closeSession.
     pub closing: bool,
-    /// Learners whose REVALIDATE came while the session was closing. They are answered when the
-    /// close commits, which a deposed leader cannot achieve.
+    /// The learners that sent a REVALIDATE while the session was closing. They are answered only
+    /// after the close commits, because a deposed leader would never commit it.
     pub asked: Vec<PeerId>,
-    /// Its createSession is not applied here yet, and may never be.
+    /// Whether the session's createSession has yet to be applied here. It may never be.
     early: bool,
-    /// Its bucket in `queue`; `i64::MAX` while it is in none.
+    /// The session's bucket in `queue`, or `i64::MAX` if it is not queued.
     queued_ms: i64,
     touched: bool,
-    /// It counts in `expiring`.
+    /// Whether the session is counted in `expiring`.
     expired: bool,
 }
 
-/// All sessions.
+/// A set of sessions, indexed by ID and by expiry time.
 #[derive(Debug)]
 pub struct SessionTable {
-    /// Boxed, so that growth moves 8 bytes for each session.
+    /// Sessions are boxed so that growing the table moves only 8 bytes per session.
     slots: Slots<Box<Session>>,
     by_id: BTreeMap<i64, u32>,
-    /// Buckets and slots. Each session is in it at most once, and not after its deadline.
+    /// The expiry queue of `(bucket, slot)` pairs. A session appears at most once, in a bucket no
+    /// later than its deadline.
     queue: BTreeSet<(i64, u32)>,
-    /// Sessions that have expired and are not removed yet.
+    /// The number of expired sessions that have not been removed yet.
     expiring: usize,
     /// The sessions with [`ENDING_TIMEOUT_MS`].
     ending: BTreeSet<i64>,
@@ -71,12 +74,12 @@ pub struct SessionTable {
     clock_ms: i64,
     last_mono_ms: Option<i64>,
     next_id: i64,
-    /// On a learner: the slots touched since the last report to the leader.
+    /// The slots touched since the last report to the leader. Only learners collect them.
     touches: Option<Vec<u32>>,
 }
 
 impl SessionTable {
-    /// An empty table. Ids start from the tag and the wall clock, and skip those of live sessions.
+    /// Creates an empty table. The first session ID is derived from `tag` and the wall clock.
     pub fn new(tick_ms: i32, tag: u8, now: Now) -> SessionTable {
         let stamp = ((now.wall_ms as u64) << 24) >> 8;
         let next_id = (stamp | (u64::from(tag) << 56)) as i64;
@@ -95,29 +98,29 @@ impl SessionTable {
         }
     }
 
-    /// The number of sessions.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// True when there is none.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// Ids and timeouts in ms of the sessions whose createSession is applied, ascending.
+    /// Returns the ID and timeout of each session whose createSession has been applied, in ID
+    /// order.
     pub fn iter(&self) -> impl Iterator<Item = (i64, i32)> + '_ {
         let all = self.by_id.iter().map(|(id, slot)| (*id, &*self.slots[*slot]));
         all.filter(|(_, session)| !session.early).map(|(id, session)| (id, session.timeout_ms))
     }
 
-    /// Moves the clock on.
+    /// Advances the table's clock, limiting the effect of a stall.
     pub fn advance(&mut self, now: Now) {
         let last = self.last_mono_ms.replace(now.mono_ms).unwrap_or(now.mono_ms);
         self.clock_ms += (now.mono_ms - last).clamp(0, self.stall_max_ms);
     }
 
-    /// When the clock must be read again, as `Now::mono_ms`; `None` without sessions.
+    /// Returns the monotonic time by which `advance` must be called again, or `None` if the table
+    /// is empty.
     pub fn reading_due_ms(&self) -> Option<i64> {
         if self.is_empty() {
             return None;
@@ -126,7 +129,7 @@ impl SessionTable {
         Some(last + self.stall_max_ms * 2 / 3)
     }
 
-    /// An id for a new session.
+    /// Allocates an unused session ID.
     pub fn fresh_id(&mut self) -> i64 {
         loop {
             let id = self.next_id;
@@ -142,7 +145,7 @@ impl SessionTable {
         (expiry_ms.div_euclid(self.tick_ms) + 1) * self.tick_ms
     }
 
-    /// Adds a session, or changes its timeout. The full timeout begins now.
+    /// Adds or updates a session, restarts its timeout, and returns its slot.
     pub fn add(&mut self, id: i64, timeout_ms: i32) -> u32 {
         let deadline_ms = self.due(timeout_ms);
         let is_ending = timeout_ms == ENDING_TIMEOUT_MS;
@@ -178,8 +181,10 @@ impl SessionTable {
         slot
     }
 
-    /// A client returns to a session. Until its createSession is applied the session is in no
-    /// snapshot, and is forgotten when the server's role ends.
+    /// Renews a session that a client has resumed, adding it provisionally if it is unknown.
+    ///
+    /// Until its createSession is applied, a provisional session is left out of snapshots and is
+    /// dropped when the server's role ends.
     pub fn renew(&mut self, id: i64, timeout_ms: i32) -> u32 {
         let early = self.find(id).is_none_or(|session| session.early);
         let slot = self.add(id, timeout_ms.max(ENDING_TIMEOUT_MS + 1));
@@ -187,7 +192,6 @@ impl SessionTable {
         slot
     }
 
-    /// Takes a session out.
     pub fn remove(&mut self, id: i64) -> Option<Session> {
         let slot = self.by_id.remove(&id)?;
         let session = self.slots.remove(slot);
@@ -197,22 +201,20 @@ impl SessionTable {
         Some(*session)
     }
 
-    /// The session that is ending; of several, the one with the lowest id.
+    /// Returns the lowest ID among the sessions that are ending.
     pub fn first_ending(&self) -> Option<i64> {
         self.ending.first().copied()
     }
 
-    /// Finds a session.
     pub fn find(&self, id: i64) -> Option<&Session> {
         self.by_id.get(&id).map(|slot| &*self.slots[*slot])
     }
 
-    /// Finds a session to change it.
     pub fn find_mut(&mut self, id: i64) -> Option<&mut Session> {
         self.by_id.get(&id).map(|slot| &mut *self.slots[*slot])
     }
 
-    /// The slot of a session, by which `touch` finds it without a search.
+    /// Returns a session's slot, which lets `touch` find the session without a lookup.
     pub fn slot(&self, id: i64) -> Option<u32> {
         self.by_id.get(&id).copied()
     }
@@ -239,7 +241,7 @@ impl SessionTable {
 
     /// Touches the sessions that a learner has reported, each with its timeout in ms.
     pub fn touch_reported(&mut self, mut reported: Vec<(i64, i32)>) {
-        // In the order of ids, one search finds in the cache what the last one has loaded.
+        // Sorting by ID improves the cache locality of the lookups.
         reported.sort_by_key(|(id, _)| *id);
         for (id, timeout_ms) in reported {
             if let Some(slot) = self.slot(id) {
@@ -256,16 +258,16 @@ impl SessionTable {
         }
     }
 
-    /// From now on touches are collected for a leader.
+    /// Starts recording touched sessions so that they can be reported to the leader.
     pub fn collect_touches(&mut self) {
         self.take_touches();
         self.touches = Some(Vec::new());
     }
 
-    /// Sessions touched since the last time, with their timeouts in ms.
+    /// Returns the ID and timeout of each session touched since the previous call.
     pub fn take_touches(&mut self) -> Vec<(i64, i32)> {
         let mut slots = self.touches.as_mut().map(std::mem::take).unwrap_or_default();
-        // Neighbouring slots mostly have neighbouring memory.
+        // Sorting improves cache locality, since adjacent slots are usually adjacent in memory.
         slots.sort_unstable();
         let mut touched = Vec::with_capacity(slots.len());
         for slot in slots {
@@ -278,8 +280,8 @@ impl SessionTable {
         touched
     }
 
-    /// The server's role has ended: no session has a connection or a learner, and only those that are
-    /// ending are closing.
+    /// Detaches all sessions from their connections and learners when the server's role ends.
+    /// Pending closes are forgotten, except for sessions that are already marked as ending.
     pub fn disown(&mut self) {
         self.touches = None;
         self.expiring = 0;
@@ -303,7 +305,7 @@ impl SessionTable {
         }
     }
 
-    /// Every session gets its full time from now.
+    /// Restarts the timeout of every session.
     pub fn restart(&mut self) {
         for slot in 0..self.slots.end() as u32 {
             if let Some(session) = self.slots.get(slot).filter(|session| !session.early) {
@@ -326,7 +328,8 @@ impl SessionTable {
     fn set_deadline(&mut self, slot: u32, deadline_ms: i64) {
         let session = &mut self.slots[slot];
         session.deadline_ms = deadline_ms;
-        // A later deadline is found when the bucket falls due; an earlier one needs its own.
+        // A later deadline is noticed when the old bucket is due, but an earlier one requires
+        // moving the session now.
         if deadline_ms < session.queued_ms {
             self.requeue(slot);
         }
@@ -341,12 +344,14 @@ impl SessionTable {
         self.queue.insert((session.queued_ms, slot));
     }
 
-    /// The next batch of the sessions that are due by now, each once. The caller has them removed.
+    /// Returns the next batch of expired sessions. Each session is returned only once, and the
+    /// caller is responsible for removing it.
     pub fn expired(&mut self) -> Vec<i64> {
         self.expired_until(|_| false)
     }
 
-    /// The same, but the batch ends with the first session for which `is_last` returns true.
+    /// Returns the next batch of expired sessions, stopping after the first one for which `is_last`
+    /// returns true.
     pub fn expired_until(&mut self, mut is_last: impl FnMut(i64) -> bool) -> Vec<i64> {
         let mut expired = Vec::new();
         for _ in 0..EXAMINED_MAX {
@@ -369,8 +374,8 @@ impl SessionTable {
         expired
     }
 
-    /// Returns the time in ms until the next bucket is due; `None` when no session is queued, or
-    /// while [`EXPIRING_MAX`] sessions wait for their removal.
+    /// Returns the time until the next bucket is due. Returns `None` if the queue is empty or
+    /// [`EXPIRING_MAX`] sessions are awaiting removal.
     pub fn next_due_ms(&self) -> Option<i64> {
         if self.expiring >= EXPIRING_MAX {
             return None;
@@ -379,13 +384,14 @@ impl SessionTable {
         Some((due_ms - self.clock_ms).max(0))
     }
 
-    /// The sessions from an id on, ascending, each with the time in ms until it would expire.
+    /// Returns the sessions in ID order, starting at `first`, each with the milliseconds left until
+    /// it expires.
     pub fn from_id(&self, first: i64) -> impl Iterator<Item = (&Session, i64)> {
         let all = self.by_id.range(first..).map(|(_, slot)| &*self.slots[*slot]);
         all.map(|session| (session, session.deadline_ms - self.clock_ms))
     }
 
-    /// For `dump`: the sessions by the time in ms from now at which they would expire.
+    /// Groups the sessions by the milliseconds left until they expire, for the `dump` command.
     pub fn by_expiry(&self) -> BTreeMap<i64, Vec<i64>> {
         let mut map: BTreeMap<i64, Vec<i64>> = BTreeMap::new();
         for slot in self.by_id.values() {
@@ -471,7 +477,8 @@ mod tests {
         assert_eq!(table.fresh_id(), first + 2);
     }
 
-    /// A table whose `count` sessions fall due at 200 ms, at that time. Their slots are their ids.
+    /// Returns a table at 200 ms, when its `count` sessions are due. Each session's slot equals its
+    /// ID.
     fn many(count: i64, at_150_ms: impl FnOnce(&mut SessionTable)) -> SessionTable {
         let mut table = SessionTable::new(100, 1, at(0));
         for id in 0..count {
@@ -518,7 +525,8 @@ mod tests {
         assert_eq!(table.expired(), [0, 1]);
     }
 
-    /// Goal: nothing remains of a removed session on a learner, which never asks for expired ones.
+    /// Goal: a learner, which never polls for expired sessions, retains no state for a removed
+    /// session.
     #[test]
     fn a_learner_keeps_nothing_of_a_removed_session() {
         let mut table = many(1000, SessionTable::collect_touches);

@@ -1,9 +1,9 @@
-//! Whether a text is the name of a certificate's owner, such as `CN=alice,O=Example`.
+//! Validates X.500 distinguished names, such as `CN=alice,O=Example`.
 //!
-//! An `x509` ACL matches by equality of text. A text that is not a name by the rules of Java's
-//! `X500Principal` could never match, so it is refused.
+//! An `x509` ACL entry is compared with the certificate's subject as a string. An entry that Java's
+//! `X500Principal` cannot parse could never match, so it is refused.
 
-/// The attributes that may be named; all others are given by their number, as in `1.2.3=x`.
+/// The attribute types that have a keyword. All others must be given as an OID, as in `1.2.3=x`.
 const KEYWORDS: [&str; 21] = [
     "CN",
     "C",
@@ -30,12 +30,13 @@ const KEYWORDS: [&str; 21] = [
 /// Characters that may follow a backslash, besides two hexadecimal digits.
 const ESCAPED: &str = ",=\n+<>#;\\\" ";
 
-/// Whether the text is a name. The empty text is the name without attributes.
+/// Returns whether `text` is a distinguished name. The empty string is a valid name with no
+/// attributes.
 pub fn is_valid(text: &str) -> bool {
     text.is_empty() || split(text, &[',', ';']).all(|part| split(part, &['+']).all(is_attribute))
 }
 
-/// The parts between separators that are neither quoted nor escaped.
+/// Splits `text` at separators that are neither quoted nor escaped.
 fn split<'a>(text: &'a str, separators: &'a [char]) -> impl Iterator<Item = &'a str> {
     let mut quoted = false;
     let mut escaped = false;
@@ -57,7 +58,8 @@ fn is_keyword(keyword: &str) -> bool {
     KEYWORDS.contains(&upper.as_str()) || is_oid(upper.strip_prefix("OID.").unwrap_or(&upper))
 }
 
-/// An object identifier: at least two numbers, of which the first is at most 2.
+/// Returns whether `text` is an object identifier, which has at least two numbers and starts with
+/// 0, 1 or 2.
 fn is_oid(text: &str) -> bool {
     let numbers: Vec<&str> = text.split('.').collect();
     let well_formed = |number: &&str| {
@@ -95,7 +97,8 @@ fn is_value(value: &str) -> bool {
     quoted.is_none()
 }
 
-/// One DER value in hexadecimal digits: a tag, a length, and that many bytes.
+/// Returns whether `hex` encodes exactly one DER value, consisting of a tag, a length and the
+/// contents.
 fn is_der_value(hex: &str) -> bool {
     let digit = |byte: u8| (byte as char).to_digit(16);
     let pairs = hex.as_bytes().chunks(2);

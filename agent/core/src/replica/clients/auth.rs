@@ -1,7 +1,7 @@
-//! Adds identities to a connection: by auth packets and by SASL.
+//! Authenticates clients through auth packets and SASL.
 //!
-//! The shell checks SASL tokens, because that needs cryptography and perhaps Kerberos. Meanwhile nothing
-//! is read from the client.
+//! SASL tokens are verified by the shell, because that requires cryptography and possibly Kerberos.
+//! The connection is paused during the verification.
 
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
@@ -71,14 +71,15 @@ impl Clients {
         self.reject(cx, id, Cause::Auth, reason);
     }
 
-    /// Without SASL settings each token is answered by a null token, and the client gets no identity.
+    /// Passes a SASL token to the shell. If SASL is not configured, replies with a null token and
+    /// grants no identity.
     pub(super) fn on_sasl(&mut self, cx: &mut Cx, id: ConnId, xid: i32, mut body: Reader<'_>) {
         let Ok(token) = body.buffer("GetSASLRequest.token") else {
             self.reject(cx, id, Cause::Malformed, "its SASL request is malformed");
             return;
         };
         if cx.config.sasl.is_none() {
-            // Apache's server closes the connection for a null token.
+            // ZooKeeper closes the connection if the client's token is null.
             match token {
                 Some(_) => self.answer_token(cx, id, xid, Code::OK, None),
                 None => self.reject(cx, id, Cause::Malformed, "its SASL request has no token"),
@@ -92,7 +93,7 @@ impl Clients {
         cx.push(Effect::Authenticate { conn: id, token });
     }
 
-    /// Makes a client the super user, who also counts as logged in where that is required.
+    /// Makes a client the superuser, which also satisfies any authentication requirement.
     pub fn on_trusted(&mut self, cx: &Cx, id: ConnId) {
         let Some(conn) = self.conns.get_mut(id) else { return };
         conn.add_id(zk_wire::Id::new("super", ""));
@@ -109,7 +110,7 @@ impl Clients {
         }
     }
 
-    /// The shell has checked a token.
+    /// Handles the result of the shell's verification of a SASL token.
     pub fn on_authenticated(
         &mut self,
         cx: &mut Cx,

@@ -1,4 +1,4 @@
-//! Has committed txns applied, and answers the writes and syncs that waited for them.
+//! Applies committed transactions and answers the writes and syncs that were waiting for them.
 
 use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::{Code, Op, Writer, Zxid};
@@ -16,7 +16,7 @@ use crate::session::table::ENDING_TIMEOUT_MS;
 use crate::txn::{Body, Txn};
 
 impl Clients {
-    /// Applies the committed txns. Returns false if no txn was pending.
+    /// Applies the committed transactions. Returns false if no transaction was pending.
     pub fn apply_committed(&mut self, server: &mut ServerContext) -> bool {
         let Some(mut batch) = server.pipeline.begin_batch(server.cx, server.upstream.duty()) else {
             return false;
@@ -28,7 +28,8 @@ impl Clients {
             duty = Duty::Rejoins;
         }
 
-        // The requests that these clients have sent meanwhile may make txns, so they wait for the end.
+        // New sessions are opened after the batch, because their parked requests may create
+        // transactions.
         let mut created = Vec::new();
         while let Some(pending) = server.pipeline.next_of(&mut batch) {
             let bytes = &batch.bytes[pending.bytes];
@@ -51,7 +52,7 @@ impl Clients {
                     self.on_session_ending(server.cx, server.pipeline, &request, session);
                 }
                 Body::Multi(ref list) if request.op == Op::RESTORE_ZNODE => {
-                    // The reply is that of a create.
+                    // restoreZnode has the same reply format as create.
                     body.clear();
                     let path = list.first().and_then(|(_, create)| first_path(create));
                     body.put_string(path.unwrap_or(""));
@@ -88,8 +89,11 @@ impl Clients {
         true
     }
 
-    /// The request of a txn that is about to be applied in an ensemble: a forwarded one with its session and xid,
-    /// or else the one that it was `proposed` with. The syncs before that request are answered.
+    /// Returns the request behind a transaction that a member is about to apply, and answers the
+    /// syncs that precede it.
+    ///
+    /// This is the forwarded write with the same session and xid if there is one, or else
+    /// `proposed`.
     #[inline]
     fn request_of(
         &mut self,
@@ -110,9 +114,12 @@ impl Clients {
         request
     }
 
-    /// A txn that ends a connection may be that of another connection of the session, with the same xid. Then it
-    /// may be older than the syncs before this request, and confirms none of them. Unless the leader has
-    /// answered them all before it, the connection is closed without their replies.
+    /// Closes a connection if its earlier syncs cannot safely be treated as confirmed.
+    ///
+    /// A transaction that ends a connection may come from another connection of the same session
+    /// that used the same xid. It may then be older than the syncs that precede `request`, so it
+    /// does not confirm them. Unless the leader has already confirmed all of those syncs, the
+    /// connection is closed without answering them.
     fn close_if_overtaken(
         &mut self,
         cx: &mut Cx,
@@ -163,15 +170,17 @@ impl Clients {
             return;
         }
 
-        // Apache's `cons` shows no operation for a failed write.
+        // ZooKeeper's `cons` command shows no operation name for a failed write.
         let op = if code == Code::OK { letters(request.op) } else { "NA" };
         let header = ReplyHeader { xid: request.xid, zxid, code };
         self.send_reply(cx, id, header, body, (op, request.arrived_ms));
         self.drain(cx, pipeline, id);
     }
 
-    /// A session is about to lose its ephemerals in several txns. Its connection stays only to get the
-    /// reply to its closeSession after the last of them.
+    /// Handles the start of a session close that takes several transactions.
+    ///
+    /// The connection stays open only if it requested the close. It gets its reply after the last
+    /// transaction.
     #[cold]
     fn on_session_ending(
         &mut self,
@@ -209,7 +218,7 @@ impl Clients {
         server.upstream.on_session_ended(server.cx, session, &ended.asked);
     }
 
-    /// Answers the writes that an Apache leader has refused without a txn of their own.
+    /// Answers the writes that a ZooKeeper leader refused without assigning them a new zxid.
     pub fn answer_refused(&mut self, server: &mut ServerContext) {
         while let Some((request, zxid, code)) =
             server.upstream.next_refused(server.pipeline.applied())
@@ -220,8 +229,10 @@ impl Clients {
         }
     }
 
-    /// On a leader: answers the syncs that a quorum has confirmed. Handshakes are left to
-    /// [`Clients::release_syncs`], because their first requests may be syncs again.
+    /// Answers the syncs that this leader's quorum has confirmed.
+    ///
+    /// Handshakes are left to [`Clients::release_syncs`], because their parked requests may include
+    /// further syncs.
     pub fn answer_synced(&mut self, server: &mut ServerContext) {
         while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
             match self.conns.of(client).map(|conn| conn.phase) {
@@ -231,14 +242,14 @@ impl Clients {
         }
     }
 
-    /// On a learner: the leader has confirmed a sync. It is answered when everything is applied that is
-    /// committed now.
+    /// Handles the leader's confirmation of a sync. The client is answered once everything
+    /// committed so far has been applied.
     pub fn on_sync_confirmed(&mut self, server: &mut ServerContext, client: Client) {
         self.confirmed_syncs.push_back((server.pipeline.committed(), client));
         self.release_syncs(server);
     }
 
-    /// Answers the confirmed syncs and handshakes whose txns are applied.
+    /// Answers the confirmed syncs and handshakes whose transactions have been applied.
     pub fn release_syncs(&mut self, server: &mut ServerContext) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
             && zxid <= server.pipeline.applied()
@@ -266,9 +277,10 @@ impl Clients {
         self.drain(cx, pipeline, client.conn);
     }
 
-    /// A client's write is about to be applied, perhaps before its earlier syncs are confirmed. A quorum
-    /// has acknowledged the write after they arrived, and that confirms them too. They and the reads
-    /// between them are answered now, while the write is not visible yet.
+    /// Answers the syncs that precede a write which is about to be applied.
+    ///
+    /// A quorum acknowledged the write after those syncs arrived, which implicitly confirms them.
+    /// The syncs and any reads between them must be answered now, before the write becomes visible.
     fn pass_syncs(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Option<Client>) {
         let Some(conn) = client.and_then(|client| self.conns.of(client)) else { return };
         let earlier =
@@ -282,7 +294,7 @@ impl Clients {
     }
 }
 
-/// Whether a txn shows that its session has moved, ended or begun to end.
+/// Returns whether a transaction shows that its session has moved, ended or started to end.
 fn has_lost_session(body: &Body<'_>) -> bool {
     match body {
         Body::Multi(list) => list.iter().any(|(_, body)| has_lost_session(body)),
@@ -291,7 +303,7 @@ fn has_lost_session(body: &Body<'_>) -> bool {
     }
 }
 
-/// Times a txn that was applied just now, and the write that it comes from.
+/// Records the metrics for a newly applied transaction and the write that produced it.
 #[inline]
 fn record_metrics(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
     if !duty.receives_history() {
@@ -310,7 +322,7 @@ fn record_metrics(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
     }
 }
 
-/// As in Apache's server, a new ACL does not count.
+/// Records the bytes written to each path. As in ZooKeeper, ACL changes are not counted.
 #[cold]
 fn record_written_bytes(written: &mut Written, body: &Body<'_>) {
     match body {

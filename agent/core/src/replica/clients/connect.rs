@@ -1,8 +1,9 @@
-//! The handshake: a ConnectRequest creates a session, resumes one, or ends the connection.
+//! Handles the connection handshake, which creates a session, resumes one or rejects the client.
 //!
-//! A returning client is served when its earlier connection is closed, and this server has applied all
-//! that was proposed until then. So a session has requests in flight on one connection at most: no read
-//! overtakes an earlier write, and no txn of an earlier connection is taken for the reply to a new one.
+//! A reconnecting client is served only after its previous connection has been closed and this
+//! server has applied everything proposed up to that point. A session therefore has requests in
+//! flight on at most one connection. No read can overtake an earlier write, and a transaction from
+//! an old connection cannot be mistaken for the result of a new request.
 
 use std::borrow::Cow;
 
@@ -69,7 +70,8 @@ impl Clients {
             .max(server.cx.config.session_timeout_min_ms)
             .min(server.cx.config.session_timeout_max_ms)
             .max(ENDING_TIMEOUT_MS + 1);
-        // The handshake succeeds only after the leader has started or renewed the session's timeout.
+        // The handshake can succeed only after the leader has started or renewed the session's
+        // timeout, so the lease can start now.
         conn.lease.renew(server.cx.now.mono_ms, conn.timeout_ms);
 
         if request.session_id != 0 {
@@ -92,7 +94,7 @@ impl Clients {
         }
     }
 
-    /// Closes a connection whose client is refused.
+    /// Closes a connection and reports why its client was refused.
     pub(super) fn reject(
         &mut self,
         cx: &mut Cx,
@@ -104,13 +106,13 @@ impl Clients {
         self.close(cx, id);
     }
 
-    /// A client returns to its session.
+    /// Handles a request to resume an existing session.
     fn resume(&mut self, server: &mut ServerContext, id: ConnId, request: &ConnectRequest<'_>) {
         let session = request.session_id;
         let is_local = self.locals.table.find(session).is_some();
         if self.are_read_only() && !is_local {
-            // Without a leader this server cannot know whether a global session is alive. A wrong
-            // answer would make the client give the session up.
+            // Without a leader, this server cannot know whether a global session is alive. Wrongly
+            // reporting it as expired would make the client abandon it.
             let reason = "a read-only server cannot resume its session";
             self.reject(server.cx, id, Cause::Unavailable, reason);
             return;
@@ -148,7 +150,7 @@ impl Clients {
                 self.close(server.cx, id);
                 return;
             }
-            // A quorum may have created the session before this server has applied that.
+            // A quorum may have committed the session before this server has applied it.
             None if !server.pipeline.pending().opens_session(session) => {
                 self.answer_expired(server.cx, id);
                 return;
@@ -160,7 +162,7 @@ impl Clients {
         self.take_over(server, id, session);
     }
 
-    /// The leader has answered whether the session of a returning client is alive.
+    /// Handles the leader's answer about whether a reconnecting client's session is alive.
     pub fn on_revalidated(
         &mut self,
         server: &mut ServerContext,
@@ -178,11 +180,13 @@ impl Clients {
         }
     }
 
-    /// On a learner: a session's client has connected to another server. As with Apache's servers, its
-    /// connection here may read on. It gets no reply to a write, for the txn may be that of the other one.
+    /// Handles the leader's notice that a session has moved to another server.
+    ///
+    /// As in ZooKeeper, the old connection may continue to read. It gets no replies to writes,
+    /// because a matching transaction could belong to the new connection.
     pub fn on_session_moved(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
         if let Some(id) = self.local_owner(session) {
-            // The session was upgraded, and this server has not applied that yet.
+            // The session was upgraded, but this server has not applied the upgrade yet.
             self.close(cx, id);
         }
         let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) else {
@@ -195,16 +199,19 @@ impl Clients {
         }
     }
 
-    /// The connection of a session that is local or being upgraded. An upgrade outlives its connection, whose id
-    /// another client may have by now.
+    /// Returns the connection of a session that is local or being upgraded.
+    ///
+    /// An upgrade can outlive its connection, so the recorded ID may now belong to another client.
     fn local_owner(&self, session: i64) -> Option<ConnId> {
         let has_session =
             |id: &ConnId| self.conns.get(*id).is_some_and(|conn| conn.session == session);
         self.locals.owner(session).filter(has_session)
     }
 
-    /// The txn of a resume was applied. A held connection has applied its own before its handshake was
-    /// answered, so this one is of a later connection.
+    /// Closes a held connection when a transaction shows that its session has been resumed.
+    ///
+    /// The held connection's own resume was applied before its handshake was answered, so this
+    /// transaction must come from a newer connection.
     #[cold]
     pub(super) fn on_resume_applied(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
         if let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) {
@@ -220,7 +227,7 @@ impl Clients {
         }
     }
 
-    /// Makes a connection the only one of a global session.
+    /// Attaches a global session to a connection and closes the session's previous connection.
     fn take_over(&mut self, server: &mut ServerContext, id: ConnId, session: i64) {
         self.close_owner(server.cx, server.pipeline, session);
         let conn = &mut self.conns[id];
@@ -234,12 +241,14 @@ impl Clients {
         self.await_earlier(server, id);
     }
 
-    /// Has the handshake wait for all writes that are proposed. In an ensemble that takes a sync, also on
-    /// the leader, which may have a successor by now.
+    /// Delays the handshake until all writes proposed so far have been applied.
+    ///
+    /// In an ensemble this requires a sync, even on the leader, which may already have been
+    /// replaced.
     fn await_earlier(&mut self, server: &mut ServerContext, id: ConnId) {
         let Conn { client, session, .. } = self.conns[id];
         self.conns[id].handshake = Handshake::Accepted;
-        // For a new session the reply is counted with its txn.
+        // Count the reply here. For a new session, it is counted when the transaction is applied.
         self.stats.sent += 1;
 
         if self.are_read_only() || skips_wait_by_planted_bug(server.upstream.duty()) {
@@ -261,10 +270,10 @@ impl Clients {
         }
     }
 
-    /// Completes the handshake, and handles the requests that have arrived meanwhile.
+    /// Completes the handshake and handles any requests that arrived during it.
     pub(super) fn on_session_ready(&mut self, server: &mut ServerContext, id: ConnId) {
         if !self.touch(server.pipeline, id) {
-            // The session has ended meanwhile.
+            // The session ended during the handshake.
             self.close(server.cx, id);
             return;
         }
@@ -278,7 +287,7 @@ impl Clients {
         self.take_parked(server, id, parked);
     }
 
-    /// The createSession of a new client was applied.
+    /// Completes the handshake of a new client after its createSession has been applied.
     pub(super) fn on_session_created(
         &mut self,
         server: &mut ServerContext,
@@ -302,7 +311,8 @@ impl Clients {
         self.close(cx, id);
     }
 
-    /// Sends the ConnectResponse. For a session that is not alive it holds zeros.
+    /// Sends the `ConnectResponse`. An expired session is reported with a zero ID, timeout and
+    /// password.
     pub(super) fn answer_connect(&mut self, cx: &mut Cx, id: ConnId, alive: bool) {
         let read_only = self.are_read_only();
         let conn = &mut self.conns[id];

@@ -1,8 +1,8 @@
-//! Delays the output of connections whose lease is too short, and asks the leader to confirm it.
+//! Delays output to clients whose lease is too short, and asks for the lease to be renewed.
 //!
-//! Every step of a member ends here, so no kind of response can bypass the lease. A delayed
-//! connection is not read. It continues when its lease is renewed, or is closed in time for its
-//! client to find another server.
+//! A member runs this check at the end of every step, so no response can bypass it. A delayed
+//! connection is paused. It either resumes when its lease is renewed, or is closed early enough for
+//! its client to find another server.
 
 use std::collections::BTreeMap;
 
@@ -20,11 +20,13 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::zab::extension::HUNG_MS;
 
-/// The delayed bytes of all connections together. A connection that needs more is closed.
+/// The limit on delayed output for all connections together. A connection that would exceed it is
+/// closed.
 const DELAYED_BYTES_MAX: usize = 64 << 20;
-/// The interval at which delayed connections are checked when no confirmation arrives, in ms.
+/// The interval at which delayed connections are checked if no confirmation arrives.
 const CHECK_MS: i64 = 50;
-/// The shortest wait for a confirmation, in ms. After a stall of this process the last one is old.
+/// The minimum time to wait for a confirmation. It matters after this process has stalled, when the
+/// last confirmation is already old.
 const WAIT_MS_MIN: i64 = 300;
 const NO_CONTACT: &str =
     "this server has lost contact with a quorum; check the network between the servers";
@@ -33,7 +35,7 @@ const TOO_MANY_BYTES: &str = "too many responses are waiting for contact with a 
 #[derive(Debug)]
 struct DelayedOutput {
     frames: Vec<u8>,
-    /// False while the frames are only watch events.
+    /// Whether the frames contain anything other than watch events.
     has_response: bool,
     close_at_ms: i64,
 }
@@ -66,7 +68,7 @@ impl DelayedConnections {
     }
 }
 
-/// Whether the frames contain anything other than watch events.
+/// Returns whether the frames contain anything other than watch events.
 fn has_response(mut frames: &[u8]) -> bool {
     while let Some((length, rest)) = frames.split_first_chunk() {
         if !rest.starts_with(&xid::NOTIFICATION.to_be_bytes()) {
@@ -77,14 +79,15 @@ fn has_response(mut frames: &[u8]) -> bool {
     false
 }
 
-/// Whether the current leader keeps the session for as long as a response would make it trusted.
+/// Returns whether the current leader will keep the session alive for as long as the client would
+/// trust it after a response sent now.
 #[inline]
 fn is_renewed(conn: &Conn, now_ms: i64) -> bool {
     now_ms + trust_ms(conn) <= conn.lease.expires_ms || bugs::on(Bug::AnswersUnreported)
 }
 
 impl Clients {
-    /// Whether [`Clients::enforce_leases`] has work at the end of a step with these effects.
+    /// Returns whether [`Clients::enforce_leases`] must run after a step with these effects.
     #[inline]
     pub fn must_enforce_leases(&self, now_ms: i64, effects: &[Effect]) -> bool {
         let lacks_lease = |effect: &Effect| {
@@ -99,8 +102,8 @@ impl Clients {
                 && (self.lease.awaits_sync() || effects.iter().any(lacks_lease))
     }
 
-    /// Delays the step's output where necessary, and sends the output that need no longer wait.
-    /// `first` is the index of the step's first effect.
+    /// Delays the step's output where necessary, and sends delayed output whose lease has been
+    /// renewed. `first_effect` is the index of the step's first effect.
     #[cold]
     pub fn enforce_leases(&mut self, server: &mut ServerContext, first_effect: usize) {
         let now_ms = server.cx.now.mono_ms;
@@ -154,7 +157,8 @@ impl Clients {
             if has_overflowed {
                 return;
             }
-            // A final response, such as the one to closeSession, makes no client trust its session.
+            // A final response, such as the reply to closeSession, needs no lease because it does
+            // not make the client trust its session.
             if is_response || !is_delayed {
                 self.send_delayed(cx, id);
                 cx.push(effect);
@@ -167,7 +171,8 @@ impl Clients {
             return;
         }
         if self.delayed.bytes + frames.len() > DELAYED_BYTES_MAX {
-            // The empty entry drops the connection's later frames, which would follow a gap.
+            // Leave an empty entry so that later frames are dropped too. Otherwise the client would
+            // see a gap in its output.
             self.delayed.take_frames(id);
             self.delayed_output(cx, id);
             self.reject(cx, id, Cause::Overflow, TOO_MANY_BYTES);
@@ -184,7 +189,7 @@ impl Clients {
     }
 
     fn delayed_output(&mut self, cx: &Cx, id: ConnId) -> &mut DelayedOutput {
-        // That leaves the client about a third of its timeout to reach the next leader.
+        // This deadline leaves the client about a third of its timeout to reach the next leader.
         let give_up_ms = self.lease.advanced_ms + trust_ms(&self.conns[id]).max(HUNG_MS);
         self.delayed.outputs.entry(id).or_insert(DelayedOutput {
             frames: Vec::new(),
@@ -193,7 +198,7 @@ impl Clients {
         })
     }
 
-    /// Returns whether a connection may be sent its output now. Renews its session if that is needed.
+    /// Returns whether output may be sent to a connection now, renewing its session if necessary.
     fn try_lease(
         &mut self,
         cx: &Cx,
@@ -212,7 +217,7 @@ impl Clients {
         let is_pinging = conn.lease.heard_ms >= now_ms - i64::from(conn.timeout_ms) / 3;
         let is_unreported =
             duty != Duty::Leads && is_pinging && conn.lease.has_unconfirmed_activity();
-        // Nor may it make a client trust a session that has already expired.
+        // A watch event also must not make a client trust a session that has already expired.
         let is_closing =
             || pipeline.sessions().find(conn.session).is_some_and(|session| session.closing);
         if !is_renewed(conn, now_ms) && (is_response || is_unreported || is_closing()) {

@@ -1,7 +1,7 @@
-//! The writes that a learner has sent to its leader, until their txns are applied.
+//! Tracks the writes that a learner has forwarded until their transactions are applied.
 //!
-//! The leader makes one txn of each, in this order. Their bodies are kept, so that those which a lost
-//! leader did not commit can be sent to the next one.
+//! The leader turns each write into exactly one transaction, in order. The request bodies are kept
+//! so that uncommitted writes can be resent if the leader changes.
 
 use std::collections::VecDeque;
 
@@ -10,32 +10,33 @@ use zk_wire::{Op, Writer};
 use crate::pending::{ENTRIES_KEPT, Request};
 use crate::txn::TxnHeader;
 
-/// Bytes whose memory an empty queue keeps.
+/// The buffer capacity that an empty queue retains.
 const BYTES_KEPT: usize = 1 << 20;
-/// The bytes of answered writes are removed from a queue that is not empty when there are this many.
+/// A non-empty queue is compacted only after answered writes occupy this many bytes.
 const ANSWERED_BYTES_MIN: usize = 64 << 10;
-/// Session, xid and opcode.
+/// The size of the session ID, xid and opcode that precede each request body.
 const HEAD_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub struct ForwardedWrite {
     pub session: i64,
     pub request: Request,
-    /// How many identities its connection had. Later ones do not count for it.
+    /// The number of identities that the connection had when it sent the write. Identities added
+    /// later must not authorize it.
     pub ids: usize,
     bytes: usize,
 }
 
-/// Oldest first.
+/// A queue of forwarded writes, oldest first.
 #[derive(Debug, Default)]
 pub struct Forwarded {
     writes: VecDeque<ForwardedWrite>,
-    /// The data of their packets, from `first` on.
+    /// The packet payloads of the writes, starting at offset `first`.
     bytes: Vec<u8>,
     first: usize,
 }
 
-/// Writes the data of a REQUEST.
+/// Encodes the payload of a REQUEST packet.
 pub fn put_request(session: i64, xid: i32, op: Op, body: &[u8], out: &mut Vec<u8>) {
     out.put_long(session);
     out.put_int(xid);
@@ -52,9 +53,9 @@ impl Forwarded {
         self.bytes.len() - self.first
     }
 
-    /// Adds a write, and returns the data of its REQUEST.
+    /// Adds a write and returns the payload for its REQUEST packet.
     pub fn push(&mut self, session: i64, request: Request, ids: usize, body: &[u8]) -> &[u8] {
-        // Dropping the front when it is the larger half keeps the cost at one move a byte.
+        // Compacting only when half of the buffer is unused keeps the amortized cost constant.
         if self.writes.is_empty() || self.first > ANSWERED_BYTES_MIN.max(self.bytes.len() / 2) {
             self.bytes.drain(..std::mem::take(&mut self.first));
         }
@@ -65,12 +66,15 @@ impl Forwarded {
         &self.bytes[start..]
     }
 
-    /// The oldest write, if this is its txn. A closeSession may also come from an earlier connection.
-    /// Any other late write of one is refused with SESSIONMOVED, which only closes the connection here.
+    /// Removes and returns the oldest write if `txn` was produced by it.
+    ///
+    /// The operation is compared too, because a closeSession may come from an earlier connection.
+    /// Any other late write from such a connection fails with SESSIONMOVED, so a false match only
+    /// closes the current connection.
     pub fn take_write(&mut self, txn: &TxnHeader) -> Option<Request> {
         let ForwardedWrite { session, request, .. } = self.writes.front()?;
         let is_own = (*session, request.xid) == (txn.session, txn.cxid)
-            // The first of several txns that end a session is a createSession.
+            // A session close that takes several transactions starts with a createSession.
             && (matches!(txn.op, Op::ERROR | Op::CREATE_SESSION)
                 || (txn.op == Op::CLOSE_SESSION) == (request.op == Op::CLOSE_SESSION));
         if !is_own {
@@ -79,7 +83,7 @@ impl Forwarded {
         self.pop().map(|(write, _)| write.request)
     }
 
-    /// The oldest write, with its body.
+    /// Removes the oldest write and returns it with its body.
     pub fn pop(&mut self) -> Option<(ForwardedWrite, &[u8])> {
         let write = self.writes.pop_front()?;
         let start = self.first + HEAD_BYTES;
@@ -91,7 +95,7 @@ impl Forwarded {
         self.writes.iter().map(|write| &write.request)
     }
 
-    /// Frees the memory that many clients have needed.
+    /// Releases excess capacity if the queue is empty.
     pub fn shrink(&mut self) {
         if self.is_empty() {
             self.bytes.drain(..std::mem::take(&mut self.first));

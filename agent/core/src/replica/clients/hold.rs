@@ -1,12 +1,13 @@
-//! A member that has lost its leader holds its clients: they stay connected, and get no byte.
+//! Holds clients while a member has no leader. They stay connected but receive no output.
 //!
 //! ```text
 //! Waiting --UPTODATE, sends a sync--> Syncing --SYNC--> Confirmed --all is applied--> released
 //! ```
 //!
-//! Meanwhile the next leader's history is applied as usual. Its replies and watch events are taken out of
-//! the effects at the end of each step, and kept until the release. If that history is lost again, the
-//! state is replaced, and all connections are closed. `agent/core/README.md` has the argument.
+//! During a hold, the new leader's transactions are applied as usual. The resulting replies and
+//! watch events are removed from the effects at the end of each step and buffered until the
+//! release. If those transactions are later rolled back, the state is replaced and all connections
+//! are closed. The design notes in `agent/core` explain why this is safe.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,65 +29,69 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Pipeline, Write};
 use crate::txn::TxnHeader;
 
-/// Bytes of replies and events that are kept for all held connections. One that needs more is closed.
+/// The limit on buffered output for all held connections together. A connection that would exceed
+/// it is closed.
 const OUTPUT_BYTES_MAX: usize = 64 << 20;
-/// Bytes of the requests that wait, and of the replies that they are expected to get. The release executes
-/// them in one step, so they must fit into the queue of a link.
+/// The limit on the size of waiting requests plus their estimated replies. They are all executed in
+/// one step when the hold ends, so they must fit into the send queue of a peer link.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
-/// The time that a session has left when its hold ends, in ms. The Java client sleeps for up to a
-/// second before it connects again.
+/// The time that a client must have left to reconnect when its hold times out. The Java client
+/// sleeps for up to a second before it reconnects.
 const RECONNECT_MS: i64 = 1_200;
 const TOO_MANY_REQUESTS: &str = "too many requests wait";
 const TIMED_OUT: &str = "agent.holdMs, or the time that the session timeout allows, has passed \
                             since the last contact with a leader";
 
-/// What a member knows of the leader under which it has served.
+/// A member's last confirmed contact with the leader under which it served clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Contact {
-    /// Its epoch. This leader has logged every resume.
+    /// The leader's epoch. That leader logged every session resume.
     pub epoch: i64,
-    /// At this time it had a quorum, and knew which sessions were active here.
+    /// The last time at which the leader had a quorum and knew this member's active sessions.
     pub confirmed_ms: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// This server follows no established leader.
+    /// This server has not joined an established leader yet.
     Waiting,
+    /// This server has reported its active sessions and is waiting for the reply to its sync.
     Syncing,
-    /// The leader has renewed the active sessions. A write without a txn through this zxid will get none.
+    /// The leader has renewed the active sessions. A write that has no transaction up to this zxid
+    /// will never get one.
     Confirmed(Zxid),
 }
 
-/// What waits for one connection.
+/// The buffered output and input of a held connection.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     pub output: Vec<u8>,
-    /// The frames that have arrived during the hold. The first one pauses the connection.
+    /// The frames received during the hold. The connection is paused after the first one.
     pub parked: VecDeque<Waiting>,
 }
 
 #[derive(Debug)]
 pub(super) struct Hold {
-    /// Its time stays that of the beginning; its epoch is the newest one that was joined.
+    /// The time of the last leader contact before the hold, with the epoch most recently joined.
     pub contact: Contact,
     stage: Stage,
     /// Every connection that has a session and is not closing.
     pub conns: BTreeMap<ConnId, Held>,
-    /// When each of them is closed, the earliest last.
+    /// The deadline of each connection, sorted so that the earliest is last.
     due: Vec<(i64, Client)>,
     unanswered: Forwarded,
     output_bytes: usize,
-    /// What may still be added to the waiting requests.
+    /// The remaining budget for waiting requests and their estimated replies.
     request_bytes_left: usize,
     began_ms: i64,
-    /// The number of connections at the beginning.
+    /// The number of connections when the hold began.
     count: usize,
-    /// Why the last connections were closed.
+    /// The most recent reason for closing a held connection.
     reason: Option<&'static str>,
 }
 
-/// When a connection's hold ends. Clients ping after a third of their timeout, and give up after two.
+/// Returns the time at which a held connection must be closed. Clients ping after one third of
+/// their session timeout and disconnect after two thirds.
 pub(super) fn due_ms(contact: Contact, hold_ms: i64, conn: &Conn) -> i64 {
     let third_ms = i64::from(conn.timeout_ms) / 3;
     contact.confirmed_ms.saturating_add(hold_ms.min(third_ms).min(2 * third_ms - RECONNECT_MS))
@@ -101,8 +106,8 @@ impl Hold {
         self.output_bytes -= self.conns.remove(&id).map_or(0, |held| held.output.len());
     }
 
-    /// Takes all output for clients out of the effects from number `first` on. Returns the connections
-    /// for which there is no room.
+    /// Moves client output from the effects, starting at `first_effect`, into the hold's buffers.
+    /// Returns the connections whose output did not fit.
     fn keep_output(&mut self, cx: &mut Cx, first_effect: usize) -> Vec<ConnId> {
         let list = &mut cx.effects.list;
         let bytes = &cx.effects.bytes;
@@ -144,13 +149,13 @@ impl Hold {
 }
 
 impl Clients {
-    /// Whether [`Clients::continue_hold`] must end this step.
+    /// Returns whether [`Clients::continue_hold`] must be called at the end of this step.
     #[inline]
     pub fn has_hold(&self) -> bool {
         self.hold.is_some()
     }
 
-    /// Whether any connection is held.
+    /// Returns whether any connection is held.
     #[inline]
     pub fn are_held(&self) -> bool {
         self.hold.as_ref().is_some_and(|hold| !hold.conns.is_empty())
@@ -160,8 +165,10 @@ impl Clients {
         self.hold.as_ref().is_some_and(|hold| hold.conns.contains_key(&id))
     }
 
-    /// The server has left its role. Its clients are held if it has served under a leader that logs
-    /// resumes. `unanswered` are the writes that it has sent to that leader.
+    /// Holds or disconnects the clients after the server has left its role.
+    ///
+    /// Clients can be held only if the previous leader logged session resumes. `unanswered`
+    /// contains the writes that were forwarded to that leader.
     pub fn on_role_ended(
         &mut self,
         cx: &mut Cx,
@@ -212,7 +219,7 @@ impl Clients {
 
             let mut held = Held::default();
             if conn.phase == Phase::Listing {
-                // Its list is begun again after the release.
+                // The listing restarts after the release.
                 conn.phase = Phase::Open;
                 conn.waiting_bytes = 0;
                 held.parked = std::mem::take(&mut conn.waiting);
@@ -280,8 +287,10 @@ impl Clients {
         }
     }
 
-    /// This server is about to lead or to follow `epoch`. No client was served between the epoch `before`
-    /// and it. The hold goes on only if every leader since its beginning has logged the resumes.
+    /// Checks whether the hold can continue in `epoch`, which this server is about to join or lead.
+    ///
+    /// Every leader since the start of the hold must have logged session resumes. `previous`, if
+    /// known, is an earlier epoch such that no clients were served between it and `epoch`.
     pub fn on_epoch(&mut self, cx: &mut Cx, epoch: i64, previous: Option<i64>, logs_resumes: bool) {
         let Some(known) = self.hold.as_ref().map(|hold| hold.contact.epoch) else { return };
         let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || previous == Some(known);
@@ -292,8 +301,10 @@ impl Clients {
         }
     }
 
-    /// This server follows the established leader of `epoch`. Returns true if its clients are held. Then it
-    /// must report the active sessions and send a sync.
+    /// Records that this server now follows the established leader of `epoch`.
+    ///
+    /// Returns true if clients are held, in which case the caller must report the active sessions
+    /// and send a sync.
     pub fn on_joined(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, epoch: i64) -> bool {
         let Some(hold) = &mut self.hold else {
             self.begin_serving(cx);
@@ -310,8 +321,8 @@ impl Clients {
         self.are_held()
     }
 
-    /// That sync is answered, or this server has become the leader. Clients are served when the txns
-    /// through `zxid` are applied.
+    /// Schedules the release of the clients for when `zxid` has been applied. This is called when
+    /// the sync after joining is answered, or when this server becomes the leader.
     pub fn on_confirmed(&mut self, cx: &mut Cx, zxid: Zxid) {
         if let Some(hold) = &mut self.hold {
             let is_early = bugs::on(Bug::ReleasedUnapplied);
@@ -321,13 +332,13 @@ impl Clients {
         }
     }
 
-    /// The held write that a txn comes from.
+    /// Removes and returns the held write that produced a transaction, if any.
     #[cold]
     pub(super) fn take_held_write(&mut self, txn: &TxnHeader) -> Option<Request> {
         self.hold.as_mut()?.unanswered.take_write(txn)
     }
 
-    /// Parks the frame of a held connection. Returns false for any other connection.
+    /// Parks a frame from a held connection. Returns false if the connection is not held.
     #[cold]
     pub(super) fn park_held(
         &mut self,
@@ -352,7 +363,8 @@ impl Clients {
         true
     }
 
-    /// Ends each step of a hold. `first` is the number of the step's first effect.
+    /// Buffers a step's output, closes connections that have timed out, and releases the clients if
+    /// possible. `first_effect` is the index of the step's first effect.
     #[cold]
     pub fn continue_hold(&mut self, server: &mut ServerContext, first_effect: usize) {
         let Some(hold) = &mut self.hold else { return };
@@ -397,7 +409,7 @@ impl Clients {
         }
 
         for (id, held) in hold.conns {
-            // Its syncs have arrived before the one that ended the hold was sent.
+            // The sync that ended the hold was sent after these syncs arrived, so it confirms them.
             let conn = &mut self.conns[id];
             conn.syncs_passed = 0;
             for waiting in &mut conn.waiting {
@@ -408,8 +420,10 @@ impl Clients {
         }
     }
 
-    /// Closes the connections that wait for a write whose body is not kept: one that this server has made
-    /// a txn of as the leader, and has not logged.
+    /// Closes the connections that are waiting for a write that cannot be resent.
+    ///
+    /// This happens if this server, as the leader, turned the write into a transaction but never
+    /// logged it. The request body is no longer available then.
     fn close_unanswerable(&mut self, cx: &mut Cx, hold: &mut Hold) {
         let mut resendable: BTreeMap<ConnId, usize> = BTreeMap::new();
         for client in hold.unanswered.requests().filter_map(|request| request.client) {
@@ -431,8 +445,8 @@ impl Clients {
         });
     }
 
-    /// Hands a write to the new leader, which may be this server. If that would refuse it without a txn,
-    /// its connection is closed.
+    /// Resubmits a write to the new leader, which may be this server. Closes the connection if the
+    /// write would be refused without a transaction.
     fn send_again(
         &mut self,
         server: &mut ServerContext,

@@ -1,4 +1,4 @@
-//! Held connections as bytes, for the next process. The shell gives them a version and a checksum.
+//! Serializes held connections for the next process. The shell adds a version and a checksum.
 //!
 //! ```text
 //! connection = session, timeout, address, the readOnly byte, established, received, sent,
@@ -22,7 +22,7 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::tree::watch_table::mark;
 
-/// Reads a count, and as many elements.
+/// Decodes a list that is prefixed with its element count.
 fn decode_list<'a, T>(
     reader: &mut Reader<'a>,
     field: &'static str,
@@ -36,13 +36,15 @@ fn invalid(field: &'static str, value: i32) -> DecodeError {
 }
 
 impl Clients {
-    /// What this server knew of its leader, while it holds its clients.
+    /// Returns the last contact with a leader, or `None` if there is no hold.
     pub fn contact(&self) -> Option<Contact> {
         self.hold.as_ref().map(|hold| hold.contact)
     }
 
-    /// Writes a held connection, if it can wait until `until_ms`. Returns when its hold ends, or why it is
-    /// closed.
+    /// Encodes a held connection that can wait until `until_ms`, and returns its deadline.
+    ///
+    /// # Errors
+    /// Returns the reason if the connection cannot be handed over.
     pub fn encode_held(
         &self,
         id: ConnId,
@@ -92,7 +94,8 @@ impl Clients {
         Ok(due_ms)
     }
 
-    /// Holds the connections of the last process, and returns their number. The others are closed.
+    /// Restores and holds the previous process's connections, and returns how many are held.
+    /// Connections that cannot be restored are closed.
     pub fn adopt(
         &mut self,
         cx: &mut Cx,
@@ -119,7 +122,8 @@ impl Clients {
         self.hold.as_ref().map_or(0, |hold| hold.conns.len())
     }
 
-    /// Also returns the frames that had arrived during the hold.
+    /// Restores one connection. Returns its buffered output and the frames received during the
+    /// hold.
     fn adopt_one<'a>(
         &mut self,
         pipeline: &mut Pipeline,

@@ -1,13 +1,15 @@
 //! Decides whether a member may answer a client now.
 //!
-//! A client library trusts its session for two thirds of the timeout after the last bytes from its
-//! server. So a member answers only while it knows that no leader can expire the session sooner:
+//! A client library trusts its session for two thirds of the timeout after it last heard from its
+//! server. A member therefore answers only while it knows that no leader can expire the session
+//! sooner. This takes two guarantees:
 //!
-//! - A later leader gives every session its full timeout, and did not exist yet when a quorum last
-//!   confirmed the current leader.
-//! - The current leader has renewed the session. A learner knows that once its report is confirmed.
+//! - A future leader gives every session its full timeout, starting no earlier than the time at
+//!   which a quorum last confirmed the current leader.
+//! - The current leader has renewed the session. A learner knows this once the leader has confirmed
+//!   its activity report.
 //!
-//! Confirmations arrive every 200 ms, so responses normally do not wait. See `delay.rs` for the rest.
+//! Confirmations arrive every 200 ms, so responses rarely wait. `delay.rs` handles those that do.
 
 use std::collections::VecDeque;
 
@@ -22,11 +24,14 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::extension::HUNG_MS;
 
-/// A learner reports each timeout longer by this fraction of a tick. An idle client pings after a
-/// third of its timeout, so without this margin each ping would wait for the leader. ZooKeeper's
-/// learners extend sessions by more, because they report only twice in a tick.
+/// A learner adds a margin of one tick divided by this number to each timeout that it reports.
+///
+/// An idle client pings after a third of its timeout, so without the margin every ping would wait
+/// for the leader. ZooKeeper's learners extend sessions by more, because they report only twice per
+/// tick.
 const MARGINS_PER_TICK: i32 = 8;
-/// Unconfirmed reports beyond this number are forgotten, which only makes leases shorter.
+/// The maximum number of unconfirmed reports. Dropping older ones is safe because it only shortens
+/// leases.
 const REPORTS_MAX: usize = 4096;
 
 /// The clients whose sessions a learner has reported as active.
@@ -36,31 +41,34 @@ struct ActivityReport {
     clients: Vec<Client>,
 }
 
-/// A report followed by a sync. It also shows that the sessions had not expired before the report.
+/// An activity report followed by a sync, which proves that the sessions had not already expired
+/// when the report arrived.
 #[derive(Debug)]
 struct SyncedReport {
     report: ActivityReport,
-    /// Set when the sync is answered: the report is confirmed once this zxid is applied.
+    /// The commit point when the sync was answered. The report is confirmed once this zxid has been
+    /// applied.
     committed: Option<Zxid>,
 }
 
-/// What a member knows about its leader's authority. Times are on the monotonic clock.
+/// A member's evidence that its leader still has a quorum. All times are monotonic.
 #[derive(Debug)]
 pub(super) struct ServerLease {
-    /// False on a standalone server, and under a leader that sends no confirmations.
+    /// Whether responses need a lease. They do not on a standalone server, or if the leader sends
+    /// no confirmations.
     pub is_required: bool,
-    /// A quorum still followed the leader at this time.
+    /// The latest time at which the leader is known to have had a quorum.
     confirmed_ms: i64,
     /// When `confirmed_ms` last advanced, or the role began.
     pub advanced_ms: i64,
-    /// A confirmation has arrived since the delayed responses were last checked.
+    /// Whether a confirmation has arrived since the delayed responses were last checked.
     pub has_advanced: bool,
-    /// Oldest first.
+    /// The reports that the leader has not confirmed yet, oldest first.
     unconfirmed: VecDeque<ActivityReport>,
     synced: Option<SyncedReport>,
 }
 
-/// How long a client trusts its session after a response, in ms.
+/// Returns how long a client trusts its session after receiving a response.
 pub(super) fn trust_ms(conn: &Conn) -> i64 {
     i64::from(conn.timeout_ms) * 2 / 3
 }
@@ -81,10 +89,11 @@ impl ServerLease {
         }
     }
 
-    /// Whether a later leader cannot expire this connection's session while its client trusts it.
+    /// Returns whether the session is safe from expiry by a future leader for as long as the client
+    /// would trust it.
     ///
-    /// Even a long session is not answered once the other servers may have replaced the leader,
-    /// because its reads would be stale.
+    /// Regardless of the session timeout, this returns false once the other servers may have
+    /// replaced the leader, because reads could then be stale.
     #[inline]
     pub fn covers(&self, conn: &Conn, now_ms: i64) -> bool {
         now_ms + trust_ms(conn) <= self.confirmed_ms + i64::from(conn.timeout_ms)
@@ -118,12 +127,13 @@ impl ActivityReport {
 }
 
 impl Clients {
-    /// This server begins to lead or to follow. Confirmations of its previous role no longer count.
+    /// Resets the lease when this server starts to lead or follow. Confirmations from its previous
+    /// role no longer apply.
     pub fn begin_lease(&mut self, cx: &Cx, is_required: bool) {
         self.lease = ServerLease::new(is_required, cx.now.mono_ms);
     }
 
-    /// On a learner: returns the sessions that were active since the last report, with their timeouts.
+    /// Returns the sessions that were active since this learner's last report, with their timeouts.
     pub fn take_active_sessions(&mut self, cx: &Cx, pipeline: &mut Pipeline) -> Vec<(i64, i32)> {
         let mut active = pipeline.sessions_mut().take_touches();
         if active.is_empty() || !self.lease.is_required {
@@ -144,7 +154,8 @@ impl Clients {
         active
     }
 
-    /// As [`Clients::take_active_sessions`], for a report that the caller follows with a sync.
+    /// Works like [`Clients::take_active_sessions`], but the caller must follow the report with a
+    /// sync.
     pub fn begin_synced_report(&mut self, cx: &Cx, pipeline: &mut Pipeline) -> Vec<(i64, i32)> {
         let active = self.take_active_sessions(cx, pipeline);
         let report = match self.lease.unconfirmed.back() {
@@ -155,15 +166,15 @@ impl Clients {
         active
     }
 
-    /// The leader has answered that sync.
+    /// Records the leader's answer to the sync that followed an activity report.
     pub fn on_report_synced(&mut self, committed: Zxid) {
         if let Some(synced) = &mut self.lease.synced {
             synced.committed = Some(committed);
         }
     }
 
-    /// Confirms the synced report once any earlier expiry has been applied, and has closed its
-    /// connection.
+    /// Confirms the synced report once its commit point has been applied. By then, any session that
+    /// expired before the report has lost its connection.
     pub(super) fn finish_synced_report(&mut self, cx: &Cx, pipeline: &Pipeline) {
         let is_applied = |synced: &mut SyncedReport| {
             synced.committed.is_some_and(|committed| committed <= pipeline.applied())
@@ -175,13 +186,14 @@ impl Clients {
         }
     }
 
-    /// At `confirmed_ms` the leader had a quorum. It has received all reports sent before that time.
+    /// Records that the leader had a quorum at `confirmed_ms` and has received all earlier reports.
     pub fn on_leader_confirmed(&mut self, cx: &Cx, confirmed_ms: i64) {
         self.lease.advance(confirmed_ms, cx.now.mono_ms);
         let reports = &mut self.lease.unconfirmed;
         let count = reports.partition_point(|report| report.sent_ms < confirmed_ms);
         for report in reports.drain(..count) {
-            // If a lease has run out, the leader may have expired the session before the report came.
+            // Do not renew a lease that has run out. The leader may have expired the session before
+            // the report arrived.
             report.renew_leases(cx, &mut self.conns, cx.now.mono_ms);
         }
     }

@@ -1,5 +1,7 @@
-//! Reads of very long lists. They are encoded a slice at each tick, one after the other, and are answered
-//! from the state at their end. Meanwhile the later requests of their connections are parked.
+//! Answers reads of very long lists without blocking the event loop.
+//!
+//! The lists are encoded one at a time, one slice per `Tick` event. Each reply reflects the state
+//! at the time of its last slice. Later requests on the same connection are parked until then.
 
 use super::Clients;
 use super::request::Frame;
@@ -10,11 +12,12 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::tree::DataTree;
 
-/// A slice is this part of the longest list that is encoded in one step.
+/// The size of a slice is `listed_at_once_max` divided by this number.
 const SLICES_PER_LIMIT: usize = 5;
 
 impl Clients {
-    /// A read has found its list too long for one step, and has left a listing in the cache.
+    /// Takes over a read whose list is too long for one step. The read has stored a new listing in
+    /// the cache.
     #[cold]
     pub(super) fn list_later(
         &mut self,
@@ -32,7 +35,8 @@ impl Clients {
             return;
         }
 
-        // Later writes of its session may be on their way, and must not show in it.
+        // Finish the list now, because later writes from this session may already be in flight and
+        // must not appear in it.
         listing.advance(pipeline.tree(), usize::MAX);
         self.cache.long = Some(listing);
         self.read_listed(cx, pipeline, id, request);
@@ -40,11 +44,11 @@ impl Clients {
 
     fn read_listed(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, request: &[u8]) {
         self.read(cx, pipeline, id, Frame::decode(request).expect("it was decoded before"));
-        // The read does not take it if it fails now, or if the list has become short.
+        // The read leaves the listing unused if it fails or if the list has since become short.
         self.cache.long = None;
     }
 
-    /// A znode is about to be deleted.
+    /// Removes a znode that is about to be deleted from the listing in progress.
     #[cold]
     pub(super) fn forget_listed(&mut self, tree: &DataTree, path: &str) {
         if let Some((_, listing)) = self.listings.front_mut()
@@ -54,7 +58,7 @@ impl Clients {
         }
     }
 
-    /// Encodes the next slice, and answers the read after its last one.
+    /// Encodes the next slice, and answers the read if the list is complete.
     pub fn continue_listing(&mut self, server: &mut ServerContext) {
         let Some((client, listing)) = self.listings.front_mut() else { return };
         let Some(conn) = self.conns.of(*client).filter(|conn| conn.phase == Phase::Listing) else {

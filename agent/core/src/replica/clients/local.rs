@@ -1,4 +1,4 @@
-//! Local sessions, which only this server knows: how they begin, end and are upgraded to global ones.
+//! Opens, closes and upgrades local sessions, which are known only to this server.
 
 use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Op};
@@ -17,7 +17,7 @@ use crate::request::ephemeral::creates_ephemeral;
 use crate::session::SessionTable;
 
 impl Clients {
-    /// Whether new sessions are local.
+    /// Returns whether new sessions are local.
     pub fn opens_locally(&self, config: &Config) -> bool {
         config.local_sessions != LocalSessions::Off || self.are_read_only()
     }
@@ -38,7 +38,7 @@ impl Clients {
         self.conns[id].stats.last_op = Some("SESS");
     }
 
-    /// Gives a connection a new or an existing local session.
+    /// Attaches a local session to a connection, creating the session if necessary.
     pub(super) fn attach_local(&mut self, id: ConnId, session: i64) {
         let conn = &mut self.conns[id];
         let table = &mut self.locals.table;
@@ -61,7 +61,7 @@ impl Clients {
         table.touch(conn.slot, conn.session, conn.timeout_ms)
     }
 
-    /// closeSession ends a local session at once. Its reply follows those of earlier requests.
+    /// Closes a local session immediately. The reply is still sent in request order.
     pub(super) fn close_local(
         &mut self,
         cx: &mut Cx,
@@ -103,8 +103,9 @@ impl Clients {
         }
     }
 
-    /// A local session cannot own ephemerals. If this write creates one, the session is upgraded first,
-    /// where the settings allow that. Otherwise returns the error for such a create.
+    /// Upgrades a local session before it creates an ephemeral znode, if the settings allow that.
+    ///
+    /// Returns the error to report for an ephemeral create if the session remains local.
     pub(super) fn check_ephemerals(
         &mut self,
         server: &mut ServerContext,
@@ -116,7 +117,8 @@ impl Clients {
             return None;
         }
         if !creates_ephemeral(frame.header.op, frame.body) {
-            // The server that prepares the write refuses other creates with ephemeral flags.
+            // Other create operations with an ephemeral flag are refused by the server that
+            // prepares the write.
             return (!server.upstream.duty().forwards()).then_some(Code::SESSION_EXPIRED);
         }
         if server.cx.config.local_sessions != LocalSessions::Upgraded {
@@ -130,7 +132,8 @@ impl Clients {
         None
     }
 
-    /// A createSession was applied. Returns whether it upgraded a local session of this server.
+    /// Finishes a session upgrade after its createSession has been applied. Returns false if this
+    /// server was not upgrading the session.
     pub(super) fn end_upgrade(
         &mut self,
         cx: &mut Cx,
@@ -144,7 +147,7 @@ impl Clients {
         conn.slot = pipeline.sessions().slot(session).expect("it was created just now");
         let created = pipeline.sessions_mut().find_mut(session).expect("it has a slot");
         if created.owner.is_some() || created.learner.is_some() {
-            // The client has resumed the session on another connection meanwhile.
+            // The client resumed the session on another connection during the upgrade.
             self.close(cx, client.conn);
         } else {
             created.owner = Some(client.conn);
@@ -152,7 +155,8 @@ impl Clients {
         true
     }
 
-    /// The error for a write of a session that has ended or moved. `learner` has forwarded the write.
+    /// Returns the error for a write whose session has ended or moved. `learner` is the server that
+    /// forwarded the write, if any.
     pub fn session_error(
         &self,
         config: &Config,
@@ -166,8 +170,9 @@ impl Clients {
             return None;
         }
         pipeline.session_error(session, learner, || {
-            // An unknown session may be local to another server, unless it has ended or has this
-            // server's id. The comparison is Apache's, which never matches a server id above 127.
+            // An unknown session may be local to another server, unless it has ended or carries
+            // this server's ID. As in ZooKeeper, the comparison never matches a server ID above
+            // 127.
             let member = config.ensemble.as_ref();
             let may_be_local_elsewhere = config.local_sessions != LocalSessions::Off
                 && member.is_some_and(|member| session >> 56 != member.me)

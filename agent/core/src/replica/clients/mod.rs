@@ -1,8 +1,10 @@
-//! The clients of this server: their connections, the order of their replies, their watches, the
-//! throttle, local sessions, read-only mode, and their hold while there is no leader.
+//! Serves the clients of this server.
 //!
-//! A connection's replies are sent in the order of its requests. A read is answered at once unless a
-//! write or a sync of the same connection is still waiting.
+//! This component owns the connections, watches, request throttle and local sessions. It also
+//! implements read-only mode, and holds the clients while there is no leader.
+//!
+//! Each connection receives its replies in request order. A read is answered immediately unless an
+//! earlier write or sync on the same connection is still waiting.
 
 mod table;
 mod upstream;
@@ -48,43 +50,47 @@ use table::Conns;
 pub use table::{ConnStatus, ServerStats};
 pub use upstream::{ServerContext, Upstream};
 
-/// Which clients are accepted.
+/// The server's mode of service, which determines the clients that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Service {
-    /// None. Read-only mode begins at this time, unless a leader is found first.
+    /// No clients are accepted. Read-only mode begins at `read_only_at_ms` unless a leader is found
+    /// first.
     Off {
         read_only_at_ms: Option<i64>,
     },
-    /// Those that accept a read-only server. Their sessions are local, and end with the election.
+    /// Only clients that allow a read-only server are accepted. They get local sessions, which end
+    /// when the election does.
     ReadOnly,
     Full,
 }
 
 const OFF: Service = Service::Off { read_only_at_ms: None };
 
+/// The client connections of this server and all state that belongs to them.
 #[derive(Debug)]
 pub struct Clients {
     service: Service,
-    /// Only while the service is off.
+    /// The current hold. It exists only while the service is off.
     hold: Option<Box<hold::Hold>>,
     lease: lease::ServerLease,
     delayed: delay::DelayedConnections,
     stall: stalls::StallDetector,
     conns: Conns,
     watches: WatchTable,
-    /// Empty while the service is off.
+    /// The local sessions. There are none while the service is off.
     locals: LocalSessions,
-    /// Requests that wait in the throttle, oldest first. Empty while no txn is pending.
+    /// The requests that are waiting in the throttle. The queue is empty whenever no transaction is
+    /// pending.
     throttled: throttle::Queue,
-    /// Syncs that the leader has confirmed, and handshakes of returning clients, each with the zxid that
-    /// must be applied before its reply.
+    /// Confirmed syncs and handshakes of reconnecting clients. Each is answered once its zxid has
+    /// been applied.
     confirmed_syncs: VecDeque<(Zxid, Client)>,
-    /// Encoded lists of children; valid for the current tree only.
+    /// The cache of encoded child lists. It must be cleared when the tree is replaced.
     cache: ChildrenCache,
-    /// The reads of long lists, oldest first. Only the first one has begun.
+    /// The pending reads of long lists, oldest first. Only the first is being encoded.
     listings: VecDeque<(Client, Listing)>,
     stats: ServerStats,
-    /// The body of the reply to the write that is being applied.
+    /// A reusable buffer for the reply body of the write that is being applied.
     scratch: Vec<u8>,
 }
 
@@ -108,7 +114,7 @@ impl Clients {
         }
     }
 
-    /// Asserts what must hold between two steps.
+    /// Asserts the invariants that must hold between steps.
     pub fn check(&self, pipeline: &Pipeline) {
         let idle = pipeline.pending().is_empty();
         assert!(!idle || self.throttled.is_empty(), "requests are throttled without a pending txn");
@@ -122,7 +128,7 @@ impl Clients {
         matches!(self.service, Service::Off { .. })
     }
 
-    /// Whether clients may read and write.
+    /// Returns whether the server accepts both reads and writes.
     pub fn are_served(&self) -> bool {
         self.service == Service::Full
     }
@@ -152,14 +158,14 @@ impl Clients {
         pipeline.forget_clients();
     }
 
-    /// Starts the timer of read-only mode.
+    /// Starts the countdown to read-only mode, if that mode is enabled.
     pub fn on_election_begun(&mut self, cx: &Cx) {
         if let Service::Off { read_only_at_ms } = &mut self.service {
             *read_only_at_ms = cx.config.read_only_after_ms.map(|ms| cx.now.mono_ms + ms);
         }
     }
 
-    /// Ends read-only mode, or stops its timer.
+    /// Leaves read-only mode, or cancels the countdown to it.
     pub fn on_election_ended(&mut self, cx: &mut Cx, pipeline: &mut Pipeline) {
         if self.are_read_only() {
             cx.log(Level::Info, "ensemble: read-only mode has ended");
@@ -233,13 +239,14 @@ impl Clients {
         }
         self.locals.disown(conn.session, id);
 
-        // A closeSession that waits in the throttle takes effect although its client is gone.
+        // A throttled closeSession must take effect even though its client has disconnected.
         if conn.throttled > 0 && self.throttled.drop_conn(id) {
             self.end_session(server, conn.session);
         }
     }
 
-    /// Closes a connection after the replies that were sent, and drops its waiting requests.
+    /// Closes a connection and drops its waiting requests. Replies that were already sent are still
+    /// delivered.
     pub fn close(&mut self, cx: &mut Cx, id: ConnId) {
         if self.conns.get(id).is_some_and(|conn| conn.phase != Phase::Closing) {
             self.drop_requests(id, Phase::Closing);

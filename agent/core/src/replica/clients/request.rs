@@ -1,4 +1,4 @@
-//! The way of a frame to its reply, and the way of a read.
+//! Dispatches client requests, answers reads, and sends replies in request order.
 
 use std::collections::VecDeque;
 
@@ -19,9 +19,9 @@ use crate::replica::pipeline::{Duty, Pipeline};
 use crate::request::estimate::Estimate;
 use crate::request::read::{Read, Refused};
 
-/// Bytes of one step's effects above which no further reply may be larger than expected.
+/// Once a step has produced this much output, an unexpectedly large reply closes its connection.
 const STEP_BYTES_MAX: usize = 32 << 20;
-/// A reply that is longer by less than this is as expected.
+/// A reply is unexpectedly large if it exceeds its estimate by more than this.
 const UNEXPECTED_BYTES_MIN: usize = 16 << 10;
 
 fn is_read(op: Op) -> bool {
@@ -46,8 +46,10 @@ fn is_read(op: Op) -> bool {
     )
 }
 
-/// The writes that a client may request. With deleteContainer or createSession it could bypass
-/// permissions and choose session ids.
+/// Returns whether `op` is a write that clients may request.
+///
+/// This excludes deleteContainer and createSession, which would let a client bypass ACLs and choose
+/// its own session ID.
 pub fn is_write(op: Op) -> bool {
     matches!(
         op,
@@ -73,7 +75,8 @@ fn may_read_now(conn: &Conn) -> bool {
     conn.waiting.is_empty() || bugs::on(Bug::ReadOvertakes)
 }
 
-/// The bytes that the reply to a waiting request is expected to have.
+/// Estimates the size of the reply to a request that has to wait. If the request is a write,
+/// records its size for later estimates.
 #[inline]
 pub(super) fn expect(conn: &mut Conn, pipeline: &Pipeline, frame: &Frame<'_>) -> usize {
     if is_write(frame.header.op) {
@@ -87,12 +90,12 @@ pub(super) fn expect(conn: &mut Conn, pipeline: &Pipeline, frame: &Frame<'_>) ->
     estimate.of(frame.header.op, frame.body.clone())
 }
 
-/// A request whose header is decoded.
+/// A request frame with its header decoded.
 #[derive(Clone)]
 pub(super) struct Frame<'a> {
     pub header: RequestHeader,
     pub body: Reader<'a>,
-    /// Header and body.
+    /// The entire request, including the header.
     pub bytes: &'a [u8],
 }
 
@@ -213,7 +216,7 @@ impl Clients {
     #[inline]
     pub(super) fn execute(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
         let header @ RequestHeader { xid, op } = frame.header;
-        // closeSession passes, because all sessions of a read-only server are local.
+        // closeSession is allowed because all sessions on a read-only server are local.
         if self.are_read_only() && (op == Op::SYNC || is_write(op) && op != Op::CLOSE_SESSION) {
             let zxid = server.pipeline.applied();
             self.answer(server.cx, id, header, zxid, Code::NOT_READ_ONLY, &[]);
@@ -247,7 +250,7 @@ impl Clients {
         self.pause_if_needed(server.cx, server.pipeline, id);
     }
 
-    /// Answers a read, straight into the bytes of the effects.
+    /// Answers a read by encoding the reply directly into the effects buffer.
     #[inline]
     pub(super) fn read(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
         let Frame { header: RequestHeader { xid, op }, mut body, bytes } = frame;
@@ -266,7 +269,7 @@ impl Clients {
 
         let out = &mut cx.effects.bytes;
         let start = out.len();
-        // The events that a client has missed are sent before the reply to its setWatches.
+        // Missed watch events must be sent before the reply to setWatches.
         let set_watches_result = matches!(op, Op::SET_WATCHES | Op::SET_WATCHES2).then(|| {
             let request = SetWatchesRequest::decode(&mut body, op == Op::SET_WATCHES2)?;
             let (events, result) = read.set_watches(&request, out);
@@ -307,7 +310,7 @@ impl Clients {
         conn.stats.answered(cx.now, cx.now.mono_ms, letters(op), xid, zxid);
     }
 
-    /// Sends a reply at once.
+    /// Sends a reply immediately, without waiting for earlier requests.
     pub(super) fn answer(
         &mut self,
         cx: &mut Cx,
@@ -321,7 +324,7 @@ impl Clients {
         self.send_reply(cx, id, header, body, (letters(request.op), cx.now.mono_ms));
     }
 
-    /// The last argument is for the statistics: the operation's letters, and when the request arrived.
+    /// Sends a reply. The operation name and arrival time are used only for statistics.
     pub(super) fn send_reply(
         &mut self,
         cx: &mut Cx,
@@ -341,7 +344,8 @@ impl Clients {
         self.conns[id].stats.answered(cx.now, arrived_ms, op, header.xid, header.zxid);
     }
 
-    /// Answers with an error after the connection's earlier requests, without a txn.
+    /// Queues an error reply behind the connection's earlier requests, without creating a
+    /// transaction.
     pub(super) fn refuse(
         &mut self,
         cx: &mut Cx,
@@ -357,7 +361,7 @@ impl Clients {
     /// Answers a connection's waiting requests, up to its next write or unconfirmed sync.
     #[inline(always)]
     pub(super) fn drain(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
-        // In a pipeline of writes there is nothing to answer.
+        // Skip the call for pipelined writes, where there is nothing to answer.
         if !matches!(self.conns[id].waiting.front(), None | Some(Waiting::Write)) {
             self.answer_waiting(cx, pipeline, id);
         }
@@ -391,8 +395,8 @@ impl Clients {
         }
     }
 
-    /// Closes a connection whose waiting reads turn out far larger than expected, before they take all
-    /// memory. Its last reply begins at `start` of the effects' bytes.
+    /// Closes a connection whose queued reads produce much larger replies than estimated, before
+    /// they exhaust memory. `start` is the offset of the latest reply in the effects buffer.
     #[inline(always)]
     pub(super) fn check_expected(
         &mut self,
@@ -410,7 +414,8 @@ impl Clients {
         }
     }
 
-    /// The shell holds back a client's requests, so its silence means nothing.
+    /// Keeps a client's session alive while the server is not processing its requests, since the
+    /// client is not to blame for the silence.
     pub fn on_unread(&mut self, pipeline: &mut Pipeline, id: ConnId) {
         let has_session = |conn: &Conn| match conn.phase {
             Phase::Open | Phase::Listing => true,
@@ -422,9 +427,11 @@ impl Clients {
         }
     }
 
-    /// A frame above the limit, whose body the shell skips. Apache's server closes the connection. Here
-    /// the client's caller sees the same error, and the connection stays; but not after a request of
-    /// the client library itself, which would ignore the error and believe it done.
+    /// Rejects a request that exceeds the size limit. The shell discards its body.
+    ///
+    /// ZooKeeper closes the connection in this case. We report the same error to the application
+    /// but keep the connection open. The exception is a request made by the client library itself,
+    /// which would ignore the error and assume that the request had succeeded.
     pub fn on_oversized(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, id: ConnId, head: &[u8]) {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
             return;

@@ -1,7 +1,7 @@
-//! Keeps the sessions of waiting clients alive while no transaction is applied, as when a disk stalls.
+//! Keeps the sessions of waiting clients alive during a stall, such as one caused by a slow disk.
 //!
-//! The time that a client waits for this server does not count against its session. A client that has
-//! no request waiting gets no such credit.
+//! Time spent waiting for this server does not count against a client's session timeout. Clients
+//! with no request in progress get no such extension.
 
 use zk_wire::Zxid;
 
@@ -12,7 +12,8 @@ use crate::conn::{Handshake, Phase};
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 
-/// Requests that wait through two checks at this interval count as stalled, in ms.
+/// The interval between checks. The server is stalled if requests are waiting at two consecutive
+/// checks and nothing was applied in between.
 const CHECK_MS: i64 = 250;
 
 #[derive(Debug, Default)]
@@ -23,7 +24,8 @@ pub(super) struct StallDetector {
 }
 
 impl Clients {
-    /// When [`Clients::check_for_stall`] has work. `is_busy`: writes or syncs are in progress.
+    /// Returns when [`Clients::check_for_stall`] must next run. `is_busy` indicates whether writes
+    /// or syncs are in progress.
     pub fn stall_deadline_ms(&self, is_busy: bool) -> i64 {
         if is_busy || self.stall.waiting_at.is_some() { self.stall.next_check_ms } else { i64::MAX }
     }
@@ -39,7 +41,8 @@ impl Clients {
             return;
         }
 
-        // The other servers keep working then, so a dead client's locks must not last as long as the stall.
+        // If only this server is stalled, the others keep working. A dead client must then not keep
+        // its locks for the duration of the stall.
         let is_local_stall = pipeline.applied() < pipeline.committed();
         for id in self.conns.ids() {
             let Some(conn) = self.conns.get(id) else { continue };
@@ -47,8 +50,9 @@ impl Clients {
                 continue;
             }
             if conn.phase == Phase::Opening && conn.handshake == Handshake::Accepted {
-                // A client cannot ping before this response, and its library would give the session up.
-                // Its requests still wait for the writes of its earlier connections.
+                // Answer the handshake early, because the client cannot ping until then and would
+                // abandon its session. Its requests still wait for the writes from its earlier
+                // connections.
                 if self.touch(pipeline, id) {
                     self.answer_connect(cx, id, true);
                 }

@@ -1,4 +1,4 @@
-//! The table of connections, and what operators see of them.
+//! The table of client connections, and the statistics that operators can query.
 
 use std::ops::{Index, IndexMut};
 
@@ -6,13 +6,14 @@ use crate::conn::{Conn, ConnStats, Phase};
 use crate::ids::{Client, ConnId};
 use crate::time::Now;
 
-/// All connections, by their numbers. Indexing is for a connection that is known to exist.
+/// All client connections, indexed by ID. Indexing panics if the connection does not exist.
 #[derive(Debug, Default)]
 pub(super) struct Conns {
-    /// Boxed, so that growth moves 8 bytes for each connection, and no more remains of a closed one.
+    /// Connections are boxed so that an unused slot takes only 8 bytes and the vector is cheap to
+    /// grow.
     slots: Vec<Option<Box<Conn>>>,
     count: usize,
-    /// Connections that were ever opened.
+    /// The total number of connections opened so far.
     serial: u64,
 }
 
@@ -21,7 +22,7 @@ impl Conns {
         self.count
     }
 
-    /// Every number that may be in use.
+    /// Returns the IDs of all slots, including unused ones.
     pub fn ids(&self) -> impl Iterator<Item = ConnId> + use<> {
         (0..self.slots.len() as u32).map(ConnId)
     }
@@ -51,7 +52,7 @@ impl Conns {
         self.slots.get_mut(id.0 as usize)?.as_deref_mut()
     }
 
-    /// The client's connection, unless it is gone.
+    /// Returns the client's connection, or `None` if it has been removed or its ID has been reused.
     pub fn of(&mut self, client: Client) -> Option<&mut Conn> {
         self.get_mut(client.conn).filter(|conn| conn.client == client)
     }
@@ -84,41 +85,39 @@ impl IndexMut<ConnId> for Conns {
     }
 }
 
-/// One connection, for `cons`.
+/// The state of one connection, as reported by the `cons` command.
 #[derive(Clone, Debug)]
 pub struct ConnStatus<'a> {
-    /// Its session, or 0.
+    /// The session ID, or 0 if the connection has no session yet.
     pub session: i64,
-    /// The negotiated timeout in ms.
+    /// The negotiated session timeout.
     pub timeout_ms: i32,
-    /// Requests that are not answered yet.
+    /// The number of unanswered requests.
     pub outstanding: u32,
-    /// Whether reading from it is paused.
+    /// Whether reading from the connection is paused.
     pub paused: bool,
-    /// Whether its requests are executed. In a stall that begins after the handshake.
+    /// Whether the server is executing the connection's requests. During a stall, this can still be
+    /// false after the handshake has been answered.
     pub is_open: bool,
-    /// Its counters.
     pub stats: &'a ConnStats,
 }
 
-/// Counters since the start or the last `srst`. Latencies are in ms.
+/// Server-wide statistics since startup or the last `srst` command.
 #[derive(Clone, Debug, Default)]
 pub struct ServerStats {
-    /// Frames received.
+    /// The number of frames received.
     pub received: u64,
-    /// Frames sent.
+    /// The number of frames sent.
     pub sent: u64,
-    /// The smallest latency of a request; `i64::MAX` before the first.
+    /// The lowest request latency, or `i64::MAX` if no request has been answered yet.
     pub min_latency_ms: i64,
-    /// The largest latency of a request.
     pub max_latency_ms: i64,
-    /// The sum of all latencies.
     pub total_latency_ms: i64,
-    /// Requests measured.
+    /// The number of requests included in the latency statistics.
     pub count: u64,
-    /// Failed authentications; `srst` keeps this.
+    /// The number of failed authentication attempts. `srst` does not reset it.
     pub auth_failed: u64,
-    /// Sessions that timed out; `srst` keeps this.
+    /// The number of expired sessions. `srst` does not reset it.
     pub sessions_expired: u64,
     /// When the replica started, on the monotonic clock.
     pub started_ms: i64,

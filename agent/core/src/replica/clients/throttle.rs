@@ -1,7 +1,7 @@
-//! The request throttle: while the configured number of txns is pending, all requests of open sessions
-//! wait here, in their order of arrival.
+//! Throttles requests while the configured number of transactions is pending.
 //!
-//! It is off by default. A waiting request counts towards the limits of its connection.
+//! All requests from open sessions then wait in arrival order, and count toward the limits of their
+//! connection. The throttle is disabled by default.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,18 +23,18 @@ struct Throttled {
     op: Op,
     arrived_ms: i64,
     frame: Box<[u8]>,
-    /// The bytes that its reply is expected to have.
+    /// The estimated size of the reply.
     reply_bytes: usize,
-    /// The reply, if it is already known.
+    /// The error to reply with, if the request has already been refused.
     refused: Option<Code>,
 }
 
-/// The waiting requests. Those of one connection are found without a walk over all.
+/// The throttled requests, indexed by arrival order and by connection.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// By their numbers of arrival.
+    /// The requests, keyed by sequence number.
     requests: BTreeMap<u64, Throttled>,
-    /// The connection and the number of each request.
+    /// The connection and sequence number of each request.
     by_conn: BTreeSet<(ConnId, u64)>,
     arrivals: u64,
 }

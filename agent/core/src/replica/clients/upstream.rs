@@ -1,4 +1,4 @@
-//! What the clients know of the server's role.
+//! The interface through which client handling uses the server's current role.
 
 use zk_wire::{Code, Id, Zxid};
 
@@ -8,52 +8,60 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
 use crate::txn::TxnHeader;
 
-/// The role that a client's writes and syncs depend on. The defaults are for a server without peers.
+/// The role-specific handling of client writes, syncs and sessions.
+///
+/// Most methods are implemented only by a leader or only by a learner. The default implementations
+/// suit a server without peers.
 pub trait Upstream: Sequencer {
-    /// On a learner: sends a write or a sync to the leader.
+    /// Forwards a write or a sync to the leader.
     fn forward(&mut self, _: &mut Cx, _: Request, _session: i64, _: &[Id], _body: &[u8]) {}
 
-    /// On a learner: whether the leader knows the operations that are not Apache's.
+    /// Returns whether this learner's leader supports the operations that zk-agent adds to
+    /// ZooKeeper's protocol.
     fn leader_has_operations(&self) -> bool {
         false
     }
 
-    /// On a learner: asks the leader whether the session of a returning client is alive.
+    /// Asks the leader whether the session of a reconnecting client is still alive.
     fn revalidate(&mut self, _: &mut Cx, _: Client, _session: i64, _timeout_ms: i32) {}
 
-    /// On a learner: reports active sessions with their timeouts, and sends a sync to confirm that.
+    /// Reports active sessions and their timeouts to the leader, followed by a sync that confirms
+    /// the report's arrival.
     fn report_and_sync(&mut self, _: &mut Cx, _active: Vec<(i64, i32)>) {}
 
-    /// On a leader: the last time at which a quorum is known to have followed it.
+    /// Returns the latest time at which this leader is known to have had a quorum.
     fn quorum_confirmed_ms(&self, _now_ms: i64) -> Option<i64> {
         None
     }
 
-    /// On a leader: pings the followers to advance that time, unless it already waits for answers.
+    /// Pings the followers to confirm this leader's quorum, unless it is already waiting for their
+    /// answers.
     fn ping_quorum(&mut self, _: &mut Cx, _: &Pipeline) {}
 
-    /// On a learner: the next forwarded write that the leader has refused without a txn of its own.
+    /// Returns the next forwarded write that the leader refused without assigning it a new zxid.
     fn next_refused(&mut self, _applied: Zxid) -> Option<(Request, Zxid, Code)> {
         None
     }
 
-    /// A txn is about to be applied. Returns the forwarded write that it comes from, if there is one.
+    /// Notifies the role that a transaction is about to be applied. Returns the forwarded write
+    /// that produced the transaction, if any.
     fn on_applying(&mut self, _: &TxnHeader, _txn: &[u8]) -> Option<Request> {
         None
     }
 
-    /// On a leader: asks a quorum to confirm that this server still leads.
+    /// Asks a quorum to confirm that this server is still the leader.
     fn begin_sync(&mut self, _: &mut Cx, _: &Pipeline, _: Client) {}
 
-    /// On a leader: the next client whose sync is confirmed.
+    /// Returns the next client whose sync has been confirmed by this leader's quorum.
     fn next_synced(&mut self, _: &mut Cx, _: &Pipeline) -> Option<Client> {
         None
     }
 
-    /// On a leader: a client has returned to its session at this server.
+    /// Notifies the leader role that a client has resumed its session on this server.
     fn on_session_moved(&mut self, _: &mut Cx, _session: i64) {}
 
-    /// On a leader: a session has ended, and these learners have asked about it.
+    /// Notifies the leader role that a session has ended, so that it can answer the learners that
+    /// asked about the session.
     fn on_session_ended(&mut self, _: &mut Cx, _session: i64, _learners: &[PeerId]) {}
 }
 

@@ -14,16 +14,16 @@ use crate::session::auth::permitted;
 use crate::tree::DataTree;
 use crate::tree::watch_table::mark;
 
-/// The watches that a change of the znode itself fires.
+/// The watch types that are triggered by a change to the znode itself.
 const ZNODE_WATCHES: u32 = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
-/// The watches that a change of its children fires.
+/// The watch types that are triggered by a change to the znode's child list.
 const CHILD_WATCHES: u32 = mark::CHILD | mark::PERSISTENT;
 
 #[derive(Clone, Copy)]
 struct Notification<'a> {
     kind: i32,
     path: &'a str,
-    /// Only clients that this ACL list lets read are notified.
+    /// The index of the znode's ACL. Only clients with read permission are notified.
     acl: u32,
     zxid: Zxid,
 }
@@ -58,7 +58,8 @@ impl Watchers for Clients {
         self.notify(cx, tree, notification, ZNODE_WATCHES);
         match change {
             Change::DataChanged => return,
-            // In the same firing, so that a client with both kinds of watch gets one event.
+            // Fire these in the same round, so that a client with both watch types gets only one
+            // event.
             Change::Deleted => self.notify(cx, tree, notification, CHILD_WATCHES),
             Change::Created => {}
         }
@@ -73,7 +74,7 @@ impl Watchers for Clients {
 }
 
 impl Clients {
-    /// Fires the watches with these marks. All receivers share one encoding of the event.
+    /// Fires the watches of the types in `marks`. The event is encoded once for all recipients.
     fn notify(&mut self, cx: &mut Cx, tree: &DataTree, notification: Notification<'_>, marks: u32) {
         let watchers = self.watches.fire(notification.path, marks, marks & mark::RECURSIVE != 0);
         if watchers.is_empty() {

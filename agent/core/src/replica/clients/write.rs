@@ -1,4 +1,4 @@
-//! Hands a client's write or sync on: to the pipeline, or on a learner to the leader.
+//! Submits client writes and syncs to the local pipeline or, on a learner, to the leader.
 
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
@@ -18,7 +18,8 @@ use crate::tree::quota;
 use crate::zab::packet;
 
 impl Clients {
-    /// A write is prepared at once, whatever waits before it, and is answered in order.
+    /// Submits a write immediately, even if earlier requests are waiting. The reply is still sent
+    /// in request order.
     pub(super) fn write(&mut self, server: &mut ServerContext, id: ConnId, frame: Frame<'_>) {
         let Frame { header, body, .. } = frame.clone();
         let op = header.op;
@@ -35,7 +36,7 @@ impl Clients {
         let Conn { client, session, ref ids, peer, .. } = self.conns[id];
         let mut request = Request::new(Some(client), header, server.cx.now);
         if server.cx.config.audit {
-            // As in Apache's server, the client's own server writes the audit log.
+            // As in ZooKeeper, the server that the client is connected to writes the audit log.
             request.audited = Audited::of(op, body.clone(), ids, peer);
         }
 
@@ -48,7 +49,8 @@ impl Clients {
         } else if let Err(code) = check_for_leader(op, body.clone(), server.upstream) {
             Some((request, code))
         } else {
-            // The leader refuses an ephemeral of a local session as if the session had expired.
+            // The leader reports an ephemeral create from a local session as an expired session, so
+            // remember the error that the client should see.
             request.refused = no_ephemerals;
             server.upstream.forward(server.cx, request, session, ids, body.rest());
             self.conns[id].note_write(body.rest().len());
@@ -65,7 +67,7 @@ impl Clients {
         self.refuse(server.cx, server.pipeline, id, header, code);
     }
 
-    /// Asks for the connection's session to be created in the whole ensemble.
+    /// Submits a createSession transaction for the connection's session.
     pub(super) fn create_session(&self, server: &mut ServerContext, id: ConnId) {
         let Conn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
         let header = RequestHeader { xid: 0, op: Op::CREATE_SESSION };
@@ -78,7 +80,7 @@ impl Clients {
         }
     }
 
-    /// Closes a session without a client that waits for the response.
+    /// Closes a session without sending a reply to any client.
     pub fn end_session(&mut self, server: &mut ServerContext, session: i64) {
         if let Some(owner) = self.locals.table.remove(session).and_then(|local| local.owner) {
             self.close(server.cx, owner);
@@ -98,7 +100,7 @@ impl Clients {
         }
     }
 
-    /// A sync in an ensemble waits until a quorum has confirmed the leader.
+    /// Starts a sync in an ensemble. The reply waits until a quorum has confirmed the leader.
     pub(super) fn sync(&mut self, server: &mut ServerContext, id: ConnId, frame: &Frame<'_>) {
         let conn = &mut self.conns[id];
         conn.waiting_bytes += frame.bytes.len();
@@ -113,9 +115,12 @@ impl Clients {
     }
 }
 
-/// Refuses a write that fits into no packet, is unknown to the leader, or would stop an Apache leader. For
-/// a malformed body that leader proposes an error with a zxid that is already committed, and then commits
-/// nothing more. It also commits quotas that make its own members exit.
+/// Checks that a write can safely be forwarded to the leader.
+///
+/// The write must fit into a packet, and the leader must support the operation. Two kinds of write
+/// are also refused to protect ZooKeeper members. A malformed body makes a ZooKeeper leader propose
+/// an error with an already committed zxid, after which it stops committing. Certain quota values
+/// make ZooKeeper servers exit when they are committed.
 pub(super) fn check_for_leader(
     op: Op,
     mut body: Reader<'_>,
@@ -149,7 +154,7 @@ pub(super) fn check_for_leader(
         Op::SET_ACL => SetAclRequest::decode(reader).map(|_| Ok(())),
         Op::MULTI if has_zookeeper_member => {
             let mut requests = SubRequests::new(body);
-            // A malformed multi does no harm: its error gets a zxid of its own.
+            // A malformed multi is harmless because its error transaction gets a new zxid.
             while let Ok(Some(request)) = requests.read_next() {
                 match request {
                     SubRequest::Create(_, request) => check_create(request)?,

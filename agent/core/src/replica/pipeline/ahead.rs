@@ -1,7 +1,7 @@
 //! Limits how far a member applies committed transactions ahead of its own disk.
 //!
-//! A quorum has such a transaction on disk, so clients may see it. Acknowledgements, votes, epochs,
-//! the commit floor, snapshots and a handover still wait for this server's disk.
+//! A committed transaction is on the disks of a quorum, so clients may see it. Acknowledgments,
+//! votes, epoch changes, the commit floor, snapshots and handovers still wait for the local disk.
 
 use std::collections::VecDeque;
 
@@ -14,14 +14,16 @@ use crate::replica::cx::Cx;
 /// When the disk is this far behind, further transactions wait for it.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
 
-/// The same limit in time is `syncLimit`, after which a leader drops a stalled follower. With a shorter
-/// limit the follower would keep serving an old tree, where ZooKeeper's stays current.
+/// Returns how long the tree may stay ahead of the disk.
+///
+/// The limit is `syncLimit`, after which a leader drops a stalled follower. With a shorter limit,
+/// the follower would serve stale data in situations where a ZooKeeper follower stays current.
 fn ahead_ms_max(config: &Config) -> i64 {
     let sync_ticks = config.ensemble.as_ref().map_or(0, |member| member.sync_ticks);
     i64::from(config.tick_ms) * i64::from(sync_ticks)
 }
 
-/// Transactions that were applied together before they were durable here.
+/// A batch of transactions that were applied before they reached the local disk.
 #[derive(Debug)]
 struct UnsyncedBatch {
     last: Zxid,
@@ -31,7 +33,7 @@ struct UnsyncedBatch {
 
 #[derive(Debug, Default)]
 pub(super) struct AheadOfDisk {
-    /// Oldest first.
+    /// The batches that are not durable yet, oldest first.
     batches: VecDeque<UnsyncedBatch>,
     bytes: usize,
 }
@@ -46,8 +48,8 @@ impl AheadOfDisk {
 }
 
 impl Pipeline {
-    /// Returns the newest committed transaction that may be applied now, and counts the ones through
-    /// it that are not durable.
+    /// Returns the newest committed zxid that may be applied now, and records how far that puts the
+    /// tree ahead of the disk.
     pub(super) fn advance_past_disk(&mut self, cx: &Cx) -> Zxid {
         let now_ms = cx.now.mono_ms;
         let mut last = self.durable;
@@ -58,7 +60,8 @@ impl Pipeline {
             return last;
         }
 
-        // A learner that catches up gets these transactions from memory, since the log lacks them.
+        // These transactions must fit into the transaction cache, because they cannot be read from
+        // the log for a learner that is catching up.
         let bytes_max = AHEAD_BYTES_MAX.min(cx.config.history_bytes_max) - self.ahead.bytes;
         let mut bytes = 0;
         for txn in self.pending.entries_after(self.durable) {

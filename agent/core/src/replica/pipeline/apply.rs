@@ -1,4 +1,4 @@
-//! Applies committed txns to the tree and the sessions, one at a time and in zxid order.
+//! Applies committed transactions to the tree and the session table in zxid order.
 
 use std::borrow::Cow;
 
@@ -19,12 +19,12 @@ use crate::tree::{DataTree, Warmer};
 use crate::txn::{Body, Txn, TxnHeader};
 use crate::zab::message::Comparison;
 
-/// Zxids between two digests that are kept for the command `hash`.
+/// The interval, in zxids, at which the tree digest is recorded for the `hash` command.
 const DIGEST_EVERY: i64 = 128;
-/// Digests that are kept.
+/// The maximum number of recorded digests. The oldest is dropped first.
 const DIGESTS_MAX: usize = 1024;
 
-/// What has happened to a znode.
+/// A change to a znode that can trigger watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Created,
@@ -32,11 +32,11 @@ pub enum Change {
     DataChanged,
 }
 
-/// Follows the changes of the tree.
+/// A listener that is notified of changes to the tree.
 pub trait Watchers {
     fn before_delete(&mut self, tree: &DataTree, path: &str);
 
-    /// Is called right after each change. `acl` is the number of the znode's ACL list.
+    /// Reports a change immediately after it was made. `acl` is the index of the znode's ACL.
     fn fire(
         &mut self,
         cx: &mut Cx,
@@ -48,17 +48,17 @@ pub trait Watchers {
     );
 }
 
-/// The bytes of the pending txns, taken out while the committed ones are applied. Meanwhile no txn can
-/// be made.
+/// The buffer of pending transactions, taken from the queue while the committed ones are applied.
+/// No transaction can be created until the batch ends.
 pub struct Batch {
     pub bytes: Vec<u8>,
     through: Zxid,
-    /// The znodes of this many of its next txns are prefetched.
+    /// The number of upcoming transactions whose znodes have already been prefetched.
     warmed: usize,
 }
 
 impl Pipeline {
-    /// Begins to apply the committed txns; `None` if no txn is pending.
+    /// Starts a batch of committed transactions. Returns `None` if no transaction is pending.
     pub fn begin_batch(&mut self, cx: &Cx, duty: Duty) -> Option<Batch> {
         if self.pending.is_empty() {
             return None;
@@ -73,7 +73,7 @@ impl Pipeline {
         Some(Batch { bytes: self.pending.take_bytes(), through, warmed: 0 })
     }
 
-    /// The batch's next txn, which must be applied now.
+    /// Removes the next transaction from the batch. The caller must apply it immediately.
     pub fn next_of(&mut self, batch: &mut Batch) -> Option<Pending> {
         if batch.warmed == 0 {
             let mut warmer = Warmer::new(&self.tree);
@@ -88,7 +88,7 @@ impl Pipeline {
         self.pending.put_bytes(batch.bytes);
     }
 
-    /// Applies a txn. Writes the body of its reply to `reply` and returns the reply's code.
+    /// Applies a transaction, writes the reply body to `reply`, and returns the result code.
     pub fn apply(
         &mut self,
         cx: &mut Cx,
@@ -123,7 +123,7 @@ impl Pipeline {
                 Comparison { zxid, difference: self.tree.digest().wrapping_sub(digest) };
         }
 
-        // The digest of a fuzzy tree means nothing.
+        // While catching up, the tree may come from a fuzzy snapshot, so its digest is meaningless.
         if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != Duty::CatchesUp {
             if self.digests.len() == DIGESTS_MAX {
                 self.digests.pop_front();
@@ -155,7 +155,7 @@ impl Pipeline {
         }
     }
 
-    /// This tree differs from the leader's. The server cannot know which one is right.
+    /// Reports that this tree differs from the leader's. The server cannot tell which is correct.
     #[cold]
     fn on_mismatch(&mut self, cx: &mut Cx, duty: Duty, zxid: Zxid) {
         cx.measures.counts.mismatches += u64::from(!duty.receives_history());
@@ -166,7 +166,7 @@ impl Pipeline {
     }
 }
 
-/// The application of one txn.
+/// The state needed to apply one transaction.
 struct Applier<'a, 'cx, W> {
     pipeline: &'a mut Pipeline,
     cx: &'a mut Cx<'cx>,
@@ -206,9 +206,11 @@ impl<W: Watchers> Applier<'_, '_, W> {
         Code::OK
     }
 
-    /// The txn does not fit the tree. For our own txn that is a bug. For a leader's it means that the
-    /// trees differ: the txn is skipped, as in a replay and by Apache's learners, so that every reader
-    /// of the log gets the same tree.
+    /// Handles a transaction that cannot be applied to the tree.
+    ///
+    /// If this server prepared the transaction, that is a bug. If it came from the leader, the
+    /// trees differ. The transaction is then skipped, as it is during log replay and on ZooKeeper
+    /// learners, so that the same log always produces the same tree.
     #[cold]
     fn skip(&mut self, code: Code) -> Code {
         let zxid = self.header.zxid;
@@ -243,7 +245,7 @@ impl<W: Watchers> Applier<'_, '_, W> {
         }
         encode_end(self.reply);
 
-        // All other errors appear only in the body.
+        // Only SESSIONMOVED is reported in the reply header. Other errors appear only in the body.
         let moved = |(_, body): &(Op, Body<'_>)| matches!(body, Body::Error(Code::SESSION_MOVED));
         if list.iter().any(moved) { Code::SESSION_MOVED } else { Code::OK }
     }
@@ -290,7 +292,8 @@ impl<W: Watchers> Applier<'_, '_, W> {
         Ok(())
     }
 
-    /// Deletes the session's ephemerals. `listed` are those that the txn names, if it has a list.
+    /// Deletes the session's ephemeral znodes. `listed` contains the paths recorded in the
+    /// transaction, if it has any.
     fn close_session(&mut self, listed: Option<&[Cow<'_, str>]>) {
         for path in listed.unwrap_or(&[]) {
             self.delete_ephemeral(path);

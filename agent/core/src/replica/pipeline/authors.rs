@@ -1,7 +1,7 @@
-//! Adds its author to a txn: the client's names, joined by commas, then a space and its address.
+//! Records the author of a transaction as comma-separated user names, a space and an IP address.
 //!
-//! Every txn of a client has them, so any part of the log can be read alone. They hold no hash and no
-//! password.
+//! Each client transaction carries its author, so any part of the log can be read on its own. The
+//! author never includes a password or a password hash.
 
 use std::collections::BTreeMap;
 
@@ -11,23 +11,26 @@ use crate::config::Config;
 use crate::hash::hash;
 use crate::txn::AUTHOR_MARK;
 
-/// Longer names and addresses are cut. With the space they make 250 bytes.
+/// Names and addresses are truncated to these limits, which add up to 250 bytes with the space.
 const NAMES_BYTES_MAX: usize = 200;
 const ADDRESS_BYTES_MAX: usize = 49;
-/// Digest identities that are remembered; then all are forgotten.
+/// The maximum number of cached digest identities. The cache is cleared when it is full.
 const KNOWN_MAX: usize = 16_384;
-/// Stands for a digest identity without a user's name.
+/// The placeholder for a digest identity whose user name cannot be shown.
 const NAMELESS: &str = "(digest)";
 
 #[derive(Debug, Default)]
 pub(super) struct Authors {
-    /// By the hash of a digest identity: the length of its user's name, or 0 if that must not be shown.
+    /// Maps the hash of a digest identity to the length of its user name, or to 0 if the name must
+    /// not be shown.
     known: BTreeMap<u64, usize>,
 }
 
 impl Authors {
-    /// Appends the author to a txn that ends with its digest, unless a member may be Apache's: that one may
-    /// drop these bytes, and the logs would differ.
+    /// Appends the author after a transaction's digest.
+    ///
+    /// Nothing is appended if a member may be running ZooKeeper, which could drop the extra bytes
+    /// and end up with a different log.
     #[inline]
     pub fn encode(&mut self, config: &Config, ids: &[Id], is_mixed: bool, out: &mut Vec<u8>) {
         if !config.logs_authors || is_mixed || ids.is_empty() {
@@ -50,7 +53,7 @@ impl Authors {
         let mut address = None;
         let mut is_super = false;
         for id in ids {
-            // With less, a comma and a character may not fit.
+            // Leave space for a comma and at least one UTF-8 character.
             let has_room = out.len() - start + 5 <= NAMES_BYTES_MAX;
             let name = match id.scheme() {
                 "x509" | "sasl" if has_room => id.id(),
@@ -80,7 +83,8 @@ impl Authors {
         }
     }
 
-    /// The user of `user:hash`. After a login without a colon, that part is the whole secret.
+    /// Returns the user name from a `user:hash` identity, if it is safe to show. If the client's
+    /// credentials had no colon, the name is the entire secret.
     fn user<'i>(&mut self, config: &Config, id: &'i str) -> &'i str {
         if self.known.len() == KNOWN_MAX {
             self.known.clear();
@@ -88,7 +92,8 @@ impl Authors {
         let length = self.known.entry(hash(config.seed, id.as_bytes())).or_insert_with(|| {
             let (user, hash) = id.split_once(':').unwrap_or_default();
             let user_digest = config.password_digest.map(|digest| digest(user.as_bytes()));
-            // Another length means that the client's server has another algorithm.
+            // A different length means that the client's server uses another hash algorithm, so the
+            // name cannot be checked.
             let is_safe =
                 user_digest.is_some_and(|digest| digest.len() == hash.len() && digest != hash);
             if is_safe { user.len() } else { 0 }

@@ -1,11 +1,13 @@
-//! The end of a session. As a rule one closeSession deletes all its ephemerals.
+//! Closes sessions and deletes their ephemeral znodes.
 //!
-//! With more than `ephemerals_per_txn_max` of them that would stall every server, so it takes several txns:
+//! Normally a single closeSession transaction does both. If a session has more than
+//! `ephemerals_per_txn_max` ephemerals, that would stall every server, so the work is split up:
 //!
-//! 1. A createSession with the timeout 0 marks the session as ending. No client can resume it then, under
-//!    any leader, so none goes on with a part of its ephemerals.
-//! 2. Multis delete the ephemerals, each after the one before is applied. Other writes come in between.
-//! 3. A closeSession deletes the rest.
+//! 1. A createSession with a timeout of 0 marks the session as *ending*. No leader lets a client
+//!    resume it after that, so no client can continue with only some of its ephemerals.
+//! 2. A series of multis deletes the ephemerals. Each waits until the previous one has been
+//!    applied, so other writes can run in between.
+//! 3. A closeSession deletes the remaining ephemerals.
 
 use zk_wire::{Op, Writer, Zxid};
 
@@ -18,26 +20,28 @@ use crate::replica::cx::Cx;
 use crate::session::table::ENDING_TIMEOUT_MS;
 use crate::txn::TxnHeader;
 
-/// One multi deletes this part of the limit.
+/// Each multi deletes up to `ephemerals_per_txn_max` divided by this number of znodes.
 const MULTIS_PER_LIMIT: usize = 5;
 
-/// The leader's progress with the first session that is ending.
+/// The leader's progress in deleting the ephemerals of an ending session.
 #[derive(Debug, Default)]
 pub(super) struct Ending {
-    /// The next txn is made when this one is applied.
+    /// The zxid that must be applied before the next transaction is created.
     after: Zxid,
-    /// Znodes that were ephemerals of an ending session when the list was made.
+    /// The znodes that remain to be deleted. Entries may have become stale since they were listed.
     left: Vec<u32>,
 }
 
 impl Pipeline {
-    /// Closes a session for which no client waits.
+    /// Closes a session on the server's own initiative, with no client waiting for a reply.
     pub fn close_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
         self.end_session(cx, sequencer, Write::of_server(Op::CLOSE_SESSION, session, cx.now));
     }
 
-    /// Closes the sessions that have timed out, and returns their number. When they have as many
-    /// ephemerals as one txn may delete, further ones wait for the next tick.
+    /// Closes expired sessions and returns how many it closed.
+    ///
+    /// Once their ephemerals add up to `ephemerals_per_txn_max`, the remaining sessions wait for
+    /// the next tick.
     pub fn expire_sessions(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) -> usize {
         let mut ephemerals = 0;
         let expired = self.sessions.expired_until(|session| {
@@ -56,7 +60,8 @@ impl Pipeline {
         expired.len()
     }
 
-    /// Makes the one txn that a request to close a session becomes. From now on its writes are refused.
+    /// Creates the transaction that closes a session or marks it as ending. Later writes from the
+    /// session are refused.
     pub(super) fn end_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, write: Write) {
         let session = write.session;
         let pending = self.outstanding.ephemerals(session).filter(|(_, exists)| *exists).count();
@@ -88,7 +93,7 @@ impl Pipeline {
         result.expect("closeSession always becomes a txn");
     }
 
-    /// The ending session whose next txn can be made now.
+    /// Returns the ending session whose next transaction can be created now, if any.
     pub(super) fn due_ending(&self) -> Option<i64> {
         if self.applied() < self.ending.after {
             return None;
@@ -96,7 +101,7 @@ impl Pipeline {
         self.sessions.first_ending()
     }
 
-    /// Makes that txn.
+    /// Creates the next transaction for an ending session, if one is due.
     pub fn continue_ending(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
         let Some(session) = self.due_ending() else { return };
         let mut left = std::mem::take(&mut self.ending.left);
@@ -110,7 +115,7 @@ impl Pipeline {
                 left.extend(self.tree.owned_by(session).1);
             }
             let write = Write::of_server(Op::MULTI, session, cx.now);
-            // Pending txns may delete all that were chosen; then no txn is made.
+            // No transaction is created if pending transactions already delete all chosen znodes.
             let _ = self.make(cx, sequencer, write, |preparer, out| {
                 let chosen =
                     std::iter::from_fn(|| left.pop()).take(limit.div_ceil(MULTIS_PER_LIMIT));

@@ -1,7 +1,8 @@
-//! The commit pipeline: the tree, the sessions, and the txns on their way to them.
+//! The commit pipeline, which owns the tree, the sessions and the pending transactions.
 //!
-//! A txn is logged, then becomes durable and committed in either order. It is applied once it is
-//! committed, within the limits of `ahead.rs`. The pipeline knows nothing of connections or peers.
+//! A transaction is first logged, and then becomes durable and committed in either order. It is
+//! applied once it is committed, subject to the limits in `ahead.rs`. The pipeline does not manage
+//! connections or peers.
 
 mod sequencer;
 mod authors;
@@ -35,37 +36,43 @@ pub use apply::{Change, Watchers};
 pub use sequencer::{Duty, Sequencer};
 pub use write::Write;
 
-/// The replicated state. Always: durable ≤ logged, and applied ≤ committed.
+/// The replicated state and the transactions that are about to change it.
+///
+/// The invariants `durable <= logged` and `applied <= committed` always hold.
 #[derive(Debug)]
 pub struct Pipeline {
-    /// The applied state; its last zxid is the last applied one.
+    /// The tree as of the last applied transaction.
     tree: DataTree,
-    /// False from the arrival of a leader's snapshot, which may be fuzzy, until this server serves.
+    /// Whether the tree is known to be consistent. A leader's snapshot may be fuzzy, so this is
+    /// false from its arrival until this server has caught up.
     consistent: bool,
     sessions: SessionTable,
-    /// Sessions whose closeSession was made before their createSession was applied.
+    /// Sessions whose closeSession was proposed before their createSession was applied.
     closed_early: BTreeSet<i64>,
-    /// The txns after the last applied one, through `logged`, without gaps.
+    /// All transactions that are logged but not yet applied.
     pending: PendingQueue,
-    /// What the pending txns that this server made will change. Empty while `pending` is.
+    /// The changes from pending transactions that this server prepared. It is empty whenever
+    /// `pending` is empty.
     outstanding: Outstanding,
-    /// The newest txn. It falls only when the state is replaced or a rollover fails.
+    /// The newest logged zxid. It decreases only if the state is replaced or an epoch rollover
+    /// fails.
     logged: Zxid,
-    /// All txns through this one are on this server's disk. It falls only when the state is replaced.
+    /// The newest zxid on this server's disk. It decreases only if the state is replaced.
     durable: Zxid,
-    /// All txns through this one are on the disks of a quorum. It falls only when the state is replaced.
+    /// The newest zxid on the disks of a quorum. It decreases only if the state is replaced.
     committed: Zxid,
     ahead: ahead::AheadOfDisk,
-    /// While false, this server makes no txns.
+    /// Whether there is disk space for the log. Without it, this server creates no transactions.
     disk_has_room: bool,
-    /// The tree's digest at regular zxids, oldest first.
+    /// Tree digests recorded at regular intervals, oldest first.
     digests: VecDeque<(Zxid, u64)>,
-    /// A difference from the leader's tree is logged only once.
+    /// Whether a digest mismatch has been logged. It is logged only once.
     mismatch_logged: bool,
     /// Limits the warnings about transactions that are too large.
     size_warnings: LogRateLimit,
     comparison: Comparison,
-    /// Older txns have the digests of earlier leaders, and are not part of a comparison.
+    /// The first zxid included in `comparison`. Older transactions carry digests from earlier
+    /// leaders.
     compare_from: Zxid,
     authors: authors::Authors,
     ending: ending::Ending,
@@ -74,7 +81,8 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    /// `replayed`: the number of txns in the log after the last snapshot.
+    /// Creates a pipeline from recovered state. `replayed` is the number of transactions logged
+    /// since the last snapshot.
     pub fn new(
         config: &Config,
         tree: DataTree,
@@ -86,8 +94,8 @@ impl Pipeline {
         sessions.advance(now);
         sessions.replace(recovered_sessions);
 
-        // Apache's snapshots may hold ephemerals of an unknown session. That session is added, so that
-        // it expires with them unless its client returns.
+        // A ZooKeeper snapshot may contain ephemerals whose session is unknown. Add such sessions
+        // so that they expire and their ephemerals are deleted, unless the client reconnects.
         for (session, _) in tree.owners() {
             if sessions.find(session).is_none() {
                 sessions.add(session, config.session_timeout_min_ms);
@@ -119,7 +127,7 @@ impl Pipeline {
         }
     }
 
-    /// Asserts what must hold between two steps.
+    /// Asserts the invariants that must hold between steps.
     pub fn check(&self) {
         let applied = self.applied();
         let idle = self.pending.is_empty();
@@ -153,7 +161,7 @@ impl Pipeline {
         self.comparison
     }
 
-    /// A quorum has found by how much this tree's digest is wrong.
+    /// Records how much this tree's digest differs from the digest that a quorum agrees on.
     pub fn set_difference(&mut self, difference: u64) {
         self.comparison.difference = difference;
     }
@@ -191,7 +199,8 @@ impl Pipeline {
     }
 
     pub fn on_durable(&mut self, zxid: Zxid) {
-        // A wrong report of our own log writer is a bug, not input.
+        // The zxid comes from our own log writer, so an invalid value is a bug rather than bad
+        // input.
         assert!(zxid >= self.durable, "the log went back to {zxid:?} from {:?}", self.durable);
         assert!(zxid <= self.logged, "durable before it was logged: {zxid:?}");
         self.durable = zxid;
@@ -212,12 +221,12 @@ impl Pipeline {
         }
     }
 
-    /// A quorum has all txns through this one.
+    /// Marks all transactions up to and including `zxid` as committed.
     pub fn commit(&mut self, zxid: Zxid) {
         self.committed = self.committed.max(zxid);
     }
 
-    /// Logs a txn of the leader.
+    /// Logs a transaction that the leader has proposed.
     pub fn log_proposal(&mut self, cx: &mut Cx, zxid: Zxid, op: Op, txn: &[u8]) {
         self.enqueue(zxid, Request::new(None, RequestHeader { xid: 0, op }, cx.now), txn);
         let txn = cx.encode(|out| out.extend_from_slice(txn));
@@ -231,7 +240,8 @@ impl Pipeline {
         self.snapshots.count(txn.len());
     }
 
-    /// A leader's epoch begins at this zxid, which no txn has. All earlier txns are applied and durable.
+    /// Advances to the first zxid of a new epoch, which has no transaction. All earlier
+    /// transactions must be applied and durable.
     pub fn begin_epoch(&mut self, first: Zxid) {
         assert!(self.applied() <= self.durable, "epoch {first} begins ahead of the disk");
         self.logged = self.logged.max(first);
@@ -240,25 +250,26 @@ impl Pipeline {
         self.tree.applied(first);
     }
 
-    /// Drops the txns after `last`, which waited for an epoch that did not begin.
+    /// Discards the transactions after `last`, which were prepared for an epoch that never began.
     pub fn discard_after(&mut self, last: Zxid) {
         self.pending.truncate(last);
         self.logged = last;
     }
 
-    /// This server has its leader's whole history. Every session gets its full timeout.
+    /// Marks the tree as consistent and restarts all session timeouts, once this server has caught
+    /// up with the leader.
     pub fn on_caught_up(&mut self) {
         self.consistent = true;
         self.sessions.restart();
     }
 
-    /// This server stops serving: no client waits for the pending txns any more.
+    /// Detaches the pending transactions from their clients when this server stops serving.
     pub fn forget_clients(&mut self) {
         self.pending.forget_clients();
         self.forget_role();
     }
 
-    /// Drops what only the role that has ended knew of sessions and pending txns.
+    /// Discards the session and transaction state that was specific to the previous role.
     pub fn forget_role(&mut self) {
         self.outstanding = Outstanding::default();
         self.sessions.disown();
@@ -267,7 +278,7 @@ impl Pipeline {
         self.ending = ending::Ending::default();
     }
 
-    /// Replaces the whole state.
+    /// Replaces the tree and the sessions, and discards all pending transactions.
     pub fn install(&mut self, tree: DataTree, sessions: BTreeMap<i64, i32>) {
         let last = tree.last_zxid();
         self.logged = last;
@@ -283,8 +294,10 @@ impl Pipeline {
         self.reaper.found.clear();
     }
 
-    /// Writes the configuration in force to `/zookeeper/config` where no txn does so: at the start,
-    /// in a received database, and when NEWLEADER or an election brings a configuration.
+    /// Writes the active membership to `/zookeeper/config` without a transaction.
+    ///
+    /// This is needed at startup, after receiving a snapshot, and when a membership arrives with
+    /// NEWLEADER or during an election.
     pub fn show_members(&mut self, members: &Members, now: Now) {
         let text = members.text.as_bytes();
         let zxid = Zxid(members.version);
@@ -296,14 +309,15 @@ impl Pipeline {
         self.tree.shrink();
     }
 
-    /// Frees the ACL lists that no znode uses, unless a pending txn or a snapshot may need them.
+    /// Frees unused ACLs, unless a pending transaction or a snapshot may still need them.
     pub fn sweep_acls(&mut self) {
         if self.pending.is_empty() && self.tree.acls.len() > 1 && !self.tree.snapshot_runs() {
             self.tree.acls.sweep();
         }
     }
 
-    /// When a tick has work here. Sessions and znodes expire only on a server that `makes_txns`.
+    /// Returns when the pipeline next needs a `Tick` event. Sessions and znodes expire only if
+    /// `makes_txns` is true.
     pub fn deadline_ms(&self, now: Now, makes_txns: bool) -> i64 {
         let deadline_ms = self.snapshots.deadline_ms();
         let deadline_ms = deadline_ms.min(self.sessions.reading_due_ms().unwrap_or(i64::MAX));

@@ -14,10 +14,11 @@ use crate::tree::Kind;
 
 #[derive(Debug, Default)]
 pub(super) struct Reaper {
-    /// `None` before the first tick; the first scan is one interval after that.
+    /// The time of the next scan. The first tick schedules it for one interval later.
     next_scan_ms: Option<i64>,
     next_delete_ms: i64,
-    /// Numbers and czxids of the znodes to delete. They are valid only for the tree that was scanned.
+    /// The index and czxid of each znode to delete. They are valid only for the tree that was
+    /// scanned.
     pub found: VecDeque<(u32, i64)>,
 }
 
@@ -44,11 +45,11 @@ impl Pipeline {
             let Some((number, czxid)) = self.reaper.found.pop_front() else { break };
             self.reaper.next_delete_ms += pace_ms;
             let node = self.tree.node(number);
-            // Since the scan the slot may have got another znode, or the znode a child.
+            // Since the scan, the slot may have been reused or the znode may have gained a child.
             if node.live && node.stat.czxid == czxid && self.is_reapable(cx, number) {
                 let path = self.tree.path(number);
                 let write = Write::of_server(Op::DELETE_CONTAINER, 0, cx.now);
-                // A pending txn may keep the znode alive; then no txn is made.
+                // No transaction is created if a pending transaction keeps the znode alive.
                 let is_ttl = matches!(self.tree.kind(number), Kind::Ttl(_));
                 let result = self.make(cx, sequencer, write, |preparer, out| {
                     match preparer.reap(&path, out) {

@@ -1,4 +1,4 @@
-//! What the pipeline knows of the server's role.
+//! The interface through which the pipeline uses the server's current role.
 
 use std::ops::Range;
 
@@ -10,84 +10,86 @@ use crate::config::Config;
 use crate::members::Members;
 use crate::replica::cx::Cx;
 
-/// What the server does with txns.
+/// The server's role in creating and applying transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duty {
-    /// It makes and commits them by itself.
+    /// The server creates and commits transactions on its own.
     Standalone,
-    /// It makes them, and a quorum commits them.
+    /// The server creates transactions, and a quorum commits them.
     Leads,
-    /// It receives the leader's history. An Apache leader's snapshot is fuzzy: it may already hold
-    /// some of the txns that follow it.
+    /// The server is receiving the transactions that it missed. A snapshot from a ZooKeeper leader
+    /// is fuzzy, so the tree may already include some of them.
     CatchesUp,
-    /// It receives the leader's history while it holds its clients. Its tree is exact.
+    /// The server is catching up while it holds its clients. Its tree is consistent.
     Rejoins,
-    /// It receives them from the leader, and serves clients.
+    /// The server receives transactions from the leader and serves clients.
     Follows,
-    /// It has no leader.
+    /// The server has no leader.
     Looks,
 }
 
 impl Duty {
-    /// Whether writes go to a leader.
+    /// Returns whether writes are forwarded to a leader.
     pub fn forwards(self) -> bool {
         matches!(self, Duty::CatchesUp | Duty::Rejoins | Duty::Follows)
     }
 
-    /// Whether the txns may be old, and have the digests of earlier leaders.
+    /// Returns whether incoming transactions may be old and carry digests from earlier leaders.
     pub fn receives_history(self) -> bool {
         matches!(self, Duty::CatchesUp | Duty::Rejoins)
     }
 }
 
-/// The role that orders and publishes this server's txns. The defaults are for a server without peers.
+/// The role-specific part of ordering and proposing transactions. The default implementations suit
+/// a server without peers.
 pub trait Sequencer {
     fn duty(&self) -> Duty;
 
-    /// The first zxid of the epoch that the leader is about to begin. Meanwhile new txns get zxids
-    /// of that epoch, and are neither logged nor proposed.
+    /// Returns the first zxid of the next epoch during a rollover. New transactions then get zxids
+    /// from that epoch, but are not logged or proposed until it begins.
     fn next_epoch(&self) -> Option<Zxid> {
         None
     }
 
-    /// Sends a new txn, a range of the effects' bytes, to the followers.
+    /// Proposes a transaction to the followers. The range refers to the effects buffer.
     fn propose(&mut self, _: &mut Cx, _: Zxid, _txn: Range<usize>) {}
 
-    /// Whether a member runs Apache's server, or may do so.
+    /// Returns whether any member may be running ZooKeeper.
     fn has_apache_member(&self) -> bool {
         false
     }
 
-    /// Whether a client's return to its session becomes a txn.
+    /// Returns whether resuming a session is logged as a transaction.
     fn logs_resumes(&self) -> bool {
         false
     }
 
-    /// Whether a session may end in several txns.
+    /// Returns whether closing a session may be split into several transactions.
     fn all_know_endings(&self) -> bool {
         true
     }
 
-    /// Whether a create2 in a multi is logged as a create.
+    /// Returns whether a create2 in a multi is logged as a create.
     fn hides_create2(&self, _: &Config) -> bool {
         false
     }
 
-    /// The error for a request that is too large for a member.
+    /// Returns an error code if the request is too large for one of the members.
     fn check_size(&mut self, _: &mut Cx, _body_bytes: usize) -> Option<Code> {
         None
     }
 
-    /// The configuration that a reconfig leads to, or the reason for refusing it.
+    /// Returns the membership that a reconfig would produce, or the error that rejects it.
     fn plan_members(&self, _: &Config, _: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
         Err(Code::UNIMPLEMENTED)
     }
 
-    /// A reconfig has become a txn. Its configuration must be stored before effect number `at`.
+    /// Handles a new reconfig transaction. Its membership must be stored before the effect at the
+    /// given index is carried out.
     fn on_reconfig(&mut self, _: &mut Cx, _: Members, _effect_index: usize) {}
 }
 
-/// A standalone server, or a member without a leader.
+/// This implementation serves a standalone server, or a member that has no leader.
 impl Sequencer for Duty {
     fn duty(&self) -> Duty {
         *self

@@ -1,4 +1,4 @@
-//! When a snapshot is due, and where the running one goes: to the disk, a learner or an operator.
+//! Schedules snapshots and streams them to the disk, a learner or an operator.
 
 use zk_wire::Zxid;
 
@@ -12,28 +12,28 @@ use crate::log_events::SNAPSHOT_TAKEN;
 use crate::replica::cx::Cx;
 use crate::time::Now;
 
-/// The pause after a failed snapshot doubles between these. The first is short, because the history
-/// makes room at once.
+/// The bounds of the exponential backoff after a failed snapshot. The first delay is short because
+/// files kept for the history feature are deleted immediately to free space.
 const RETRY_MS_MIN: i64 = 1000;
 const RETRY_MS_MAX: i64 = 60_000;
-/// Bytes of the database that are handed to the network at once.
+/// The size of the slices in which a snapshot is sent to a learner.
 const SLICE_BYTES: usize = 64 << 10;
-/// A log is long when it exceeds `LONG_LOG_BYTES` plus `LONG_LOG_BYTES_PER_ZNODE` for each znode.
-/// Each txn counts with its size plus `TXN_BYTES`. Replaying a long log is a large part of a start.
+/// A log slows startup noticeably once it exceeds `LONG_LOG_BYTES` plus `LONG_LOG_BYTES_PER_ZNODE`
+/// for each znode. Each transaction counts as its size plus `TXN_BYTES`.
 const LONG_LOG_BYTES: u64 = 4 << 20;
 const LONG_LOG_BYTES_PER_ZNODE: u64 = 16;
 const TXN_BYTES: u64 = 128;
 
-/// The running snapshot. One for the disk runs until the disk reports its result, which is later than
-/// its last piece.
+/// The snapshot in progress. A disk snapshot remains in progress after its last piece has been
+/// encoded, until the shell reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Running {
     None,
     ToDisk,
-    /// A leader's database is written. It replaces the log and all other snapshots.
+    /// A snapshot from the leader is being written. It replaces the log and all other snapshots.
     Received,
-    /// To a learner, or without a `peer` to an operator. `disk_busy`: the disk has all pieces of the
-    /// snapshot before, and has not reported yet.
+    /// A snapshot is being sent to a learner, or to an operator if `peer` is `None`. `disk_busy` is
+    /// true while the result of the previous disk snapshot is still outstanding.
     Sending {
         peer: Option<PeerId>,
         disk_busy: bool,
@@ -50,17 +50,17 @@ struct LogAmount {
 #[derive(Debug)]
 pub(super) struct Snapshots {
     running: Running,
-    /// The next snapshot begins as soon as the log has caught up with the tree.
+    /// Whether a snapshot is waiting for the log to catch up with the tree.
     pub waits_for_log: bool,
     /// The zxid of the last snapshot that was written.
     last: Zxid,
-    /// Txns that were logged since the last snapshot began, and their bytes.
+    /// The amount logged since the last snapshot began.
     logged: LogAmount,
-    /// The next snapshot is due above one of these numbers.
+    /// The next snapshot is due when either of these limits is exceeded.
     limits: LogAmount,
-    /// After a failure no snapshot is due until this time.
+    /// The earliest time at which a failed snapshot is retried.
     retry_at_ms: Option<i64>,
-    /// The pause after the next failure.
+    /// The retry delay to use after the next failure.
     retry_ms: i64,
     rng: Rng,
 }
@@ -89,7 +89,7 @@ impl Snapshots {
         self.retry_at_ms.unwrap_or(i64::MAX)
     }
 
-    /// The disk has reported its snapshot. Returns whether that was a received database.
+    /// Marks the disk snapshot as finished. Returns whether it had been received from the leader.
     fn end_on_disk(&mut self) -> bool {
         let next = match self.running {
             Running::Sending { peer, .. } => Running::Sending { peer, disk_busy: false },
@@ -99,8 +99,8 @@ impl Snapshots {
     }
 }
 
-/// Draws limits between half of the settings and all of them, so that servers do not take their
-/// snapshots at the same time.
+/// Picks random limits between 50% and 100% of the configured values, so that the servers do not
+/// all take snapshots at the same time.
 fn draw_limits(config: &Config, rng: &mut Rng) -> LogAmount {
     let mut draw = |half: u64| if half == 0 { u64::MAX } else { half + rng.below(half) };
     LogAmount {
@@ -134,10 +134,11 @@ impl Pipeline {
         self.snapshots.retry_at_ms.take_if(|at_ms| now.mono_ms >= *at_ms);
     }
 
-    /// Begins a snapshot of the applied state, unless one runs or nothing has changed.
+    /// Starts a snapshot of the applied state, unless one is in progress or nothing has changed.
     ///
-    /// A snapshot ahead of the log would leave a gap in the log after a power loss. So if the tree is
-    /// ahead, it stops there, and the snapshot stays due until the disk has caught up.
+    /// A snapshot that is ahead of the log would leave a gap in the log after a power failure. If
+    /// the tree is ahead, it therefore stops advancing, and the snapshot waits for the disk to
+    /// catch up.
     pub fn begin_snapshot_if_idle(&mut self, cx: &mut Cx) {
         let is_useful =
             self.snapshots.running == Running::None && self.snapshots.last != self.applied();
@@ -148,13 +149,13 @@ impl Pipeline {
         }
     }
 
-    /// Begins to write the leader's database, which was installed just now.
+    /// Starts writing the newly installed snapshot from the leader to disk.
     pub fn write_received(&mut self, cx: &mut Cx) {
         self.consistent = false;
         self.begin_snapshot(cx, Running::Received);
     }
 
-    /// Whether a received database is not on disk yet.
+    /// Returns whether a snapshot from the leader is still being written.
     pub fn writes_received(&self) -> bool {
         self.snapshots.running == Running::Received
     }
@@ -174,7 +175,7 @@ impl Pipeline {
         });
     }
 
-    /// Gives up the snapshot for the disk, because the state is about to be replaced.
+    /// Cancels the disk snapshot because the state is about to be replaced.
     pub fn abandon_snapshot(&mut self, cx: &mut Cx) {
         if self.tree.snapshot_runs() {
             self.tree.snapshot_abort();
@@ -184,7 +185,7 @@ impl Pipeline {
         }
     }
 
-    /// Whether a snapshot for the disk has more pieces.
+    /// Returns whether the disk snapshot has pieces left to encode.
     pub fn has_snapshot_pieces(&self) -> bool {
         self.tree.snapshot_runs() && !matches!(self.snapshots.running, Running::Sending { .. })
     }
@@ -202,7 +203,7 @@ impl Pipeline {
         }
     }
 
-    /// Returns whether the snapshot was a received database.
+    /// Records a successful snapshot. Returns whether it had been received from the leader.
     pub fn on_snapshot_taken(&mut self, cx: &mut Cx, zxid: Zxid) -> bool {
         self.snapshots.last = zxid;
         self.snapshots.retry_ms = RETRY_MS_MIN;
@@ -210,7 +211,8 @@ impl Pipeline {
         self.snapshots.end_on_disk()
     }
 
-    /// Returns whether the snapshot was a received database.
+    /// Schedules a retry of a failed snapshot. Returns whether it had been received from the
+    /// leader.
     pub fn on_snapshot_failed(&mut self, now: Now) -> bool {
         if self.has_snapshot_pieces() {
             self.tree.snapshot_abort();
@@ -225,7 +227,7 @@ impl Pipeline {
         self.snapshots.last = Zxid::NONE;
     }
 
-    /// The learner to which the database is being sent.
+    /// Returns the learner that is currently receiving a snapshot, if any.
     pub fn database_receiver(&self) -> Option<PeerId> {
         match self.snapshots.running {
             Running::Sending { peer, .. } => peer,
@@ -233,12 +235,12 @@ impl Pipeline {
         }
     }
 
-    /// Begins to send the database to a learner. The tree's snapshot cursor must be free.
+    /// Starts sending a snapshot to a learner. The tree's snapshot cursor must be free.
     pub fn begin_sending(&mut self, cx: &mut Cx, peer: PeerId) {
         cx.send_peer(peer, |out| self.begin_wire(Some(peer), out));
     }
 
-    /// The same for an operator.
+    /// Starts exporting a snapshot for an operator. The tree's snapshot cursor must be free.
     pub fn begin_export(&mut self, out: &mut Vec<u8>) {
         self.begin_wire(None, out);
     }
@@ -254,7 +256,8 @@ impl Pipeline {
         matches!(self.snapshots.running, Running::Sending { peer: None, .. })
     }
 
-    /// Writes the operator's next slice. Returns whether it was the last one; `None` if no export runs.
+    /// Writes the next slice of the export. Returns whether it was the last one, or `None` if no
+    /// export is in progress.
     pub fn export_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
         if !self.exports() {
             return None;
@@ -272,7 +275,7 @@ impl Pipeline {
         }
     }
 
-    /// Sends the next slice of the database. Returns whether it was the last one.
+    /// Sends the next snapshot slice to a learner. Returns whether it was the last one.
     pub fn send_slice(&mut self, cx: &mut Cx, peer: PeerId) -> bool {
         let mut last = false;
         cx.send_peer(peer, |out| last = self.tree.wire_slice(SLICE_BYTES, out));
@@ -282,7 +285,7 @@ impl Pipeline {
         last
     }
 
-    /// Stops sending the database, if it is being sent.
+    /// Ends the snapshot transfer or export, if one is in progress.
     pub fn end_sending(&mut self) {
         let Running::Sending { disk_busy, .. } = self.snapshots.running else { return };
         self.snapshots.running = if disk_busy { Running::ToDisk } else { Running::None };

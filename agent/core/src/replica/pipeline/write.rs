@@ -1,6 +1,6 @@
-//! Turns a write into a txn: checks it, encodes it, logs it and queues it.
+//! Turns writes into transactions by validating, encoding, logging and queuing them.
 //!
-//! Every txn that this server makes is made here, also those that no client has asked for.
+//! All transactions that originate on this server are created here, including internal ones.
 
 use zk_wire::ensemble::Ensemble;
 use zk_wire::header::RequestHeader;
@@ -29,27 +29,28 @@ use crate::tree::weight;
 use crate::txn::{RESUME_XID, TxnHeader, encode_digest};
 use crate::zab::packet;
 
-/// Txns of this size are made whatever `jute.maxbuffer` is.
+/// The transaction size that is allowed even if `jute.maxbuffer` is small.
 const TXN_BYTES_MIN: usize = 16 << 20;
-/// Apache's servers read twice their default `jute.maxbuffer` from each other.
+/// ZooKeeper servers accept peer packets of up to twice their default `jute.maxbuffer`.
 const APACHE_PACKET_BYTES_MAX: usize = 2 * APACHE_REQUEST_BYTES_MAX;
-/// For the numbers around paths and data, and for the digest.
+/// The space reserved for a transaction's fixed-size fields and digest.
 const SPARE_BYTES: usize = 1024;
-/// Pause between two warnings of txns that are too large, in ms.
+/// The minimum interval between warnings about oversized transactions.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
-/// A write without its body.
+/// A write request's header, session and credentials. The body is passed separately.
 pub struct Write<'a> {
-    /// Its `client` is `None` for a write of a learner's client, or of the server itself.
+    /// The request. Its `client` is `None` if a learner forwarded it or the server itself issued
+    /// it.
     pub request: Request,
     pub session: i64,
     pub ids: &'a [Id],
-    /// The error for creating an ephemeral, if the session may not have any.
+    /// The error for an ephemeral create, if the session is not allowed to own ephemerals.
     pub no_ephemerals: Option<Code>,
 }
 
 impl Write<'static> {
-    /// A write that needs no identity.
+    /// Creates a write that needs no authentication.
     pub fn new(request: Request, session: i64) -> Write<'static> {
         Write { request, session, ids: &[], no_ephemerals: None }
     }
@@ -61,11 +62,11 @@ impl Write<'static> {
 
 /// The result of preparing a write.
 pub(super) enum Prepared {
-    /// The txn's body is encoded; `digest` is false if no digest may follow it.
+    /// The transaction body has been encoded. `digest` is false if no digest may be appended.
     Body { digest: bool },
-    /// The write becomes an error txn.
+    /// The write produces an error transaction.
     Error(Code),
-    /// The write becomes no txn.
+    /// The write produces no transaction.
     Nothing,
 }
 
@@ -95,7 +96,7 @@ fn prepare(
             RestoreRequest::decode(body).map(|request| preparer.restore(&request, out))
         }
         Op::MULTI => match preparer.multi(SubRequests::new(body.clone()), out) {
-            // In Apache's server a malformed multi uses a zxid, unless the fault is a null list.
+            // In ZooKeeper, a malformed multi consumes a zxid unless the problem is a null list.
             Err(DecodeError::Null { .. }) => return Prepared::Nothing,
             decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
         },
@@ -109,11 +110,12 @@ fn prepare(
 }
 
 impl Pipeline {
-    /// Makes the txn of a client's write; an error txn if `refused` is set.
+    /// Creates the transaction for a client's write, or an error transaction if `refused` is set.
     ///
     /// # Errors
-    /// Returns the request if its body is malformed and its client is connected to this server. For a
-    /// learner's client an error txn is made instead, because the learner waits for exactly one txn.
+    /// Returns the request if its body is malformed and its client is connected to this server. A
+    /// malformed forwarded write produces an error transaction instead, because the learner expects
+    /// exactly one transaction for each write.
     pub fn write(
         &mut self,
         cx: &mut Cx,
@@ -153,7 +155,8 @@ impl Pipeline {
         mut body: Reader<'_>,
         refused: Option<Code>,
     ) -> Result<(), Request> {
-        // Any other error could be taken for the reply to a write of the session's next connection.
+        // Session errors take precedence. The learner could mistake any other error for the reply
+        // to a write on the session's next connection.
         if let Some(code @ (Code::SESSION_MOVED | Code::SESSION_EXPIRED)) = refused
             && write.request.client.is_none()
         {
@@ -172,7 +175,7 @@ impl Pipeline {
         self.make_reconfig(cx, sequencer, write, planned)
     }
 
-    /// Makes the reconfig that an operator has asked for.
+    /// Creates the transaction for a reconfig that an operator has requested.
     pub fn reconfigure(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, next: Ensemble) {
         let write =
             Write { ids: &[Id::new("super", "")], ..Write::of_server(Op::RECONFIG, 0, cx.now) };
@@ -216,14 +219,15 @@ impl Pipeline {
         result.expect("createSession always becomes a txn");
     }
 
-    /// Logs that a client has returned to its session, if this server is a leader that does so.
+    /// Logs a transaction for a resumed session, if this server is a leader that logs resumes.
     pub fn log_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
         if sequencer.logs_resumes() && !bugs::on(Bug::ResumeUnlogged) {
             self.make_resume(cx, sequencer, session);
         }
     }
 
-    /// Logs a txn that changes nothing on any kind of server: the resume of a session that does not exist.
+    /// Logs a transaction that has no effect on either zk-agent or ZooKeeper. It is encoded as the
+    /// resume of a nonexistent session.
     pub fn log_no_op(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
         self.make_resume(cx, sequencer, 0);
     }
@@ -235,8 +239,10 @@ impl Pipeline {
         result.expect("a resume always becomes a txn");
     }
 
-    /// The error for a write of a session that has ended, or has moved to another server. `learner`
-    /// has forwarded the write. `may_be_local` is asked about a session that is unknown here.
+    /// Returns the error for a write whose session has ended or moved to another server.
+    ///
+    /// `learner` is the server that forwarded the write, if any. `may_be_local` is called only if
+    /// the session is unknown here.
     pub fn session_error(
         &mut self,
         session: i64,
@@ -244,7 +250,7 @@ impl Pipeline {
         may_be_local: impl FnOnce() -> bool,
     ) -> Option<Code> {
         let Some(entry) = self.sessions.find_mut(session) else {
-            // A quorum of learners may have created the session before this server has applied that.
+            // A quorum may have committed the session before this server has applied it.
             let known = may_be_local() || self.pending.opens_session(session);
             return (!known).then_some(Code::SESSION_EXPIRED);
         };
@@ -258,8 +264,10 @@ impl Pipeline {
         (entry.learner != learner).then_some(Code::SESSION_MOVED)
     }
 
-    /// Makes a txn with the next zxid, logs it and proposes it. Returns the request if `body` prepares
-    /// nothing; then no zxid is used.
+    /// Creates, logs and proposes a transaction with the next zxid.
+    ///
+    /// # Errors
+    /// Returns the request, without consuming a zxid, if `body` produces no transaction.
     pub(super) fn make(
         &mut self,
         cx: &mut Cx,
@@ -279,7 +287,8 @@ impl Pipeline {
         let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
         header.encode(out);
 
-        // Each pending txn counts as if it added all its bytes. A create makes two changes.
+        // Assume that every pending byte is added to the tree, and that every two changes are one
+        // create.
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
         let mut preparer = Preparer {
             end_max: start + bytes_max,
@@ -358,7 +367,8 @@ impl Pipeline {
     }
 }
 
-/// The largest txn that is made. A request grows by sequence numbers, and by the identities in its ACLs.
+/// Returns the maximum transaction size. A transaction can be larger than its request because
+/// sequence numbers are appended and `auth` ACL entries are expanded.
 #[inline]
 fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
     if bugs::on(Bug::TxnUnbounded) {

@@ -1,4 +1,4 @@
-//! A client of the testbed, beside the one that every server has.
+//! Records the responses to an additional client in a test ensemble.
 
 use zk_wire::connect::ConnectResponse;
 use zk_wire::frame;
@@ -7,11 +7,11 @@ use zk_wire::jute::Reader;
 
 #[derive(Debug, Default)]
 pub(super) struct Guest {
-    /// The answer to its handshake.
+    /// The response to the client's handshake.
     pub greeted: Option<ConnectResponse>,
-    /// The answers to its requests.
+    /// The headers of all replies received so far.
     pub replies: Vec<ReplyHeader>,
-    /// The server has closed its connection.
+    /// Whether the server has closed the connection.
     pub closed: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Tests of the replica as a whole, driven by hand. The simulator in `tests/` drives it by chance.
+//! Scripted tests of the whole replica. Randomized tests use the simulator in `tests/`.
 
 mod standalone;
 mod guest;

@@ -1,4 +1,4 @@
-//! A replica driven by hand: every event is written here, every effect is looked at.
+//! Tests of a standalone replica, with scripted events and checks on the resulting effects.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -17,7 +17,7 @@ use crate::replica::Replica;
 use crate::session::table::EXPIRING_MAX;
 use crate::time::Now;
 
-/// A replica whose disk is always quick, with everything that was sent and logged.
+/// A standalone replica with an in-memory disk. It records everything that is sent and logged.
 pub(super) struct Driver {
     pub(super) replica: Replica,
     pub(super) now: Now,
@@ -78,7 +78,7 @@ impl Driver {
                 | Effect::Log { .. }
                 | Effect::Refused { .. }
                 | Effect::Audit(_) => {}
-                other => panic!("a server that is alone wants {other:?}"),
+                other => panic!("a standalone server produced the unexpected effect {other:?}"),
             }
         }
         if !self.hold
@@ -106,7 +106,7 @@ impl Driver {
         let mut bytes = Vec::new();
         request.encode(&mut bytes);
         self.step(Event::ClientRequest { conn: id, frame: &bytes });
-        let (_, reply) = self.sent.pop().expect("an answer to the handshake");
+        let (_, reply) = self.sent.pop().expect("the handshake is answered");
         ConnectResponse::decode(&mut Reader::new(&reply)).unwrap().session_id
     }
 

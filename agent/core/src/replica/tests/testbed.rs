@@ -1,4 +1,5 @@
-//! An ensemble driven by hand: messages arrive at once and in order, and the test moves the time.
+//! An in-memory ensemble for scripted tests. Messages arrive instantly and in order, and the test
+//! controls the clock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
@@ -22,7 +23,7 @@ use crate::{Now, Replica};
 
 const CONN: ConnId = ConnId(0);
 
-/// What is on its way to a server.
+/// A network event that is waiting to be delivered to a server.
 #[derive(Clone, Debug)]
 enum Mail {
     Accepted(PeerId, Port),
@@ -38,19 +39,19 @@ pub(super) struct Node {
     pub config: Config,
     pub epochs: Epochs,
     pub log: Vec<(Zxid, Vec<u8>)>,
-    /// A database that was received, and its zxid.
+    /// The zxid and pieces of the last snapshot received from a leader.
     pub base: Option<(Zxid, Vec<Vec<u8>>)>,
     writing: Option<(Zxid, bool, Vec<Vec<u8>>)>,
-    /// After this txn the log cannot be read.
+    /// Reads of the log fail beyond this zxid.
     pub log_damaged_after: Zxid,
     pub serves: bool,
     opened: bool,
-    /// The handshake was answered.
+    /// Whether the default client's handshake has been answered.
     connected: bool,
     xid: i32,
-    /// Xids and codes of what its client was answered.
+    /// The result code of each reply to the default client, keyed by xid.
     pub answers: BTreeMap<i32, Code>,
-    /// Further clients.
+    /// The clients other than the default client.
     pub guests: BTreeMap<ConnId, Guest>,
     pub lines: Vec<String>,
 }
@@ -76,7 +77,7 @@ impl Node {
         recovered
     }
 
-    /// The next txns of the log, unless it cannot be read.
+    /// Returns the next few transactions from the log, or `None` if that part is damaged.
     fn read_log(&self, after: Zxid, through: Zxid) -> Option<LogPiece> {
         let below = self.log.iter().rfind(|(zxid, _)| *zxid <= after);
         let above = self.log.iter().filter(|(zxid, _)| *zxid > after && *zxid <= through);
@@ -105,7 +106,7 @@ impl Node {
         }
     }
 
-    /// The snapshot is on disk.
+    /// Completes the snapshot that is being written and returns its zxid.
     fn publish(&mut self) -> Zxid {
         let (zxid, replaces, pieces) = self.writing.take().expect("a snapshot is written");
         if replaces {
@@ -116,7 +117,7 @@ impl Node {
     }
 }
 
-/// A report of a server's disk or clients.
+/// The completion of an effect, which is reported back to the server as an event.
 enum Done {
     Epochs(Epochs),
     Slice,
@@ -133,40 +134,40 @@ pub(super) struct Testbed {
     now: Now,
     mail: VecDeque<(Sid, Mail)>,
     pub links: BTreeMap<(Sid, PeerId), (Sid, PeerId)>,
-    /// What the certificates of servers name; those without one have no TLS.
+    /// The host names in each server's certificate. Servers without an entry do not use TLS.
     pub certificates: BTreeMap<Sid, Vec<String>>,
     next_accepted: u64,
-    /// Servers whose disks report nothing as durable for now.
+    /// Servers whose log syncs are stalled.
     pub slow: BTreeSet<Sid>,
-    /// Servers whose disks have no space for a database.
+    /// Servers that have no disk space for a snapshot.
     pub full: BTreeSet<Sid>,
-    /// Servers whose mail is held back.
+    /// Servers whose incoming network events are delayed.
     pub held: BTreeSet<Sid>,
     /// Servers that get no `PeerDrained`.
     pub stuck: BTreeSet<Sid>,
     waiting: Vec<(Sid, Mail)>,
-    /// Changes the settings of each server.
+    /// A function that adjusts the settings of each new server.
     change: Box<dyn Fn(&mut Config)>,
 }
 
-/// The line of a server in its usual place.
+/// Returns the `server.N` line for a server at its default address.
 pub(super) fn line(sid: Sid, role: &str) -> String {
     format!("server.{sid}=h{sid}:1:2:{role};0.0.0.0:3")
 }
 
-/// A list of voters, of version 0.
+/// Returns a membership with version 0 in which all the given servers are voters.
 pub(super) fn voters(sids: &[Sid]) -> Members {
     let lines: Vec<String> = sids.iter().map(|sid| line(*sid, "participant")).collect();
     Members::parse(&lines.join("\n")).unwrap()
 }
 
 impl Testbed {
-    /// These servers, which know each other and have elected a leader.
+    /// Starts an ensemble of the given servers and waits for it to elect a leader.
     pub fn of(sids: &[Sid]) -> Testbed {
         Testbed::with(sids, |_| {})
     }
 
-    /// The same, with other settings.
+    /// Starts an ensemble with settings adjusted by `change` and waits for it to elect a leader.
     pub fn with(sids: &[Sid], change: impl Fn(&mut Config) + 'static) -> Testbed {
         let mut bed = Testbed {
             nodes: BTreeMap::new(),
@@ -190,7 +191,7 @@ impl Testbed {
         bed
     }
 
-    /// A server comes with an empty disk and this configuration.
+    /// Adds and starts a server with an empty disk and the given membership.
     pub fn enter(&mut self, sid: Sid, members: Members) {
         let ensemble = EnsembleConfig {
             me: sid,
@@ -235,7 +236,8 @@ impl Testbed {
         self.start(sid);
     }
 
-    /// A server starts from its disk. The settings refuse a list that has no place for it.
+    /// Starts a server from its disk. Like a real server, it does not start if it is missing from
+    /// its own membership.
     pub fn start(&mut self, sid: Sid) {
         let now = self.now;
         let node = self.nodes.get_mut(&sid).unwrap();
@@ -246,7 +248,7 @@ impl Testbed {
         self.step(sid, Event::Tick);
     }
 
-    /// Starts a removed server with the newest list plus its own line, as an operator would.
+    /// Starts a removed server with the latest membership plus its own entry, as an operator would.
     pub fn start_with_a_list(&mut self, sid: Sid) {
         let lists = self.nodes.values().filter(|node| node.replica.is_some());
         let lists = lists.map(|node| &node.config.ensemble.as_ref().unwrap().members);
@@ -259,7 +261,7 @@ impl Testbed {
         self.start(sid);
     }
 
-    /// Kills a server; its disk keeps what it has.
+    /// Kills a server without losing any data on its disk.
     pub fn crash(&mut self, sid: Sid) {
         let node = self.nodes.get_mut(&sid).unwrap();
         node.replica = None;
@@ -390,13 +392,13 @@ impl Testbed {
         }
     }
 
-    /// A host is named `h`, the server's id, and perhaps a letter.
+    /// Connects two servers. A host name consists of `h`, the server ID and an optional letter.
     fn dial(&mut self, from: (Sid, PeerId), addresses: &[(String, u16)], port: Port) {
         let resolve = |(host, _): &(String, u16)| {
             let sid = host.trim_matches(|c: char| c.is_alphabetic()).parse::<Sid>().ok()?;
             let node = self.nodes.get(&sid).filter(|node| node.replica.is_some())?;
             let own = &node.config.ensemble.as_ref().unwrap().members.servers;
-            // A server that is in no list keeps its address.
+            // A server that was removed from the membership keeps its address.
             let own = own.get(&sid).is_none_or(|own| own.quorum[0].0 == *host);
             own.then_some(sid)
         };
@@ -445,12 +447,12 @@ impl Testbed {
         }
     }
 
-    /// What was held for a server arrives.
+    /// Delivers the network events that were delayed for a server.
     pub fn release(&mut self, sid: Sid) {
         self.held.remove(&sid);
         self.stuck.remove(&sid);
         let waiting = std::mem::take(&mut self.waiting);
-        // Before what is on its way since.
+        // Delayed events must arrive before any that were sent later.
         let (mut now, later): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|(to, _)| *to == sid);
         self.waiting = later;
@@ -459,19 +461,19 @@ impl Testbed {
         self.deliver();
     }
 
-    /// A slow disk has done what it was asked for.
+    /// Ends a server's disk stall and syncs its log.
     pub fn hurry(&mut self, sid: Sid) {
         self.slow.remove(&sid);
         self.sync_disk(sid);
         self.deliver();
     }
 
-    /// What is held never arrives.
+    /// Discards all delayed network events.
     pub fn lose_held(&mut self) {
         self.waiting.clear();
     }
 
-    /// Lets time pass, and everything happen that comes with it.
+    /// Advances the clock, firing timers and delivering messages along the way.
     pub fn pass(&mut self, ms: i64) {
         let end_ms = self.now.mono_ms + ms;
         self.deliver();
@@ -492,20 +494,21 @@ impl Testbed {
     }
 
     fn is_due(&self, node: &Node) -> bool {
-        // As the loop does, every server wakes once a second.
+        // Like the real event loop, every server wakes up at least once per second.
         let wakes = self.now.mono_ms % 1_000 < 5;
         node.replica
             .as_ref()
             .is_some_and(|replica| wakes || replica.deadline(self.now) <= self.now.mono_ms)
     }
 
-    /// The established leader of the newest epoch.
+    /// Returns the established leader with the highest epoch.
     pub fn leader(&self) -> Option<Sid> {
         let leads = |(sid, node): (&Sid, &Node)| Some((node.replica.as_ref()?.leads()?, *sid));
         self.nodes.iter().filter_map(leads).max().map(|(_, sid)| sid)
     }
 
-    /// A client of a server asks for something; its xid.
+    /// Sends a request from a server's default client, connecting first if necessary. Returns the
+    /// xid.
     pub fn ask(&mut self, sid: Sid, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> i32 {
         if !std::mem::replace(&mut self.nodes.get_mut(&sid).unwrap().opened, true) {
             let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -535,7 +538,7 @@ impl Testbed {
         xid
     }
 
-    /// Connects a further client.
+    /// Connects an additional client.
     pub fn greet(&mut self, sid: Sid, conn: ConnId, request: &ConnectRequest<'_>) {
         self.nodes.get_mut(&sid).unwrap().guests.insert(conn, Guest::default());
         let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -545,7 +548,7 @@ impl Testbed {
         self.step(sid, Event::ClientRequest { conn, frame: &bytes });
     }
 
-    /// A further client asks for something.
+    /// Sends a request from an additional client.
     pub fn send(&mut self, sid: Sid, conn: ConnId, xid: i32, op: Op, body: &[u8]) {
         let mut bytes = Vec::new();
         RequestHeader { xid, op }.encode(&mut bytes);
@@ -553,12 +556,12 @@ impl Testbed {
         self.step(sid, Event::ClientRequest { conn, frame: &bytes });
     }
 
-    /// A create; its xid.
+    /// Sends a create request and returns its xid.
     pub fn create(&mut self, sid: Sid, path: &str) -> i32 {
         self.ask(sid, Op::CREATE, |out| encode_create(out, path, Some(b"x"), &Acl::open(), 0, None))
     }
 
-    /// A reconfig; its xid.
+    /// Sends a reconfig request and returns its xid.
     pub fn reconfigure(&mut self, sid: Sid, joining: &[String], leaving: &str) -> i32 {
         let joining = (!joining.is_empty()).then(|| joining.join(",").into());
         let leaving = (!leaving.is_empty()).then(|| leaving.to_owned().into());
@@ -578,7 +581,7 @@ impl Testbed {
         self.replica(sid).ensemble.as_mut().unwrap().peers_mut()
     }
 
-    /// The ids in a running server's configuration in force.
+    /// Returns the server IDs in a running server's active membership.
     pub fn members(&self, sid: Sid) -> Vec<Sid> {
         let ensemble = self.nodes[&sid].replica.as_ref().unwrap().ensemble.as_ref().unwrap();
         ensemble.peers().known().committed.servers.keys().copied().collect()
@@ -589,7 +592,7 @@ impl Testbed {
         replica.is_some_and(|replica| replica.tree().find(path).is_some())
     }
 
-    /// The servers' logs, for a failed test.
+    /// Returns the log messages of all servers, for use in assertion messages.
     pub fn story(&self) -> String {
         let format_log =
             |(sid, node): (&Sid, &Node)| format!("{sid}:\n  {}", node.lines.join("\n  "));
