@@ -32,7 +32,7 @@ fn each_refusal_is_logged_once_and_counted() {
     for (cause, words) in [
         ("too_large", "bytes, and jute.maxbuffer is 1048575"),
         ("auth", "unknown scheme"),
-        ("ahead", "it has seen zxid 0x700"),
+        ("ahead", "the client has seen zxid 0x700"),
         ("malformed", "another protocol"),
         ("tls", "use secureClientPort"),
         ("late", "nio.sessionlessCnxnTimeout"),

@@ -87,7 +87,7 @@ impl Replica {
     pub fn hand_over(&self, stopped_ms: i64) -> Result<Vec<u8>, &'static str> {
         let contact = self.clients.contact().ok_or("no client can be held")?;
         if !self.pipeline.pending().is_empty() && !bugs::on(Bug::AdoptedAbove) {
-            return Err("the last txns were not committed in time");
+            return Err("the last transactions were not committed in time");
         }
         if self.pipeline.applied() > self.pipeline.durable() {
             return Err("the last transactions did not reach the disk in time");
@@ -134,9 +134,9 @@ impl Replica {
         if head.is_member != self.ensemble.is_some() {
             Err("the server has joined or left an ensemble".to_owned())
         } else if !is_same && !bugs::on(Bug::AdoptedAbove) {
-            Err(format!("the clients have seen {}, and {loaded} was loaded", head.applied))
+            Err(format!("the clients have seen {}, but {loaded} was loaded", head.applied))
         } else if !is_past(head.contact.confirmed_ms) || !is_past(head.stopped_ms) {
-            Err("the state is from before the host has started".to_owned())
+            Err("the connections were saved before the host last booted".to_owned())
         } else {
             Ok(head)
         }
@@ -152,7 +152,7 @@ impl Replica {
         let checked = self.check_head(now, head);
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
-        assert_eq!(clients.count(), 0, "connections are adopted before others are opened");
+        assert_eq!(clients.count(), 0, "connections must be adopted before any are opened");
 
         let head = match checked {
             Ok(head) => head,

@@ -85,7 +85,7 @@ impl Preparer<'_> {
         let mut multi = Parts::begin(out);
         self.outstanding.record();
         let result = multi.add(op, |out| self.create(op, &request.create, out)).and_then(|()| {
-            let path = request.create.path.as_deref().expect("it was created just now");
+            let path = request.create.path.as_deref().expect("the create has validated the path");
             self.put_version(path, request, &mut multi);
             self.put_counter(path, request.counter, &mut multi);
             self.check_size(multi.out, 0)

@@ -151,7 +151,8 @@ impl Listing {
         let bytes = &mut self.bytes;
         let mut removed = 0;
         for (index, hole) in self.holes.iter().map(|hole| *hole as usize).enumerate() {
-            let length = 4 + u32::from_be_bytes(*bytes[hole..].first_chunk().expect("an entry"));
+            let prefix = bytes[hole..].first_chunk().expect("every entry starts with its length");
+            let length = 4 + u32::from_be_bytes(*prefix);
             let end = self.holes.get(index + 1).map_or(bytes.len(), |next| *next as usize);
             bytes.copy_within(hole + length as usize..end, hole - removed);
             removed += length as usize;

@@ -189,7 +189,7 @@ impl Outstanding {
             if record.entries == 0 {
                 assert_eq!(
                     record.zxid, change_zxid,
-                    "the last change of a znode is the one it shows"
+                    "a record must reflect the latest change to its znode"
                 );
                 self.leave(index);
             }
@@ -232,7 +232,7 @@ impl Outstanding {
         self.recording = false;
         while let Some((index, before)) = self.undo.pop() {
             let entry = self.queue.pop_back().expect("each change has an entry");
-            assert_eq!(entry.1, index, "changes are taken back in order");
+            assert_eq!(entry.1, index, "changes must be undone in reverse order");
             self.records[index as usize].entries -= 1;
             match before {
                 Some((zxid, view)) => {

@@ -168,7 +168,7 @@ impl Preparer<'_> {
         }
 
         let acl = self.acl(&request.acl, out)?;
-        let parent_path = path::parent(requested).expect("there is a slash");
+        let parent_path = path::parent(requested).expect("the path contains a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
         self.permit(&parent, perms::CREATE)?;
 
@@ -297,7 +297,7 @@ impl Preparer<'_> {
         if !path.contains('/') || path.contains('\0') || RESERVED.contains(&path) {
             return Err(Code::BAD_ARGUMENTS);
         }
-        let parent_path = path::parent(path).expect("there is a slash");
+        let parent_path = path::parent(path).expect("the path contains a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
         self.permit(&parent, perms::DELETE)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
@@ -324,7 +324,7 @@ impl Preparer<'_> {
 
     /// Prepares a deleteContainer, which only the server itself can issue.
     pub fn reap(&mut self, path: &str, out: &mut Vec<u8>) -> PrepareResult {
-        assert!(!RESERVED.contains(&path), "a reserved znode is no container");
+        assert!(!RESERVED.contains(&path), "a reserved znode cannot be a container");
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         if view.children > 0 {
             return Err(Code::NOT_EMPTY);
@@ -476,7 +476,7 @@ impl Preparer<'_> {
             }
         }
 
-        assert!(out.len() > start, "a multi has at least its count");
+        assert!(out.len() > start, "a multi must contain at least its operation count");
         let size_check = self.check_size(out, 0);
         if has_failed || size_check.is_err() {
             self.outstanding.rollback();
@@ -522,7 +522,7 @@ impl Preparer<'_> {
         paths.retain(|path| self.view(path).is_some_and(|view| is_owned(&view, self.session)));
 
         for path in &paths {
-            let view = self.view(path).expect("an ephemeral under way or there exists");
+            let view = self.view(path).expect("only existing znodes were retained");
             self.put_delete(path, &view);
         }
 

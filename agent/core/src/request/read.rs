@@ -128,7 +128,7 @@ impl Read<'_> {
                 Read { watches: self.watches, cache: self.cache, permits, ..*self }
                     .multi_read(reader, out)
             }
-            other => unreachable!("{other:?} is no read"),
+            other => unreachable!("{other:?} is not a read"),
         }
     }
 
@@ -305,7 +305,7 @@ impl Read<'_> {
                     encode_header(out, Op::GET_CHILDREN.0, false, 0);
                     self.get_children(&PathWatchRequest { watch: false, ..request }, false, out)
                 }
-                _ => unreachable!("a list holds one kind, and the first is a read"),
+                _ => unreachable!("the decoder rejects a multi that mixes reads and writes"),
             };
             if let Err(Refused { code, .. }) = answer {
                 out.truncate(start);

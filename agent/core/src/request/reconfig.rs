@@ -106,7 +106,11 @@ mod tests {
         };
         let next = next(LAST, &request, &RULES)?;
         let text = next.to_string();
-        Ok(text.rsplit_once("\nversion=").expect("a version is last").0.replace('\n', " "))
+        Ok(text
+            .rsplit_once("\nversion=")
+            .expect("the text ends with the version")
+            .0
+            .replace('\n', " "))
     }
 
     #[test]

@@ -61,7 +61,7 @@ impl LocalSessions {
     /// Marks a local session as being upgraded until its createSession is applied.
     pub fn begin_upgrade(&mut self, session: i64, client: Client) {
         let local = self.table.remove(session);
-        assert!(local.is_some(), "session {session:#x} is upgraded and was not local");
+        assert!(local.is_some(), "cannot upgrade session {session:#x} because it is not local");
         self.upgrading.insert(session, client);
     }
 

@@ -460,7 +460,7 @@ mod tests {
         table.renew(7, 250);
         assert!(table.find(7).is_some() && table.iter().next().is_none());
         table.disown();
-        assert!(table.find(7).is_none(), "nobody has made it");
+        assert!(table.find(7).is_none(), "the session's createSession was never applied");
         table.renew(7, 250);
         table.add(7, 250);
         table.renew(7, 300);

@@ -107,7 +107,7 @@ fn too_many_held_requests_close_only_their_connections() {
     let replies = Vec::from_iter(conns.iter_mut().filter_map(Conn::receive_or_end));
     assert!(replies.iter().all(|reply| reply.header.code == Code::OK));
     assert!((33..40).contains(&replies.len()), "{}", ensemble.output());
-    ensemble.servers[follower].wait_line("too many requests wait");
+    ensemble.servers[follower].wait_line("too many requests are waiting");
 }
 
 /// Goal: a connection keeps its identities, its watches of each kind, and a frame that has half arrived.

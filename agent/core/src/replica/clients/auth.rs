@@ -27,7 +27,7 @@ impl Clients {
         mut body: Reader<'_>,
     ) {
         let Ok(packet) = AuthPacket::decode(&mut body) else {
-            self.reject(cx, id, Cause::Malformed, "its addauth is malformed");
+            self.reject(cx, id, Cause::Malformed, "the addauth request is malformed");
             return;
         };
         let conn = &mut self.conns[id];
@@ -47,17 +47,13 @@ impl Clients {
             Verdict::Failed => {
                 self.stats.auth_failed += 1;
                 self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
-                let reason = "its addauth names an unknown scheme, or is not valid for the scheme";
+                let reason = "addauth names an unknown scheme, or its credentials are invalid";
                 self.reject(cx, id, Cause::Auth, reason);
             }
             Verdict::CloseNow => {
                 cx.measures.counts.ensemble_wrong += 1;
-                self.reject(
-                    cx,
-                    id,
-                    Cause::Auth,
-                    "it expects another ensemble; see ensembleAuthName",
-                );
+                let reason = "the client expects another ensemble; check ensembleAuthName";
+                self.reject(cx, id, Cause::Auth, reason);
             }
         }
     }
@@ -66,7 +62,8 @@ impl Clients {
         self.stats.auth_failed += 1;
         self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
         let reason = format!(
-            "it has more than {IDS_MAX} identities, or {ID_BYTES_MAX} bytes of them; use several sessions"
+            "the client has more than {IDS_MAX} identities, or they exceed {ID_BYTES_MAX} bytes; \
+                use several sessions"
         );
         self.reject(cx, id, Cause::Auth, reason);
     }
@@ -75,14 +72,14 @@ impl Clients {
     /// grants no identity.
     pub(super) fn on_sasl(&mut self, cx: &mut Cx, id: ConnId, xid: i32, mut body: Reader<'_>) {
         let Ok(token) = body.buffer("GetSASLRequest.token") else {
-            self.reject(cx, id, Cause::Malformed, "its SASL request is malformed");
+            self.reject(cx, id, Cause::Malformed, "the SASL request is malformed");
             return;
         };
         if cx.config.sasl.is_none() {
             // ZooKeeper closes the connection if the client's token is null.
             match token {
                 Some(_) => self.answer_token(cx, id, xid, Code::OK, None),
-                None => self.reject(cx, id, Cause::Malformed, "its SASL request has no token"),
+                None => self.reject(cx, id, Cause::Malformed, "the SASL request has no token"),
             }
             return;
         }

@@ -34,7 +34,7 @@ impl Clients {
         while let Some(pending) = server.pipeline.next_of(&mut batch) {
             let bytes = &batch.bytes[pending.bytes];
             let mut request = pending.request;
-            let txn = Txn::decode(bytes).expect("a txn is checked before it is logged");
+            let txn = Txn::decode(bytes).expect("a transaction is validated before it is logged");
             let session = txn.header.session;
             let zxid = pending.zxid;
             if duty != Duty::Standalone {
@@ -162,7 +162,10 @@ impl Clients {
         let Some(conn) = conn.filter(|conn| conn.phase == Phase::Open) else { return };
         let id = conn.client.conn;
         let first = conn.waiting.pop_front();
-        assert!(matches!(first, Some(Waiting::Write)), "{first:?} is not answered before a write");
+        assert!(
+            matches!(first, Some(Waiting::Write)),
+            "expected a write at the head of the queue, found {first:?}"
+        );
         conn.outstanding -= u32::from(request.xid > 0);
         if code == Code::SESSION_MOVED || conn.has_moved && request.op != Op::CLOSE_SESSION {
             // The client is already connected to another server, and needs no reply.

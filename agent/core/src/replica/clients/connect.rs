@@ -34,21 +34,18 @@ impl Clients {
             return;
         }
         if !server.cx.config.leader_serves && server.upstream.duty() == Duty::Leads {
-            self.reject(
-                server.cx,
-                id,
-                Cause::Unavailable,
-                "this server leads, and leaderServes is off",
-            );
+            let reason = "this server is the leader, and leaderServes is off";
+            self.reject(server.cx, id, Cause::Unavailable, reason);
             return;
         }
 
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
-            self.reject(server.cx, id, Cause::Malformed, "its connect request is malformed");
+            self.reject(server.cx, id, Cause::Malformed, "the connect request is malformed");
             return;
         };
         if self.are_read_only() && request.read_only != Some(true) {
-            self.reject(server.cx, id, Cause::Unavailable, "it does not accept a read-only server");
+            let reason = "the client does not accept a read-only server";
+            self.reject(server.cx, id, Cause::Unavailable, reason);
             return;
         }
         let seen = Zxid(request.last_zxid_seen);
@@ -56,8 +53,8 @@ impl Clients {
         if seen > applied {
             // The client must find a server that has everything it has seen.
             let reason = format!(
-                "it has seen zxid {seen}, and this server has {applied}; if the data was restored or \
-                 replaced, restart the client"
+                "the client has seen zxid {seen}, and this server has {applied}; if the data was \
+                 restored or replaced, restart the client"
             );
             self.reject(server.cx, id, Cause::Ahead, reason);
             return;
@@ -85,12 +82,8 @@ impl Clients {
             conn.phase = Phase::Opening;
             self.create_session(server, id);
         } else {
-            self.reject(
-                server.cx,
-                id,
-                Cause::Unavailable,
-                "the disk has no room for a new session",
-            );
+            let reason = "the disk is full, so no new session can be created";
+            self.reject(server.cx, id, Cause::Unavailable, reason);
         }
     }
 
@@ -113,7 +106,7 @@ impl Clients {
         if self.are_read_only() && !is_local {
             // Without a leader, this server cannot know whether a global session is alive. Wrongly
             // reporting it as expired would make the client abandon it.
-            let reason = "a read-only server cannot resume its session";
+            let reason = "a read-only server cannot resume a global session";
             self.reject(server.cx, id, Cause::Unavailable, reason);
             return;
         }
@@ -125,7 +118,8 @@ impl Clients {
             self.close(server.cx, owner);
         }
         if !same(request.password.unwrap_or(&[]), &session_password(session)) {
-            let reason = format!("it has the wrong password for session {session:#x}").into();
+            let reason =
+                format!("the client sent the wrong password for session {session:#x}").into();
             server.cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
             self.answer_expired(server.cx, id);
             return;
@@ -193,7 +187,7 @@ impl Clients {
             return;
         };
         match self.conns[id].phase {
-            _ if self.is_held(id) => self.close_one_held(cx, id, "its client has moved"),
+            _ if self.is_held(id) => self.close_one_held(cx, id, "the client has moved"),
             Phase::Opening | Phase::Listing => self.close(cx, id),
             _ => self.conns[id].has_moved = true,
         }
@@ -215,7 +209,7 @@ impl Clients {
     #[cold]
     pub(super) fn on_resume_applied(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
         if let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) {
-            self.close_one_held(cx, id, "its client has moved");
+            self.close_one_held(cx, id, "the client has moved");
         }
     }
 
@@ -235,7 +229,7 @@ impl Clients {
         conn.session = session;
         conn.slot = sessions.renew(session, conn.timeout_ms);
         sessions.touch(conn.slot, session, conn.timeout_ms);
-        let renewed = sessions.find_mut(session).expect("it was renewed just now");
+        let renewed = sessions.find_mut(session).expect("the session was just renewed");
         renewed.owner = Some(id);
         renewed.learner = None;
         self.await_earlier(server, id);

@@ -38,9 +38,9 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// The time that a client must have left to reconnect when its hold times out. The Java client
 /// sleeps for up to a second before it reconnects.
 const RECONNECT_MS: i64 = 1_200;
-const TOO_MANY_REQUESTS: &str = "too many requests wait";
-const TIMED_OUT: &str = "agent.holdMs, or the time that the session timeout allows, has passed \
-                            since the last contact with a leader";
+const TOO_MANY_REQUESTS: &str = "too many requests are waiting";
+const TIMED_OUT: &str = "no leader was reached within agent.holdMs, or within the time that the \
+                            session timeout allows";
 
 /// A member's last confirmed contact with the leader under which it served clients.
 #[derive(Clone, Copy, Debug)]
@@ -295,9 +295,10 @@ impl Clients {
         let Some(known) = self.hold.as_ref().map(|hold| hold.contact.epoch) else { return };
         let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || previous == Some(known);
         if !logs_resumes {
-            self.close_held(cx, "the leader is Apache's, is older, or has agent.holdMs=0");
+            let reason = "the leader runs ZooKeeper or an older release, or has agent.holdMs=0";
+            self.close_held(cx, reason);
         } else if !is_next && !bugs::on(Bug::EpochUnchecked) {
-            self.close_held(cx, "this server has missed a leader");
+            self.close_held(cx, "this server has missed a leader change");
         }
     }
 
@@ -370,7 +371,7 @@ impl Clients {
         let Some(hold) = &mut self.hold else { return };
         if !bugs::on(Bug::HeldAnswered) {
             for id in hold.keep_output(server.cx, first_effect) {
-                self.close_one_held(server.cx, id, "too many replies and watch events wait");
+                self.close_one_held(server.cx, id, "too much output is buffered");
             }
         }
 
@@ -438,7 +439,7 @@ impl Clients {
                 conn.waiting.iter().filter(|waiting| matches!(waiting, Waiting::Write)).count();
             let can_resend_all = writes == resendable.get(id).copied().unwrap_or(0);
             if !can_resend_all {
-                hold.reason = Some("a write was lost with this server's leadership");
+                hold.reason = Some("a write was lost when this server stopped leading");
                 self.close(cx, *id);
             }
             can_resend_all

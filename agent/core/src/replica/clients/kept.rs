@@ -53,14 +53,14 @@ impl Clients {
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
         let held = self.hold.as_ref().and_then(|hold| Some((hold.contact, hold.conns.get(&id)?)));
-        let (contact, held) = held.ok_or("it has no global session")?;
+        let (contact, held) = held.ok_or("the client has no global session")?;
         let conn = &self.conns[id];
         if !conn.waiting.is_empty() || conn.sasl_xid.is_some() {
-            return Err("a request is not answered");
+            return Err("a request is still in progress");
         }
         let due_ms = due_ms(contact, hold_ms, conn);
         if due_ms < until_ms {
-            return Err("the start would take longer than it may be held");
+            return Err("the restart would take longer than the client can be held");
         }
 
         out.put_long(conn.session);
@@ -88,7 +88,9 @@ impl Clients {
         out.put_buffer(Some(&[self.delayed.frames_of(id), &held.output].concat()));
         out.put_int(held.parked.len() as i32);
         for waiting in &held.parked {
-            let Waiting::Frame(frame, _) = waiting else { unreachable!("{waiting:?} is parked") };
+            let Waiting::Frame(frame, _) = waiting else {
+                unreachable!("only frames are parked, found {waiting:?}")
+            };
             out.put_buffer(Some(frame));
         }
         Ok(due_ms)
@@ -159,7 +161,7 @@ impl Clients {
         let conn = self.conns.open(id, |client| Conn::new(client, peer, established_ms));
         conn.session = session;
         conn.slot = sessions.renew(session, timeout_ms);
-        sessions.find_mut(session).expect("it was renewed just now").owner = Some(id);
+        sessions.find_mut(session).expect("the session was just renewed").owner = Some(id);
         conn.phase = Phase::Open;
         conn.timeout_ms = timeout_ms;
         conn.ids = ids;

@@ -26,7 +26,7 @@ impl Clients {
         id: ConnId,
         request: &[u8],
     ) {
-        let mut listing = self.cache.long.take().expect("the read has left it");
+        let mut listing = self.cache.long.take().expect("a deferred read stores its listing");
         let conn = &mut self.conns[id];
         if conn.waiting.is_empty() && conn.throttled == 0 && !conn.has_moved {
             conn.phase = Phase::Listing;
@@ -43,7 +43,8 @@ impl Clients {
     }
 
     fn read_listed(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, request: &[u8]) {
-        self.read(cx, pipeline, id, Frame::decode(request).expect("it was decoded before"));
+        let frame = Frame::decode(request).expect("the frame was decoded before");
+        self.read(cx, pipeline, id, frame);
         // The read leaves the listing unused if it fails or if the list has since become short.
         self.cache.long = None;
     }
@@ -76,7 +77,7 @@ impl Clients {
         conn.waiting_bytes = 0;
         self.cache.long = self.listings.pop_front().map(|(_, listing)| listing);
         let Some(Waiting::Frame(request, _)) = parked.pop_front() else {
-            unreachable!("the read was parked first")
+            unreachable!("the deferred read is the first parked request")
         };
         self.read_listed(server.cx, server.pipeline, id, &request);
         self.take_parked(server, id, parked);

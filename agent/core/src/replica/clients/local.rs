@@ -45,7 +45,7 @@ impl Clients {
         conn.session = session;
         conn.slot = table.add(session, conn.timeout_ms);
         conn.scope = SessionScope::Local;
-        table.find_mut(session).expect("it was added just now").owner = Some(id);
+        table.find_mut(session).expect("the session was just added").owner = Some(id);
     }
 
     /// Restarts the timeout of a connection's session. Returns false if the session has ended.
@@ -94,7 +94,8 @@ impl Clients {
     pub(super) fn expire_locals(&mut self, cx: &mut Cx) {
         for session in self.locals.table.expired() {
             self.stats.sessions_expired += 1;
-            let ended = self.locals.table.remove(session).expect("it has expired just now");
+            let ended =
+                self.locals.table.remove(session).expect("an expired session is in the table");
             let line = format!("session={session:#x} timeout_ms={} local=true", ended.timeout_ms);
             cx.log(Level::Info, format!("{SESSION_EXPIRED} {line}"));
             if let Some(id) = ended.owner {
@@ -144,8 +145,8 @@ impl Clients {
         let Some(conn) = self.conns.of(client) else { return true };
         assert_eq!(conn.scope, SessionScope::Upgrading, "session {session:#x} of {client:?}");
         conn.scope = SessionScope::Global;
-        conn.slot = pipeline.sessions().slot(session).expect("it was created just now");
-        let created = pipeline.sessions_mut().find_mut(session).expect("it has a slot");
+        conn.slot = pipeline.sessions().slot(session).expect("the session was just created");
+        let created = pipeline.sessions_mut().find_mut(session).expect("the session has a slot");
         if created.owner.is_some() || created.learner.is_some() {
             // The client resumed the session on another connection during the upgrade.
             self.close(cx, client.conn);

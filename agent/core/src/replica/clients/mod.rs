@@ -117,10 +117,13 @@ impl Clients {
     /// Asserts the invariants that must hold between steps.
     pub fn check(&self, pipeline: &Pipeline) {
         let idle = pipeline.pending().is_empty();
-        assert!(!idle || self.throttled.is_empty(), "requests are throttled without a pending txn");
+        assert!(
+            !idle || self.throttled.is_empty(),
+            "requests are throttled although no transaction is pending"
+        );
         assert!(
             !self.is_off() || self.locals.table.is_empty(),
-            "local sessions outlive the service"
+            "local sessions exist although the server is not serving"
         );
     }
 
@@ -138,7 +141,7 @@ impl Clients {
     }
 
     fn begin_serving(&mut self, cx: &mut Cx) {
-        assert!(self.is_off(), "clients are served already");
+        assert!(self.is_off(), "the server is already serving clients");
         self.service = Service::Full;
         cx.push(Effect::Serve { on: true });
     }
@@ -148,7 +151,7 @@ impl Clients {
         if std::mem::replace(&mut self.service, OFF) == Service::Full {
             cx.push(Effect::Serve { on: false });
         }
-        self.close_held(cx, "this server stops");
+        self.close_held(cx, "this server is stopping");
         for id in self.conns.ids() {
             self.close(cx, id);
         }
@@ -175,7 +178,7 @@ impl Clients {
     }
 
     pub fn on_tree_replaced(&mut self, cx: &mut Cx) {
-        self.close_held(cx, "the state was replaced");
+        self.close_held(cx, "this server's data was replaced");
         self.cache = ChildrenCache::default();
     }
 
@@ -207,12 +210,12 @@ impl Clients {
     pub fn on_tick(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
         if cx.now.mono_ms >= self.read_only_at_ms() {
             if pipeline.is_consistent() {
-                self.close_held(cx, "read-only mode begins");
+                self.close_held(cx, "this server is entering read-only mode");
                 self.service = Service::ReadOnly;
                 cx.log(Level::Warn, format!("{READ_ONLY}={}", pipeline.applied()));
             } else {
                 self.service = OFF;
-                let reason = "the database was received in part";
+                let reason = "synchronization with the last leader did not finish";
                 cx.log(Level::Warn, format!("ensemble: not read-only reason={reason:?}"));
             }
         }

@@ -112,7 +112,8 @@ impl Clients {
             return;
         };
         if conn.sasl_xid.is_some() {
-            self.reject(server.cx, id, Cause::Malformed, "it does not wait for its SASL token");
+            let reason = "the client sent a request while its SASL token was being verified";
+            self.reject(server.cx, id, Cause::Malformed, reason);
             return;
         }
 
@@ -148,7 +149,7 @@ impl Clients {
 
     pub(super) fn on_request(&mut self, server: &mut ServerContext, id: ConnId, bytes: &[u8]) {
         let Some(frame) = Frame::decode(bytes) else {
-            self.reject(server.cx, id, Cause::Malformed, "its frame has no header");
+            self.reject(server.cx, id, Cause::Malformed, "the request has no header");
             return;
         };
         match frame.header.op {
@@ -170,12 +171,8 @@ impl Clients {
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
             self.answer(server.cx, id, frame.header, Zxid::ZERO, code, &[]);
             let schemes = server.cx.config.enforced_schemes.join(" or ");
-            self.reject(
-                server.cx,
-                id,
-                Cause::LoginRequired,
-                format!("it must log in by {schemes}"),
-            );
+            let reason = format!("the client must log in by {schemes}");
+            self.reject(server.cx, id, Cause::LoginRequired, reason);
             return;
         }
 
@@ -243,7 +240,7 @@ impl Clients {
             self.write(server, id, frame);
         } else {
             self.answer(server.cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
-            let reason = format!("its operation {} is unknown", header.op.0);
+            let reason = format!("the requested operation {} is unknown", header.op.0);
             self.reject(server.cx, id, Cause::Malformed, reason);
             return;
         }
@@ -290,7 +287,8 @@ impl Clients {
                 return;
             }
             if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
-                let reason = "the reply to its multi of reads is too large; split it, or raise jute.maxbuffer";
+                let reason = "the reply to a read-only multi is too large; split the multi, or \
+                    raise jute.maxbuffer";
                 cx.effects.list.push(Effect::Refused {
                     conn: id,
                     cause: Cause::TooLarge,
@@ -380,7 +378,8 @@ impl Clients {
                     self.answer(cx, id, header, pipeline.applied(), code, &[]);
                 }
                 Some(Waiting::Frame(bytes, expected)) => {
-                    let frame = Frame::decode(&bytes).expect("it was decoded before it was queued");
+                    let frame =
+                        Frame::decode(&bytes).expect("the frame was decoded before it was queued");
                     conn.waiting_bytes -= bytes.len() + expected;
                     conn.outstanding -= u32::from(frame.header.xid > 0);
                     let start = cx.effects.bytes.len();
@@ -409,7 +408,7 @@ impl Clients {
             && cx.effects.bytes.len() - start > expected + UNEXPECTED_BYTES_MIN
         {
             let reason =
-                "its reads have waited while their znodes grew, and the replies are too large";
+                "the replies are too large because znodes grew while the reads were queued";
             self.reject(cx, id, Cause::Overflow, reason);
         }
     }

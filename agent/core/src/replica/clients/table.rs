@@ -32,7 +32,7 @@ impl Conns {
         if self.slots.len() <= index {
             self.slots.resize_with(index + 1, || None);
         }
-        assert!(self.slots[index].is_none(), "connection {index} is opened twice");
+        assert!(self.slots[index].is_none(), "connection {index} was opened twice");
         self.serial += 1;
         self.count += 1;
         self.slots[index].insert(Box::new(new(Client { conn: id, serial: self.serial })))
@@ -75,13 +75,13 @@ impl Index<ConnId> for Conns {
     type Output = Conn;
 
     fn index(&self, id: ConnId) -> &Conn {
-        self.get(id).expect("a connection stays until the shell reports its end")
+        self.get(id).expect("a connection exists until the shell reports that it has closed")
     }
 }
 
 impl IndexMut<ConnId> for Conns {
     fn index_mut(&mut self, id: ConnId) -> &mut Conn {
-        self.get_mut(id).expect("a connection stays until the shell reports its end")
+        self.get_mut(id).expect("a connection exists until the shell reports that it has closed")
     }
 }
 

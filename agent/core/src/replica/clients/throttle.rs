@@ -65,7 +65,8 @@ impl Queue {
         let mut closes = false;
         while let Some(&(_, number)) = self.by_conn.range((id, 0)..=(id, u64::MAX)).next() {
             self.by_conn.remove(&(id, number));
-            let request = self.requests.remove(&number).expect("a listed request waits");
+            let request =
+                self.requests.remove(&number).expect("both indexes contain every request");
             closes |= request.op == Op::CLOSE_SESSION;
         }
         closes
@@ -123,7 +124,7 @@ impl Clients {
             let is_stale = waited_ms > i64::from(conn.timeout_ms) && next.op != Op::CLOSE_SESSION;
             if is_stale && server.cx.config.throttle_drops_late {
                 server.cx.measures.counts.throttled_dropped += 1;
-                let reason = "its request has waited in the throttle beyond its session's timeout";
+                let reason = "a request waited in the throttle for longer than the session timeout";
                 self.reject(server.cx, id, Cause::Late, reason);
                 continue;
             }
@@ -132,7 +133,8 @@ impl Clients {
             let is_exempt = matches!(next.op, Op::PING | Op::CLOSE_SESSION);
             let is_late = wait_max_ms > 0 && waited_ms > wait_max_ms && !is_exempt;
             server.cx.measures.counts.throttled_refused += u64::from(is_late);
-            let frame = Frame::decode(&next.frame).expect("it was decoded before it was queued");
+            let frame =
+                Frame::decode(&next.frame).expect("the frame was decoded before it was queued");
             if let Some(code) = next.refused.or(is_late.then_some(Code::THROTTLED_OP)) {
                 self.refuse(server.cx, server.pipeline, id, frame.header, code);
             } else {

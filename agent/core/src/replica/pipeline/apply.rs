@@ -108,7 +108,7 @@ impl Pipeline {
         self.outstanding.settle(zxid);
 
         if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {
-            assert!(duty != Duty::Standalone, "the tree's digest after {zxid} is not the txn's");
+            assert!(duty != Duty::Standalone, "the tree digest does not match transaction {zxid}");
             if cx.config.digest_enabled {
                 self.on_mismatch(cx, duty, zxid);
             }
@@ -160,7 +160,8 @@ impl Pipeline {
     fn on_mismatch(&mut self, cx: &mut Cx, duty: Duty, zxid: Zxid) {
         cx.measures.counts.mismatches += u64::from(!duty.receives_history());
         if !duty.receives_history() && !std::mem::replace(&mut self.mismatch_logged, true) {
-            let line = format!("{DIGEST_MISMATCH} zxid={zxid}: this tree is not the leader's");
+            let line =
+                format!("{DIGEST_MISMATCH} zxid={zxid}: this tree differs from the leader's");
             cx.log(Level::Error, line);
         }
     }
@@ -184,7 +185,7 @@ impl<W: Watchers> Applier<'_, '_, W> {
                 let session = self.header.session;
                 sessions.add(session, *timeout_ms);
                 if closed_early.remove(&session) {
-                    sessions.find_mut(session).expect("it was added just now").closing = true;
+                    sessions.find_mut(session).expect("the session was just added").closing = true;
                 }
             }
             Body::Error(code) => return *code,
@@ -216,7 +217,7 @@ impl<W: Watchers> Applier<'_, '_, W> {
         let zxid = self.header.zxid;
         assert!(
             self.duty.forwards(),
-            "txn {zxid} was valid when it was made, and now it is {code}"
+            "transaction {zxid} was valid when it was prepared, but now fails with {code}"
         );
         self.pipeline.on_mismatch(self.cx, self.duty, zxid);
         code

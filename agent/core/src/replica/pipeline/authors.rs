@@ -44,7 +44,7 @@ impl Authors {
             [only] if only.scheme() == "ip" => put_truncated(out, only.id(), ADDRESS_BYTES_MAX),
             _ => self.put_all(config, ids, out),
         }
-        out[start - 1] = u8::try_from(out.len() - start).expect("the texts were cut");
+        out[start - 1] = u8::try_from(out.len() - start).expect("the author is at most 250 bytes");
     }
 
     #[inline(never)]

@@ -74,7 +74,7 @@ impl Pipeline {
                 out.put_int(ENDING_TIMEOUT_MS);
                 Prepared::Body { digest: true }
             });
-            result.expect("the mark always becomes a txn");
+            result.expect("marking a session as ending always produces a transaction");
         } else {
             self.make_close(cx, sequencer, write);
         }
@@ -90,7 +90,7 @@ impl Pipeline {
         let result = self.make(cx, sequencer, write, |preparer, out| Prepared::Body {
             digest: preparer.close_session(out),
         });
-        result.expect("closeSession always becomes a txn");
+        result.expect("closeSession always produces a transaction");
     }
 
     /// Returns the ending session whose next transaction can be created now, if any.

@@ -131,10 +131,16 @@ impl Pipeline {
     pub fn check(&self) {
         let applied = self.applied();
         let idle = self.pending.is_empty();
-        assert!(self.durable <= self.logged, "durable before it was logged: {:?}", self.durable);
-        assert!(applied <= self.committed, "applied before it was committed: {applied:?}");
-        assert!(!idle || self.outstanding.is_empty(), "changes are outstanding without a txn");
-        assert!(!idle || applied == self.logged, "logged txns are neither applied nor pending");
+        assert!(self.durable <= self.logged, "{:?} is durable but was never logged", self.durable);
+        assert!(applied <= self.committed, "{applied:?} was applied before it was committed");
+        assert!(
+            !idle || self.outstanding.is_empty(),
+            "uncommitted changes outlived their transaction"
+        );
+        assert!(
+            !idle || applied == self.logged,
+            "a logged transaction is neither applied nor pending"
+        );
     }
 
     pub fn tree(&self) -> &DataTree {
@@ -201,8 +207,12 @@ impl Pipeline {
     pub fn on_durable(&mut self, zxid: Zxid) {
         // The zxid comes from our own log writer, so an invalid value is a bug rather than bad
         // input.
-        assert!(zxid >= self.durable, "the log went back to {zxid:?} from {:?}", self.durable);
-        assert!(zxid <= self.logged, "durable before it was logged: {zxid:?}");
+        assert!(
+            zxid >= self.durable,
+            "the durable zxid moved back to {zxid:?} from {:?}",
+            self.durable
+        );
+        assert!(zxid <= self.logged, "{zxid:?} is durable but was never logged");
         self.durable = zxid;
         self.ahead.on_durable(zxid);
     }
@@ -234,7 +244,7 @@ impl Pipeline {
     }
 
     fn enqueue(&mut self, zxid: Zxid, request: Request, txn: &[u8]) {
-        assert!(zxid > self.logged, "{zxid} is logged after {}", self.logged);
+        assert!(zxid > self.logged, "{zxid} was logged out of order, after {}", self.logged);
         self.logged = zxid;
         self.pending.push(zxid, request, txn);
         self.snapshots.count(txn.len());
@@ -243,7 +253,10 @@ impl Pipeline {
     /// Advances to the first zxid of a new epoch, which has no transaction. All earlier
     /// transactions must be applied and durable.
     pub fn begin_epoch(&mut self, first: Zxid) {
-        assert!(self.applied() <= self.durable, "epoch {first} begins ahead of the disk");
+        assert!(
+            self.applied() <= self.durable,
+            "the epoch at {first} began before the log was synced"
+        );
         self.logged = self.logged.max(first);
         self.durable = first;
         self.committed = first;
@@ -302,7 +315,7 @@ impl Pipeline {
         let text = members.text.as_bytes();
         let zxid = Zxid(members.version);
         let result = self.tree.set_data(CONFIG_PATH, Some(text), -1, zxid, now.wall_ms);
-        result.expect("the loader creates this znode");
+        result.expect("the loader always creates /zookeeper/config");
     }
 
     pub fn shrink(&mut self) {

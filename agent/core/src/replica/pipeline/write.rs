@@ -100,7 +100,7 @@ fn prepare(
             Err(DecodeError::Null { .. }) => return Prepared::Nothing,
             decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
         },
-        other => unreachable!("{other:?} is not a write of a client"),
+        other => unreachable!("{other:?} is not a client write"),
     };
     match result {
         Ok(Ok(())) => Prepared::Body { digest: true },
@@ -180,7 +180,7 @@ impl Pipeline {
         let write =
             Write { ids: &[Id::new("super", "")], ..Write::of_server(Op::RECONFIG, 0, cx.now) };
         self.make_reconfig(cx, sequencer, write, Ok(next))
-            .expect("a reconfig always becomes a txn");
+            .expect("a reconfig always produces a transaction");
     }
 
     fn make_reconfig(
@@ -216,7 +216,7 @@ impl Pipeline {
             out.put_int(timeout_ms);
             Prepared::Body { digest: true }
         });
-        result.expect("createSession always becomes a txn");
+        result.expect("createSession always produces a transaction");
     }
 
     /// Logs a transaction for a resumed session, if this server is a leader that logs resumes.
@@ -236,7 +236,7 @@ impl Pipeline {
         let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
         let write = Write::new(Request::new(None, header, cx.now), session);
         let result = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
-        result.expect("a resume always becomes a txn");
+        result.expect("a resume always produces a transaction");
     }
 
     /// Returns the error for a write whose session has ended or moved to another server.
@@ -351,16 +351,16 @@ impl Pipeline {
     fn next_zxid(&self, duty: Duty, next_epoch: Option<Zxid>) -> Zxid {
         assert!(
             matches!(duty, Duty::Standalone | Duty::Leads),
-            "a server that {duty:?} makes a txn"
+            "a server in the role {duty:?} must not create transactions"
         );
         let last = next_epoch.map_or(self.logged, |first| self.logged.max(first));
-        last.next().expect("a server does not live for 2^63 txns")
+        last.next().expect("a server never reaches 2^63 transactions")
     }
 
     #[cold]
     fn warn_of_size(&mut self, cx: &mut Cx, session: i64, bytes_max: usize) {
         if self.size_warnings.try_acquire(cx.now, WARNING_INTERVAL_MS) {
-            let reason = "its txn would be too large; split the multi, or use shorter ACLs";
+            let reason = "the transaction would be too large; split the multi, or use shorter ACLs";
             let line = format!("session={session:#x} txn_bytes_max={bytes_max} reason={reason:?}");
             cx.log(Level::Warn, format!("session: write_refused {line}"));
         }

@@ -108,7 +108,7 @@ impl Node {
 
     /// Completes the snapshot that is being written and returns its zxid.
     fn publish(&mut self) -> Zxid {
-        let (zxid, replaces, pieces) = self.writing.take().expect("a snapshot is written");
+        let (zxid, replaces, pieces) = self.writing.take().expect("a snapshot is in progress");
         if replaces {
             self.log.clear();
             self.base = Some((zxid, pieces));
@@ -187,7 +187,7 @@ impl Testbed {
             bed.enter(*sid, voters(sids));
         }
         bed.pass(1_000);
-        assert!(bed.leader().is_some(), "nobody leads: {}", bed.story());
+        assert!(bed.leader().is_some(), "no leader was elected: {}", bed.story());
         bed
     }
 
@@ -252,7 +252,7 @@ impl Testbed {
     pub fn start_with_a_list(&mut self, sid: Sid) {
         let lists = self.nodes.values().filter(|node| node.replica.is_some());
         let lists = lists.map(|node| &node.config.ensemble.as_ref().unwrap().members);
-        let newest = lists.max_by_key(|members| members.version).expect("somebody runs");
+        let newest = lists.max_by_key(|members| members.version).expect("a server is running");
         let mut text = newest.with_version(0).text;
         text.push_str(&format!("\n{}", line(sid, "participant")));
         let ensemble = self.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap();
@@ -366,7 +366,7 @@ impl Testbed {
                 done.push_back(Done::Slice);
             }
             Effect::SnapshotBytes { piece, last } => {
-                let (_, _, pieces) = node.writing.as_mut().expect("a snapshot is written");
+                let (_, _, pieces) = node.writing.as_mut().expect("a snapshot is in progress");
                 pieces.push(bytes[piece].to_vec());
                 if !last {
                     done.push_back(Done::Slice);
@@ -388,7 +388,7 @@ impl Testbed {
             Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembersInForce { .. } => {}
             Effect::Refused { .. } => {}
             Effect::SetAside | Effect::Repaired => {}
-            other => panic!("server {sid} wants {other:?}"),
+            other => panic!("server {sid} produced the unexpected effect {other:?}"),
         }
     }
 
@@ -421,7 +421,7 @@ impl Testbed {
             count += 1;
             assert!(
                 count < 100_000,
-                "they talk without an end: {mail:?} to {sid} {}",
+                "the servers never stop exchanging messages: {mail:?} to {sid} {}",
                 self.story()
             );
             let stuck = matches!(mail, Mail::Drained(_)) && self.stuck.contains(&sid);
@@ -574,7 +574,7 @@ impl Testbed {
     }
 
     pub fn replica(&mut self, sid: Sid) -> &mut Replica {
-        self.nodes.get_mut(&sid).unwrap().replica.as_mut().expect("the server runs")
+        self.nodes.get_mut(&sid).unwrap().replica.as_mut().expect("the server is running")
     }
 
     pub fn peers(&mut self, sid: Sid) -> &mut Peers {
