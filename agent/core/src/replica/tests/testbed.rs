@@ -480,12 +480,8 @@ impl Testbed {
         while self.now.mono_ms < end_ms {
             self.now.mono_ms += 5;
             self.now.wall_ms += 5;
-            let due: Vec<Sid> = self
-                .nodes
-                .iter()
-                .filter(|(_, node)| self.is_due(node))
-                .map(|(sid, _)| *sid)
-                .collect();
+            let due = self.nodes.iter().filter(|(_, node)| self.is_due(node));
+            let due: Vec<Sid> = due.map(|(sid, _)| *sid).collect();
             for sid in due {
                 self.step(sid, Event::Tick);
             }
