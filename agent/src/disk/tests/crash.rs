@@ -257,9 +257,9 @@ fn short(_: i64) -> usize {
     100
 }
 
-/// Returns the number of bits that are flipped in each 64-bit word, one at a time.
+/// Returns the number of bits that are flipped in each 32-bit word, one at a time.
 fn flips_per_word() -> u64 {
-    search_size(1, 64)
+    search_size(1, 32)
 }
 
 /// Flips single bits, and checks that the transactions up to `watermark` survive. Returns how often
@@ -267,7 +267,7 @@ fn flips_per_word() -> u64 {
 fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
     let (mut same, mut cut, mut refused) = (0, 0, 0);
     let mut bad = image.to_vec();
-    let stride = 64 / flips_per_word() as usize;
+    let stride = 32 / flips_per_word() as usize;
     for flip in 0..image.len() * 8 / stride {
         let bit = flip * stride + flip % stride;
         bad[bit / 8] ^= 1 << (bit % 8);
@@ -287,12 +287,12 @@ fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
 fn every_flipped_bit_of_a_log_is_harmless_or_a_cut_above_the_watermark_or_refused() {
     let batches: [Batch; 3] = [(1, 4, short), (5, 9, short), (10, 14, short)];
     let images = write(8 << 10, &batches);
-    let record = crate::disk::log::record::bytes_for(100) as u64 / 8 * flips_per_word();
-    let header = crate::disk::log::segment::HEADER_BYTES as u64 / 8 * flips_per_word();
+    let record = crate::disk::log::record::bytes_for(100) as u64 / 4 * flips_per_word();
+    let header = crate::disk::log::segment::HEADER_BYTES as u64 / 4 * flips_per_word();
     // The process was killed: the last batch proves only that 9 was durable.
     let [same, cut, refused] = flip_all(&images[3], 14, 9);
     assert_eq!((cut, refused), (5 * record, header + 9 * record));
-    assert_eq!(same, (8 << 10) / 8 * flips_per_word() - cut - refused);
+    assert_eq!(same, (8 << 10) / 4 * flips_per_word() - cut - refused);
     // A clean stop leaves a mark: nothing at all can be lost in silence but the mark itself.
     let [_, cut, refused] = flip_all(&images[4], 14, 14);
     assert_eq!((cut, refused), (0, header + 14 * record));
