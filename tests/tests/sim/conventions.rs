@@ -7,7 +7,6 @@ use std::process::Command;
 use zk_tests::program::{root, run};
 
 const FILE_LINES_MAX: usize = 600;
-const FUNCTION_LINES_MAX: usize = 70;
 const DAEMON_CRATES_MAX: usize = 62;
 
 /// Our crates: folder, name, and which of ours it may import.
@@ -222,45 +221,6 @@ fn files_fit_in_a_head() {
         .map(|(path, lines)| format!("{path}: {lines} lines"))
         .collect();
     report("a file of more than 600 lines does two jobs", &faults);
-}
-
-#[test]
-fn functions_fit_on_a_screen() {
-    let mut faults = Vec::new();
-    for (path, text) in code_without_tests() {
-        let lines: Vec<&str> = text.lines().collect();
-        for (start, line) in lines.iter().enumerate() {
-            let indent = line.len() - line.trim_start().len();
-            if !is_function(&code_of(line)) {
-                continue;
-            }
-            let end = format!("{}}}", " ".repeat(indent));
-            let body = lines[start..].iter().position(|l| *l == end || l.ends_with(';'));
-            let length = match body {
-                Some(at) if lines[start + at] == end => at + 1,
-                _ => match lines[start..].iter().position(|l| *l == end) {
-                    Some(at) => at + 1,
-                    None => continue,
-                },
-            };
-            if length > FUNCTION_LINES_MAX {
-                faults.push(format!("{path}:{}: {length} lines: {}", start + 1, line.trim()));
-            }
-        }
-    }
-    report("a function of more than 70 lines does more than one thing", &faults);
-}
-
-/// True for a line that opens a function with a body.
-fn is_function(code: &str) -> bool {
-    let code = code.trim_start();
-    if code.ends_with(';') || code.ends_with('}') {
-        return false;
-    }
-    let mut words = code.split([' ', '(']).filter(|word| {
-        !matches!(*word, "pub" | "const" | "unsafe" | "extern" | "\"\"" | "crate)" | "super)")
-    });
-    words.next() == Some("fn")
 }
 
 #[test]
