@@ -63,7 +63,7 @@ impl Audited {
     /// Reads a request's record; `None` for operations that are not audited.
     pub fn of(op: Op, record: Reader<'_>, ids: &[Id], address: IpAddr) -> Option<Box<Audited>> {
         operation(op)?;
-        let mut asked = Audited {
+        let mut request = Audited {
             users: users(ids),
             address,
             op,
@@ -73,8 +73,8 @@ impl Audited {
             acl: None,
             kinds: BTreeMap::new(),
         };
-        asked.read(record);
-        Some(Box::new(asked))
+        request.read(record);
+        Some(Box::new(request))
     }
 
     fn read(&mut self, mut record: Reader<'_>) {
@@ -84,26 +84,29 @@ impl Audited {
             op if is_create(op) => CreateRequest::decode(reader),
             Op::DELETE => {
                 let request = PathVersionRequest::decode(reader).ok();
-                self.path = request.and_then(|r| r.path).as_deref().map(cut_path);
+                self.path = request.and_then(|request| request.path).as_deref().map(truncate_path);
                 return;
             }
             Op::SET_DATA => {
                 let request = SetDataRequest::decode(reader).ok();
-                self.path = request.and_then(|r| r.path).as_deref().map(cut_path);
+                self.path = request.and_then(|request| request.path).as_deref().map(truncate_path);
                 return;
             }
             Op::SET_ACL => {
                 if let Ok(request) = SetAclRequest::decode(reader) {
-                    self.path = Some(cut_path(&request.path));
+                    self.path = Some(truncate_path(&request.path));
                     self.acl = acl_text(request.acl.bytes());
                 }
                 return;
             }
-            Op::MULTI => return self.read_multi(record),
+            Op::MULTI => {
+                self.read_multi(record);
+                return;
+            }
             _ => return,
         };
         if let Ok(request) = create {
-            self.path = request.path.as_deref().map(cut_path);
+            self.path = request.path.as_deref().map(truncate_path);
             self.kind = kind(request.flags);
         }
     }
@@ -115,7 +118,7 @@ impl Audited {
                 && op != Op::CREATE_TTL
                 && let (Some(path), Some(kind)) = (request.path.as_deref(), kind(request.flags))
             {
-                self.kinds.insert(cut_path(path), kind);
+                self.kinds.insert(truncate_path(path), kind);
             }
         }
     }
@@ -131,29 +134,31 @@ impl Audited {
             acl,
             success,
         };
-        let asked = |path: Option<String>, success| {
+        let request_line = |path: Option<String>, success| {
             let operation = operation(self.op).expect("only what is audited is kept");
             line(operation, path, self.kind, self.acl.clone(), success)
         };
         match body {
-            None | Some(Body::Error(_)) => vec![asked(self.path.clone(), false)],
-            Some(_) if self.op == Op::RESTORE_ZNODE => vec![asked(self.path.clone(), true)],
+            None | Some(Body::Error(_)) => vec![request_line(self.path.clone(), false)],
+            Some(_) if self.op == Op::RESTORE_ZNODE => vec![request_line(self.path.clone(), true)],
             Some(Body::Multi(list)) => {
                 if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) {
-                    return vec![asked(None, false)];
+                    return vec![request_line(None, false)];
                 }
                 let lines = list.iter().filter_map(|(op, body)| match body {
                     Body::SetAcl(..) | Body::Check(_) => None,
                     body => {
-                        let path = changed(body).map(cut_path);
-                        let kind = path.as_ref().and_then(|path| self.kinds.get(path)).copied();
-                        let kind = kind.filter(|_| is_create(*op));
+                        let path = changed_path(body).map(truncate_path);
+                        let kind = match &path {
+                            Some(path) if is_create(*op) => self.kinds.get(path).copied(),
+                            _ => None,
+                        };
                         Some(line(operation(*op)?, path, kind, None, true))
                     }
                 });
                 lines.collect()
             }
-            Some(body) => vec![asked(changed(body).map(cut_path), true)],
+            Some(body) => vec![request_line(changed_path(body).map(truncate_path), true)],
         }
     }
 }
@@ -176,7 +181,7 @@ impl Audit {
             session,
             by: By::Server,
             operation: "ephemeralZNodeDeletionOnSessionCloseOrExpire",
-            path: Some(cut_path(path)),
+            path: Some(truncate_path(path)),
             kind: None,
             acl: None,
             success: true,
@@ -203,7 +208,7 @@ fn operation(op: Op) -> Option<&'static str> {
     }
 }
 
-fn changed<'a>(body: &'a Body<'_>) -> Option<&'a str> {
+fn changed_path<'a>(body: &'a Body<'_>) -> Option<&'a str> {
     match body {
         Body::Create(txn) => Some(&txn.path),
         Body::Delete(path) | Body::SetData(path, ..) | Body::SetAcl(path, ..) => Some(path),
@@ -211,8 +216,8 @@ fn changed<'a>(body: &'a Body<'_>) -> Option<&'a str> {
     }
 }
 
-fn kind(of: i32) -> Option<&'static str> {
-    match of {
+fn kind(create_flags: i32) -> Option<&'static str> {
+    match create_flags {
         flags::PERSISTENT => Some("persistent"),
         flags::EPHEMERAL => Some("ephemeral"),
         flags::PERSISTENT_SEQUENTIAL => Some("persistent_sequential"),
@@ -232,7 +237,7 @@ fn users(ids: &[Id]) -> String {
         _ => None,
     });
     let names: Vec<&str> = names.filter(|name| !name.trim().is_empty()).collect();
-    cut(&names.join(","), USERS_BYTES_MAX)
+    truncate(&names.join(","), USERS_BYTES_MAX)
 }
 
 fn acl_text(list: &[u8]) -> Option<String> {
@@ -246,14 +251,14 @@ fn acl_text(list: &[u8]) -> Option<String> {
         text.push_str(&format!("{}:{}:", acl.id.scheme(), acl.id.id()));
         text.push_str(&perms::letters(acl.perms));
     }
-    Some(cut(&text, ACL_BYTES_MAX))
+    Some(truncate(&text, ACL_BYTES_MAX))
 }
 
-fn cut_path(path: &str) -> String {
-    cut(path, PATH_BYTES_MAX)
+fn truncate_path(path: &str) -> String {
+    truncate(path, PATH_BYTES_MAX)
 }
 
-fn cut(text: &str, bytes_max: usize) -> String {
+fn truncate(text: &str, bytes_max: usize) -> String {
     let mut end = text.len().min(bytes_max);
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -267,8 +272,8 @@ mod tests {
 
     #[test]
     fn texts_are_cut() {
-        assert_eq!(cut("abc", 2), "ab");
-        assert_eq!(cut("aé", 2), "a");
+        assert_eq!(truncate("abc", 2), "ab");
+        assert_eq!(truncate("aé", 2), "a");
         let long = Acl::new(perms::ALL, "digest", &"x".repeat(5000));
         let mut bytes = Vec::new();
         Acl::encode_list(&[long.clone(), long], &mut bytes);

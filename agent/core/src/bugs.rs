@@ -7,7 +7,6 @@
 
 /// A bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the table below describes each one")]
 pub enum Bug {
     Zk3911,
     Zk4643,

@@ -63,8 +63,10 @@ impl Histogram {
 
     #[inline(never)]
     fn add_other(&mut self, value: i64) {
-        if let (Some(last), repeats @ 1..) = (self.last.replace(value), self.repeats) {
-            self.add_times(last, repeats);
+        if let Some(last) = self.last.replace(value)
+            && self.repeats > 0
+        {
+            self.add_times(last, self.repeats);
         }
         self.repeats = 0;
         self.add_times(value, 1);
@@ -89,8 +91,8 @@ impl Histogram {
         buckets.extend(used.zip(counts.iter().copied()).filter(|(_, count)| *count > 0));
         let last = self.last.unwrap_or(0).max(0) as u64;
         let repeated = bucket_of(last.min(VALUE_MAX));
-        if let Ok(at) = buckets.binary_search_by_key(&repeated, |(bucket, _)| *bucket) {
-            buckets[at].1 += self.repeats;
+        if let Ok(index) = buckets.binary_search_by_key(&repeated, |(bucket, _)| *bucket) {
+            buckets[index].1 += self.repeats;
         }
         Distribution {
             buckets,
@@ -127,12 +129,15 @@ impl Distribution {
 
     /// The value that this share of all values does not exceed; `None` if there is no value.
     pub fn quantile(&self, share: f64) -> Option<f64> {
-        let (rank, mut seen) = ((self.count as f64 * share).ceil() as u64, 0);
-        let found = self.buckets.iter().find(|(_, count)| {
+        let rank = (self.count as f64 * share).ceil() as u64;
+        let mut seen = 0;
+        for (bucket, count) in &self.buckets {
             seen += count;
-            seen >= rank
-        });
-        found.map(|(bucket, _)| value_of(*bucket).clamp(self.min as f64, self.max as f64))
+            if seen >= rank {
+                return Some(value_of(*bucket).clamp(self.min as f64, self.max as f64));
+            }
+        }
+        None
     }
 
     /// The number of values up to a bound.
@@ -147,7 +152,7 @@ impl Distribution {
         let mut new = self.clone();
         for (bucket, old) in &before.buckets {
             match new.buckets.binary_search_by_key(bucket, |(bucket, _)| *bucket) {
-                Ok(at) if new.buckets[at].1 >= *old => new.buckets[at].1 -= old,
+                Ok(index) if new.buckets[index].1 >= *old => new.buckets[index].1 -= old,
                 _ => return self.clone(),
             }
         }
@@ -175,7 +180,9 @@ mod tests {
         let mut rng = Rng::new(7);
         let mut values: Vec<u64> = (0..20_000).map(|n| rng.below(2 << (n % 30))).collect();
         let mut histogram = Histogram::default();
-        values.iter().for_each(|value| histogram.add(*value as i64));
+        for value in &values {
+            histogram.add(*value as i64);
+        }
         values.sort_unstable();
         let all = histogram.distribution();
         for permille in 1..=1000 {
@@ -206,7 +213,8 @@ mod tests {
 
     #[test]
     fn repeated_values_are_counted_at_once() {
-        let (mut by_one, mut plain) = (Histogram::default(), Histogram::default());
+        let mut by_one = Histogram::default();
+        let mut plain = Histogram::default();
         for value in [0, 0, 7, 7, 7, -2, -2, 7, 5000, 5000, i64::MAX, i64::MAX, 0] {
             by_one.add(value);
             plain.add_times(value, 1);

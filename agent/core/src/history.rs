@@ -67,7 +67,8 @@ impl History {
 
     /// An empty window with the same limits, which begins after this txn.
     pub fn emptied(&self, before: Zxid) -> History {
-        let (entries, chunks) = (VecDeque::new(), VecDeque::new());
+        let entries = VecDeque::new();
+        let chunks = VecDeque::new();
         History { entries, chunks, bytes: 0, before, pinned: None, ..*self }
     }
 
@@ -78,14 +79,15 @@ impl History {
 
     fn is_too_long(&self) -> bool {
         let oldest = self.entries.front().map(|entry| entry.zxid);
-        let wanted = self.pinned.is_some_and(|pin| oldest.is_some_and(|oldest| oldest > pin));
-        let few = self.entries.len() <= self.txns_min;
-        self.bytes
-            > match (wanted, few) {
-                (true, _) => self.pinned_bytes_max,
-                (false, true) => self.few_bytes_max,
-                (false, false) => self.bytes_max,
-            }
+        let is_pinned = self.pinned.is_some_and(|pin| oldest.is_some_and(|oldest| oldest > pin));
+        let bytes_max = if is_pinned {
+            self.pinned_bytes_max
+        } else if self.entries.len() <= self.txns_min {
+            self.few_bytes_max
+        } else {
+            self.bytes_max
+        };
+        self.bytes > bytes_max
     }
 
     /// Empties the window, which then begins after this txn.
@@ -114,6 +116,7 @@ impl History {
         assert!(zxid > last, "txn {zxid} is applied after {last}");
         let next = zxid.epoch() > last.epoch() || zxid.0 == last.0 + 1;
         assert!(next || self.entries.is_empty(), "no txn between {last} and {zxid} was applied");
+
         if self.chunks.back().is_none_or(|last| last.capacity() - last.len() < txn.len()) {
             if let Some(last) = self.chunks.back_mut() {
                 // Otherwise txns of about half a chunk would leave half of the memory unused.
@@ -127,6 +130,7 @@ impl History {
         last.extend_from_slice(txn);
         self.entries.push_back(Entry { zxid, chunk, bytes: start..last.len() as u32 });
         self.bytes += txn.len();
+
         while self.entries.len() > 1 && self.is_too_long() {
             self.drop_oldest();
         }
@@ -162,9 +166,9 @@ impl History {
 
     /// The newest txn at or below this one, as far as the window knows.
     pub fn at_or_below(&self, zxid: Zxid) -> Option<Zxid> {
-        let behind = self.entries.partition_point(|entry| entry.zxid <= zxid);
-        match behind.checked_sub(1) {
-            Some(at) => Some(self.entries[at].zxid),
+        let end = self.entries.partition_point(|entry| entry.zxid <= zxid);
+        match end.checked_sub(1) {
+            Some(index) => Some(self.entries[index].zxid),
             None => (zxid >= self.before).then_some(self.before),
         }
     }
@@ -212,69 +216,70 @@ mod tests {
     const TXNS_MIN: usize = 500;
     const BYTES_MAX: usize = 32 << 20;
 
-    fn behind(zxid: Zxid) -> History {
+    fn cache_after(zxid: Zxid) -> History {
         History::new(&Config::default(), zxid)
     }
 
     #[test]
     fn the_window_moves_and_stays_contiguous() {
-        let mut history = behind(Zxid::new(1, 4));
+        let mut cache = cache_after(Zxid::new(1, 4));
         let txn = vec![7u8; 40_000];
         for counter in 5..3000 {
-            history.push(Zxid::new(1, counter), &txn);
+            cache.push(Zxid::new(1, counter), &txn);
         }
-        assert_eq!(history.last(), Zxid::new(1, 2999));
-        assert!(history.before() > Zxid::new(1, 4));
-        let kept: Vec<Zxid> = history.after(history.before()).map(|(zxid, _)| zxid).collect();
-        assert_eq!(kept.len() as u32, 2999 - history.before().counter());
+        assert_eq!(cache.last(), Zxid::new(1, 2999));
+        assert!(cache.before() > Zxid::new(1, 4));
+        let kept: Vec<Zxid> = cache.after(cache.before()).map(|(zxid, _)| zxid).collect();
+        assert_eq!(kept.len() as u32, 2999 - cache.before().counter());
         assert!(kept.len() >= TXNS_MIN && kept.len() * 40_000 <= BYTES_MAX);
-        assert!(history.after(Zxid::new(1, 2998)).all(|(_, bytes)| bytes == &txn[..]));
-        assert_eq!(history.after(Zxid::new(1, 2998)).count(), 1);
+        assert!(cache.after(Zxid::new(1, 2998)).all(|(_, bytes)| bytes == &txn[..]));
+        assert_eq!(cache.after(Zxid::new(1, 2998)).count(), 1);
     }
 
     /// Goal: the txns that a learner needs stay while it is brought up, within a limit.
     #[test]
     fn what_stands_above_a_pin_stays() {
-        let mut history = behind(Zxid::new(1, 4));
+        let mut cache = cache_after(Zxid::new(1, 4));
         let txn = vec![7u8; 400_000];
-        history.pin(Some(Zxid::new(1, 9)));
+        cache.pin(Some(Zxid::new(1, 9)));
         for counter in 5..300 {
-            history.push(Zxid::new(1, counter), &txn);
+            cache.push(Zxid::new(1, counter), &txn);
         }
-        assert_eq!(history.before(), Zxid::new(1, 9));
+        assert_eq!(cache.before(), Zxid::new(1, 9));
         for counter in 300..1000 {
-            history.push(Zxid::new(1, counter), &txn);
+            cache.push(Zxid::new(1, counter), &txn);
         }
-        assert!(history.before() > Zxid::new(1, 9), "the bound holds for everybody");
-        assert!(history.entries.len() * 400_000 <= history.pinned_bytes_max);
-        history.pin(None);
-        history.push(Zxid::new(1, 1000), &txn);
-        assert_eq!(history.entries.len(), Config::default().history_few_bytes_max / 400_000);
+        assert!(cache.before() > Zxid::new(1, 9), "the bound holds for everybody");
+        assert!(cache.entries.len() * 400_000 <= cache.pinned_bytes_max);
+        cache.pin(None);
+        cache.push(Zxid::new(1, 1000), &txn);
+        assert_eq!(cache.entries.len(), Config::default().history_few_bytes_max / 400_000);
     }
 
     /// Goal: a few large txns are limited too, and their memory is freed.
     #[test]
     fn few_large_txns_are_bounded_in_bytes() {
-        let mut history = behind(Zxid::new(1, 0));
-        let (large, small) = (vec![7u8; 1_000_000], [7u8; 100]);
+        let mut cache = cache_after(Zxid::new(1, 0));
+        let large = vec![7u8; 1_000_000];
+        let small = [7u8; 100];
         for counter in 1..400 {
-            history.push(Zxid::new(1, counter), &large);
-            let kept: usize = history.after(history.before()).map(|(_, txn)| txn.len()).sum();
+            cache.push(Zxid::new(1, counter), &large);
+            let kept: usize = cache.after(cache.before()).map(|(_, txn)| txn.len()).sum();
             assert!(
                 kept <= Config::default().history_few_bytes_max
-                    && history.memory_bytes() <= Config::default().history_few_bytes_max
+                    && cache.memory_bytes() <= Config::default().history_few_bytes_max
             );
         }
-        assert_eq!(history.entries.len(), Config::default().history_few_bytes_max / 1_000_000);
+        assert_eq!(cache.entries.len(), Config::default().history_few_bytes_max / 1_000_000);
         for counter in 400..400 + 2 * TXNS_MIN as u32 {
-            history.push(Zxid::new(1, counter), &small);
+            cache.push(Zxid::new(1, counter), &small);
         }
-        assert!(history.memory_bytes() <= BYTES_MAX + CHUNK_BYTES, "{}", history.memory_bytes());
-        assert!(history.entries.len() >= TXNS_MIN);
+        assert!(cache.memory_bytes() <= BYTES_MAX + CHUNK_BYTES, "{}", cache.memory_bytes());
+        assert!(cache.entries.len() >= TXNS_MIN);
         // One that is above the bound by itself stays until the next one comes.
-        let next = Zxid(history.last().0 + 1);
-        history.push(next, &vec![7u8; Config::default().history_few_bytes_max + 1]);
-        assert_eq!(history.zxids().collect::<Vec<_>>(), [next]);
+        let next = Zxid(cache.last().0 + 1);
+        cache.push(next, &vec![7u8; Config::default().history_few_bytes_max + 1]);
+        assert_eq!(cache.zxids().collect::<Vec<_>>(), [next]);
     }
 
     /// Goal: txns of all sizes come back as they were, and memory stays close to the limit.
@@ -282,34 +287,34 @@ mod tests {
     fn txns_of_all_sizes_come_back_and_waste_little() {
         let config =
             Config { history_bytes_max: 4 << 20, history_txns_min: 1, ..Config::default() };
-        let mut history = History::new(&config, Zxid::ZERO);
-        history.first_chunk = u32::MAX - 300;
+        let mut cache = History::new(&config, Zxid::ZERO);
+        cache.first_chunk = u32::MAX - 300;
         let sizes = [100, 33_000, 33_000, 1, CHUNK_BYTES, 44, CHUNK_BYTES + 1];
         let txn = |zxid: Zxid| vec![zxid.0 as u8; sizes[zxid.0 as usize % sizes.len()]];
         for zxid in (1..500).map(Zxid) {
-            history.push(zxid, &txn(zxid));
-            assert!(history.memory_bytes() <= 9 << 19, "{}", history.memory_bytes());
+            cache.push(zxid, &txn(zxid));
+            assert!(cache.memory_bytes() <= 9 << 19, "{}", cache.memory_bytes());
         }
-        assert!(history.after(Zxid::ZERO).count() > 100);
-        assert!(history.after(Zxid::ZERO).all(|(zxid, bytes)| bytes == txn(zxid)));
+        assert!(cache.after(Zxid::ZERO).count() > 100);
+        assert!(cache.after(Zxid::ZERO).all(|(zxid, bytes)| bytes == txn(zxid)));
     }
 
     #[test]
     fn a_new_epoch_follows_any_counter() {
-        let mut history = behind(Zxid::ZERO);
-        history.push(Zxid::new(1, 1), b"a");
-        history.push(Zxid::new(3, 1), b"b");
-        assert_eq!(history.at_or_below(Zxid::new(2, 9)), Some(Zxid::new(1, 1)));
-        assert_eq!(history.at_or_below(Zxid::new(3, 1)), Some(Zxid::new(3, 1)));
-        assert_eq!(history.at_or_below(Zxid::ZERO), Some(Zxid::ZERO));
-        assert_eq!(history.at_or_below(Zxid::NONE), None);
+        let mut cache = cache_after(Zxid::ZERO);
+        cache.push(Zxid::new(1, 1), b"a");
+        cache.push(Zxid::new(3, 1), b"b");
+        assert_eq!(cache.at_or_below(Zxid::new(2, 9)), Some(Zxid::new(1, 1)));
+        assert_eq!(cache.at_or_below(Zxid::new(3, 1)), Some(Zxid::new(3, 1)));
+        assert_eq!(cache.at_or_below(Zxid::ZERO), Some(Zxid::ZERO));
+        assert_eq!(cache.at_or_below(Zxid::NONE), None);
     }
 
     #[test]
     #[should_panic(expected = "no txn between")]
     fn a_gap_stops_the_server() {
-        let mut history = behind(Zxid::ZERO);
-        history.push(Zxid::new(1, 1), b"a");
-        history.push(Zxid::new(1, 3), b"b");
+        let mut cache = cache_after(Zxid::ZERO);
+        cache.push(Zxid::new(1, 1), b"a");
+        cache.push(Zxid::new(1, 3), b"b");
     }
 }

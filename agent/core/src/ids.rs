@@ -26,10 +26,10 @@ impl PeerId {
 
 /// As logs name it: `in3` was accepted, `out3` dialled.
 impl std::fmt::Display for PeerId {
-    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0.checked_sub(PeerId::ACCEPTED) {
-            Some(number) => write!(to, "in{number}"),
-            None => write!(to, "out{}", self.0),
+            Some(number) => write!(f, "in{number}"),
+            None => write!(f, "out{}", self.0),
         }
     }
 }
@@ -85,8 +85,8 @@ impl Cluster {
 
     /// Whether a learner that serves takes its leader's id instead of this one. Another agreed id gives way
     /// too: the learner was admitted before the leader had one, and now has the leader's data.
-    pub(crate) fn yields_to(self, leaders: Cluster) -> bool {
-        leaders.id != 0 && self != leaders && (leaders.agreed || !self.agreed)
+    pub(crate) fn yields_to(self, leader: Cluster) -> bool {
+        leader.id != 0 && self != leader && (leader.agreed || !self.agreed)
     }
 }
 

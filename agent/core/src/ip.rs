@@ -32,10 +32,10 @@ fn parse_v4(text: &str) -> Option<[u8; 4]> {
     let mut parts = text.split('.');
     for byte in &mut bytes {
         let part = parts.next()?;
-        if part.is_empty() || !part.bytes().all(|b| b.is_ascii_digit()) {
+        if part.is_empty() || !part.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
-        *byte = part.parse::<u32>().ok().and_then(|n| u8::try_from(n).ok())?;
+        *byte = part.parse::<u32>().ok().and_then(|number| u8::try_from(number).ok())?;
     }
     parts.next().is_none().then_some(bytes)
 }
@@ -47,16 +47,17 @@ fn parse_v6(text: &str) -> Option<[u8; 16]> {
         }
         text.split(':')
             .map(|group| {
-                let hex = !group.is_empty() && group.len() <= 4;
-                let hex = hex && group.bytes().all(|b| b.is_ascii_hexdigit());
-                if hex { u16::from_str_radix(group, 16).ok() } else { None }
+                let is_hex = !group.is_empty() && group.len() <= 4;
+                let is_hex = is_hex && group.bytes().all(|byte| byte.is_ascii_hexdigit());
+                if is_hex { u16::from_str_radix(group, 16).ok() } else { None }
             })
             .collect()
     };
     let all = match text.split_once("::") {
         None => groups(text)?,
         Some((left, right)) => {
-            let (left, right) = (groups(left)?, groups(right)?);
+            let left = groups(left)?;
+            let right = groups(right)?;
             let gap = 8usize.checked_sub(left.len() + right.len()).filter(|gap| *gap >= 1)?;
             [left, vec![0; gap], right].concat()
         }
@@ -76,11 +77,11 @@ fn parse_rule(text: &str) -> Option<(Address, u32)> {
         None => (parse_address(text)?, None),
         Some((address, bits)) => (parse_address(address)?, Some(bits)),
     };
-    let most = address.bytes().len() as u32 * 8;
+    let bits_max = address.bytes().len() as u32 * 8;
     match bits {
-        None => Some((address, most)),
-        Some(bits) if bits.bytes().all(|b| b.is_ascii_digit()) => {
-            bits.parse().ok().filter(|bits| *bits <= most).map(|bits| (address, bits))
+        None => Some((address, bits_max)),
+        Some(bits) if bits.bytes().all(|byte| byte.is_ascii_digit()) => {
+            bits.parse().ok().filter(|bits| *bits <= bits_max).map(|bits| (address, bits))
         }
         Some(_) => None,
     }
@@ -103,9 +104,10 @@ pub struct Network {
 impl Network {
     fn of(address: &[u8], bits: u32) -> Network {
         let address_bits = address.len() as u32 * 8;
-        let (bits, mut all) = (bits.min(address_bits), [0; 16]);
-        all[..address.len()].copy_from_slice(address);
-        let prefix = u128::from_be_bytes(all).checked_shr(128 - bits).unwrap_or(0).to_be_bytes();
+        let bits = bits.min(address_bits);
+        let mut padded = [0; 16];
+        padded[..address.len()].copy_from_slice(address);
+        let prefix = u128::from_be_bytes(padded).checked_shr(128 - bits).unwrap_or(0).to_be_bytes();
         Network { address_bits: address_bits as u8, bits: bits as u8, prefix }
     }
 }

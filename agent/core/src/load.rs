@@ -43,7 +43,9 @@ pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
         }
         Body::Multi(list) => {
             if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) {
-                list.iter().for_each(|(_, body)| replay(tree, header, body));
+                for (_, body) in list {
+                    replay(tree, header, body);
+                }
             }
         }
         Body::CreateSession(_) | Body::Error(_) | Body::Check(_) => {}
@@ -51,7 +53,7 @@ pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
 }
 
 /// The ACL that permits nothing to anybody. An empty list would permit everything.
-fn closed_list() -> Vec<u8> {
+fn deny_all_acl() -> Vec<u8> {
     let mut list = Vec::new();
     Acl::encode_list(&[Acl::new(0, "world", "anyone")], &mut list);
     list
@@ -95,8 +97,6 @@ pub struct Loader {
     mismatches: Option<(Zxid, u64)>,
 }
 
-type Loaded<T> = Result<T, String>;
-
 impl Loader {
     /// An empty loader.
     pub fn new(config: &Config) -> Loader {
@@ -123,25 +123,29 @@ impl Loader {
         let mut config = Config { seed: self.seed, ..Config::default() };
         config.emulate_353_ttl = self.emulate_353;
         config.digest_enabled = self.digest_enabled;
-        let (recent, in_ensemble) = (self.recent.emptied(Zxid::ZERO), self.in_ensemble);
+        let recent = self.recent.emptied(Zxid::ZERO);
+        let in_ensemble = self.in_ensemble;
         *self = Loader { recent, in_ensemble, ..Loader::new(&config) };
     }
 
     /// The next piece of one of our own snapshots.
-    pub fn piece(&mut self, bytes: &[u8]) -> Loaded<()> {
+    pub fn piece(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.begun = true;
-        self.assembly.get_or_insert_default().piece(&mut self.tree, bytes)
+        let assembly = self.assembly.get_or_insert_default();
+        assembly.piece(&mut self.tree, bytes).map_err(|error| error.to_string())
     }
 
     /// Several pieces, with memory that was prepared for them. `stock` must be filled before it is passed again.
     pub fn pieces<'a>(
         &mut self,
         mut pieces: impl Iterator<Item = &'a [u8]>,
-        stock: &mut Stock,
-    ) -> Loaded<()> {
+        chunks: &mut Stock,
+    ) -> Result<(), String> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
-        self.tree.with_stock(stock, |tree| pieces.try_for_each(|bytes| assembly.piece(tree, bytes)))
+        self.tree
+            .with_stock(chunks, |tree| pieces.try_for_each(|bytes| assembly.piece(tree, bytes)))
+            .map_err(|error| error.to_string())
     }
 
     /// A session of an Apache snapshot.
@@ -151,7 +155,7 @@ impl Loader {
     }
 
     /// A list of the ACL table of an Apache snapshot: the jute bytes of the whole vector.
-    pub fn acl(&mut self, number: i64, list: &[u8]) -> Loaded<()> {
+    pub fn acl(&mut self, number: i64, list: &[u8]) -> Result<(), String> {
         self.begun = true;
         let list =
             AclList::scan(&mut Reader::new(list)).map_err(|e| format!("ACL {number}: {e}"))?;
@@ -170,7 +174,7 @@ impl Loader {
         data: Option<&[u8]>,
         acl: i64,
         stat: &StatPersisted,
-    ) -> Loaded<()> {
+    ) -> Result<(), String> {
         self.begun = true;
         let acl = match acl {
             -1 => acl_table::OPEN,
@@ -178,7 +182,7 @@ impl Loader {
                 Some(number) => *number,
                 None => {
                     self.without_acl.insert(path.to_owned());
-                    self.tree.acls.intern(&closed_list())
+                    self.tree.acls.intern(&deny_all_acl())
                 }
             },
         };
@@ -187,7 +191,7 @@ impl Loader {
     }
 
     /// The snapshot is complete, and holds the state at this zxid.
-    pub fn snapshot_end(&mut self, zxid: Zxid) -> Loaded<()> {
+    pub fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
         if let Some(assembly) = self.assembly.take() {
             if !assembly.is_complete() {
                 return Err("the snapshot has no end".to_owned());
@@ -212,14 +216,13 @@ impl Loader {
     /// Znodes whose ACL neither the snapshot nor the log up to now has brought. Apache's server fails
     /// each request for such a znode; here the super user can still give it an ACL.
     pub fn without_acl(&self) -> Vec<&str> {
-        let closed = closed_list();
-        let is_closed = |path: &&str| {
-            let found = self.tree.find(path);
-            found.is_some_and(|number| {
-                self.tree.acls.bytes(self.tree.node(number).acl) == closed.as_slice()
+        let deny_all = deny_all_acl();
+        let denies_all = |path: &&str| {
+            self.tree.find(path).is_some_and(|number| {
+                self.tree.acls.bytes(self.tree.node(number).acl) == deny_all.as_slice()
             })
         };
-        self.without_acl.iter().map(String::as_str).filter(is_closed).collect()
+        self.without_acl.iter().map(String::as_str).filter(denies_all).collect()
     }
 
     /// The tree so far.
@@ -233,11 +236,12 @@ impl Loader {
     }
 
     /// A txn of the log above the snapshot.
-    pub fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Loaded<()> {
+    pub fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
         let txn = Txn::decode(bytes).map_err(|error| format!("txn {zxid}: {error}"))?;
         if txn.header.zxid != zxid {
             return Err(format!("the record of {zxid} holds txn {}", txn.header.zxid));
         }
+
         self.begin();
         self.tree.replaying = true;
         self.replay(&txn.header, &txn.body);
@@ -246,6 +250,7 @@ impl Loader {
         if self.in_ensemble {
             self.recent.push_replayed(zxid, bytes);
         }
+
         if let Some(digest) = txn.digest {
             let differs = self.digest_enabled && digest != self.tree.digest();
             if differs && zxid >= self.compare_from {
@@ -290,11 +295,12 @@ impl Loader {
         self.tree.restore_quotas();
         // A database from a leader has no `snapshot_end`.
         self.tree.claim(&self.sessions);
+
         // For a received database the caller sets the zxid.
         let last = self.tree.last_zxid();
-        let fits = self.in_ensemble && self.recent.last() == last;
+        let is_cache_current = self.in_ensemble && self.recent.last() == last;
         Recovered {
-            history: if fits { self.recent } else { self.recent.emptied(last) },
+            history: if is_cache_current { self.recent } else { self.recent.emptied(last) },
             tree: self.tree,
             sessions: self.sessions,
             epochs: Epochs::default(),
@@ -338,10 +344,10 @@ mod tests {
         (Zxid(zxid), bytes)
     }
 
-    /// Goal: a znode has the ACL of the log when the snapshot names one that it does not hold, and is
-    /// closed to all but the super user when the log has none either.
-    /// Method: one znode that was made and one whose ACL was set after the table had been written, one
-    /// that went again, and one that no txn names.
+    /// Goal: an ACL that is missing from the snapshot comes from the log. If the log lacks it too,
+    /// only the superuser can access the znode.
+    /// Method: load four znodes with missing ACLs. The log creates the first, sets the ACL of the
+    /// second, deletes the third and does not mention the fourth.
     #[test]
     fn an_acl_that_the_snapshot_lacks_comes_from_the_log_or_permits_nothing() {
         let mut loader = Loader::new(&Config::default());
@@ -388,10 +394,11 @@ mod tests {
                 .unwrap();
         }
         loader.snapshot_end(Zxid(1)).unwrap();
-        let (op, mut txn) = (zk_wire::Op::CREATE, Vec::new());
+        let op = zk_wire::Op::CREATE;
+        let mut txn = Vec::new();
         let header = TxnHeader { session, cxid: 0, zxid: Zxid(2), time_ms: 0, op };
         header.encode(&mut txn);
-        crate::txn::encode_create(&mut txn, op, "/logged", None, &closed_list(), true, 1, 0);
+        crate::txn::encode_create(&mut txn, op, "/logged", None, &deny_all_acl(), true, 1, 0);
         loader.txn(Zxid(2), &txn).unwrap();
         assert_eq!(loader.tree.stat(loader.tree.find("/saved").unwrap()).ephemeral_owner, session);
         loader.replay(&header, &Body::CloseSession(None));

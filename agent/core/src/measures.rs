@@ -136,7 +136,7 @@ pub struct Queue {
 #[derive(Debug)]
 pub struct Written {
     /// The mean distance of samples, in txns; 0 takes none.
-    distance: u64,
+    interval: u64,
     /// Txns until the next sample.
     countdown: u64,
     rng: Rng,
@@ -147,17 +147,17 @@ pub struct Written {
 
 impl Default for Written {
     fn default() -> Written {
-        Written { distance: 0, countdown: 0, rng: Rng::new(1), samples: Vec::new() }
+        Written { interval: 0, countdown: 0, rng: Rng::new(1), samples: Vec::new() }
     }
 }
 
 impl Written {
     /// Sets the mean distance of samples, at least 1.
     #[inline]
-    pub fn set_distance(&mut self, distance: u64) {
-        if distance != self.distance {
-            self.distance = distance;
-            self.draw();
+    pub fn set_distance(&mut self, interval: u64) {
+        if interval != self.interval {
+            self.interval = interval;
+            self.restart_countdown();
         }
     }
 
@@ -167,19 +167,19 @@ impl Written {
         let is_due = self.countdown == 1;
         self.countdown = self.countdown.saturating_sub(1);
         if is_due {
-            self.draw();
+            self.restart_countdown();
         }
         is_due
     }
 
     /// Keeps one change of a sample.
     pub fn add(&mut self, path: &str, data_bytes: usize) {
-        self.samples.push((shortened(path).to_owned(), path.len() + data_bytes, self.distance));
+        self.samples.push((shortened(path).to_owned(), path.len() + data_bytes, self.interval));
     }
 
     /// A fixed distance could always meet the same write of a client's cycle.
-    fn draw(&mut self) {
-        self.countdown = 1 + self.rng.below(2 * self.distance - 1);
+    fn restart_countdown(&mut self) {
+        self.countdown = 1 + self.rng.below(2 * self.interval - 1);
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use zk_wire::Zxid;
-use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server};
+use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server, is_wildcard};
 
 use crate::bugs::{self, Bug};
 use crate::ids::Port;
@@ -44,10 +44,6 @@ impl Member {
     pub fn has_wildcard(&self) -> bool {
         self.quorum.iter().any(|(host, _)| is_wildcard(host))
     }
-}
-
-fn is_wildcard(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// A membership of the ensemble.
@@ -127,10 +123,10 @@ impl Members {
         ensemble
     }
 
-    /// Reads the text of another server.
+    /// Parses a membership received from another server.
     ///
     /// # Errors
-    /// If the text is not a configuration.
+    /// Returns an error if `text` is not a valid membership.
     pub fn parse(text: &str) -> Result<Members, ConfigError> {
         Ensemble::parse(text, &LENIENT).map(Members::new)
     }
@@ -192,7 +188,9 @@ impl Members {
     /// Whether both memberships have server `sid`, with an election address in common.
     pub fn shares_address(&self, other: &Members, sid: Sid) -> bool {
         let both = self.servers.get(&sid).zip(other.servers.get(&sid));
-        both.is_some_and(|(own, other)| own.election.iter().any(|it| other.election.contains(it)))
+        both.is_some_and(|(own, other)| {
+            own.election.iter().any(|address| other.election.contains(address))
+        })
     }
 
     /// The zxid of the reconfig that created it; zero if it comes from a file, even if a leader or a
@@ -237,7 +235,10 @@ impl Members {
 
     /// Whether a server observes. One that is not in this list has the role that `file` gives it.
     pub fn makes_observer(&self, sid: Sid, file: Option<&Members>) -> bool {
-        self.servers.get(&sid).or_else(|| file?.servers.get(&sid)).is_some_and(|it| it.observer)
+        self.servers
+            .get(&sid)
+            .or_else(|| file?.servers.get(&sid))
+            .is_some_and(|member| member.observer)
     }
 
     /// The voters.
@@ -307,9 +308,10 @@ impl Known {
     /// The hosts of a server, or of all servers, in any of the lists.
     pub fn hosts(&self, sid: Option<Sid>) -> BTreeSet<&str> {
         let members = self.both().chain(&self.edited).flat_map(|members| &members.servers);
-        let members = members.filter(|(of, _)| sid.is_none_or(|sid| sid == **of));
-        let places = members.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
-        places.map(|(host, _)| host.as_str()).collect()
+        let members = members.filter(|(member_sid, _)| sid.is_none_or(|sid| sid == **member_sid));
+        let addresses =
+            members.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
+        addresses.map(|(host, _)| host.as_str()).collect()
     }
 
     /// Whether a server is in the active or the proposed membership.
@@ -324,12 +326,15 @@ impl Known {
         // An outdated file may have an address that now belongs to another member.
         let is_usable = |address: &&(String, u16)| {
             let mut members = lists().flat_map(|members| members.servers.values());
-            !members.any(|it| it.election.contains(address) || it.quorum.contains(address))
+            !members
+                .any(|member| member.election.contains(address) || member.quorum.contains(address))
                 && !bugs::on(Bug::FileAddressesIgnored)
         };
-        let configured = self.configured.get(&sid).into_iter().flat_map(|it| it.addresses(port));
+        let configured =
+            self.configured.get(&sid).into_iter().flat_map(|member| member.addresses(port));
         let mut addresses = Vec::new();
-        for address in stored.flat_map(|it| it.addresses(port)).chain(configured.filter(is_usable))
+        for address in
+            stored.flat_map(|member| member.addresses(port)).chain(configured.filter(is_usable))
         {
             if address.0 != UNKNOWN_HOST && !addresses.contains(address) {
                 addresses.push(address.clone());
@@ -362,8 +367,8 @@ impl Electorate<'_> {
     /// Everyone who has a vote in either configuration.
     pub fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
         let next = self.proposed.into_iter().flat_map(Members::voters);
-        let fresh = next.filter(|sid| !self.committed.is_voter(*sid));
-        self.committed.voters().chain(fresh)
+        let joining = next.filter(|sid| !self.committed.is_voter(*sid));
+        self.committed.voters().chain(joining)
     }
 
     /// A server with weight 0 cannot lead.
@@ -389,7 +394,8 @@ pub fn is_named(host: &str, name: &str) -> bool {
         let named = name.parse::<IpAddr>();
         return named.is_ok_and(|named| named.to_canonical() == address.to_canonical());
     }
-    let (name, host) = (name.trim_end_matches('.'), host.trim_end_matches('.'));
+    let name = name.trim_end_matches('.');
+    let host = host.trim_end_matches('.');
     match (name.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((label, rest))) => {
             !label.is_empty() && domain.eq_ignore_ascii_case(rest)

@@ -16,7 +16,7 @@ use crate::txn::TxnHeader;
 pub(crate) const ENTRIES_KEPT: usize = 4096;
 
 /// Bytes of txns whose znodes are prefetched together. Many more would push the first out of the cache.
-const WARMED_BYTES: usize = 6 << 10;
+const PREFETCH_BYTES: usize = 6 << 10;
 /// Txns up to this size do not count as large.
 const SMALL_BYTES_MAX: usize = 1024;
 
@@ -64,7 +64,7 @@ pub struct PendingQueue {
     bytes: Vec<u8>,
     head: usize,
     /// The entries that open or close a session, by session and zxid.
-    session_ends: BTreeMap<(i64, Zxid), Op>,
+    session_ops: BTreeMap<(i64, Zxid), Op>,
     /// Their sessions, by zxid.
     session_of: BTreeMap<Zxid, i64>,
     /// Zxid and size of each large txn that no larger one follows. The first ones may have been applied.
@@ -98,14 +98,16 @@ impl PendingQueue {
             }
             self.head = 0;
         }
-        if is_session_end(request.op) {
+
+        if is_session_op(request.op) {
             let session = i64::from_be_bytes(*txn.first_chunk().expect("a txn has a header"));
-            self.session_ends.insert((session, zxid), request.op);
+            self.session_ops.insert((session, zxid), request.op);
             self.session_of.insert(zxid, session);
         }
         if txn.len() > SMALL_BYTES_MAX {
             self.note_large(zxid, txn.len());
         }
+
         let start = self.bytes.len();
         self.bytes.extend_from_slice(txn);
         self.entries.push_back(Pending { zxid, request, bytes: start..self.bytes.len() });
@@ -114,17 +116,19 @@ impl PendingQueue {
     #[cold]
     fn note_large(&mut self, zxid: Zxid, bytes: usize) {
         self.large.drain(..self.first_large());
-        self.large.truncate(self.large.partition_point(|it| it.0 < zxid && it.1 > bytes));
+        let keep = self.large.partition_point(|(earlier, size)| *earlier < zxid && *size > bytes);
+        self.large.truncate(keep);
         self.large.push_back((zxid, bytes));
     }
 
     fn first_large(&self) -> usize {
-        self.large.partition_point(|it| self.entries.front().is_none_or(|first| it.0 < first.zxid))
+        let oldest = self.entries.front();
+        self.large.partition_point(|(zxid, _)| oldest.is_none_or(|oldest| *zxid < oldest.zxid))
     }
 
     /// The bytes of the largest txn; 0 if all are small.
     pub fn largest_bytes(&self) -> usize {
-        self.large.get(self.first_large()).map_or(0, |it| it.1)
+        self.large.get(self.first_large()).map_or(0, |(_, size)| *size)
     }
 
     /// The zxids, oldest first.
@@ -149,27 +153,27 @@ impl PendingQueue {
 
     /// Whether a pending txn creates the session, and no later one closes it.
     pub fn opens_session(&self, session: i64) -> bool {
-        self.ends_of(session).next() == Some(Op::CREATE_SESSION)
+        self.session_ops_of(session).next() == Some(Op::CREATE_SESSION)
     }
 
     /// Whether pending txns create the session and then close it.
     pub fn opens_and_closes_session(&self, session: i64) -> bool {
-        let mut ends = self.ends_of(session);
-        ends.next() == Some(Op::CLOSE_SESSION) && ends.any(|op| op == Op::CREATE_SESSION)
+        let mut ops = self.session_ops_of(session);
+        ops.next() == Some(Op::CLOSE_SESSION) && ops.any(|op| op == Op::CREATE_SESSION)
     }
 
     /// The txns that open or close a session, newest first.
-    fn ends_of(&self, session: i64) -> impl Iterator<Item = Op> {
+    fn session_ops_of(&self, session: i64) -> impl Iterator<Item = Op> {
         let all = (session, Zxid(i64::MIN))..=(session, Zxid(i64::MAX));
-        self.session_ends.range(all).rev().map(|(_, op)| *op)
+        self.session_ops.range(all).rev().map(|(_, op)| *op)
     }
 
     /// An entry has left the queue.
     #[inline]
-    fn unlist(&mut self, entry: &Pending) {
-        if is_session_end(entry.request.op) {
+    fn remove_from_session_index(&mut self, entry: &Pending) {
+        if is_session_op(entry.request.op) {
             let session = self.session_of.remove(&entry.zxid).expect("it was listed");
-            self.session_ends.remove(&(session, entry.zxid));
+            self.session_ops.remove(&(session, entry.zxid));
         }
     }
 
@@ -185,7 +189,7 @@ impl PendingQueue {
         while self.entries.back().is_some_and(|entry| entry.zxid > zxid) {
             let entry = self.entries.pop_back().expect("there is one");
             self.bytes.truncate(entry.bytes.start);
-            self.unlist(&entry);
+            self.remove_from_session_index(&entry);
         }
     }
 
@@ -196,14 +200,16 @@ impl PendingQueue {
         }
         let entry = self.entries.pop_front()?;
         self.head = entry.bytes.end;
-        self.unlist(&entry);
+        self.remove_from_session_index(&entry);
         Some(entry)
     }
 
     /// Prefetches the znodes of the oldest txns, at most through this zxid, and returns the number of those
     /// txns. `bytes` are those of [`PendingQueue::take_bytes`].
-    pub fn warm(&self, zxid: Zxid, bytes: &[u8], warmer: &mut Warmer<'_>) -> usize {
-        let is_next = |it: &&Pending| it.zxid <= zxid && it.bytes.start <= self.head + WARMED_BYTES;
+    pub fn warm(&self, zxid: Zxid, bytes: &[u8], prefetcher: &mut Warmer<'_>) -> usize {
+        let is_next = |entry: &&Pending| {
+            entry.zxid <= zxid && entry.bytes.start <= self.head + PREFETCH_BYTES
+        };
         let mut count = 0;
         for entry in self.entries.iter().take_while(is_next) {
             count += 1;
@@ -211,8 +217,10 @@ impl PendingQueue {
                 continue;
             };
             match entry.request.op {
-                Op::SET_DATA | Op::DELETE | Op::CREATE | Op::CREATE2 => warm_path(body, warmer),
-                Op::MULTI => warm_multi(body, warmer),
+                Op::SET_DATA | Op::DELETE | Op::CREATE | Op::CREATE2 => {
+                    prefetch_path(body, prefetcher)
+                }
+                Op::MULTI => prefetch_multi(body, prefetcher),
                 _ => {}
             }
         }
@@ -238,25 +246,25 @@ impl PendingQueue {
     }
 }
 
-fn is_session_end(op: Op) -> bool {
+fn is_session_op(op: Op) -> bool {
     matches!(op, Op::CREATE_SESSION | Op::CLOSE_SESSION)
 }
 
 /// An error txn has no path; looking up what is read instead does no harm.
-fn warm_path(body: &[u8], warmer: &mut Warmer<'_>) {
+fn prefetch_path(body: &[u8], prefetcher: &mut Warmer<'_>) {
     if let Ok(Some(path)) = Reader::new(body).buffer("path") {
-        warmer.add(path);
+        prefetcher.add(path);
     }
 }
 
-fn warm_multi(body: &[u8], warmer: &mut Warmer<'_>) {
+fn prefetch_multi(body: &[u8], prefetcher: &mut Warmer<'_>) {
     let mut reader = Reader::new(body);
     let Ok(count) = reader.int("MultiTxn.count") else { return };
     for _ in 0..count {
         let Ok(op) = reader.int("Txn.type") else { return };
         let Ok(Some(inner)) = reader.buffer("Txn.data") else { return };
         if matches!(Op(op), Op::SET_DATA | Op::DELETE) {
-            warm_path(inner, warmer);
+            prefetch_path(inner, prefetcher);
         }
     }
 }
@@ -277,7 +285,8 @@ mod tests {
 
     #[test]
     fn the_ends_of_a_session_count_while_they_are_pending() {
-        let (create, close) = (Op::CREATE_SESSION, Op::CLOSE_SESSION);
+        let create = Op::CREATE_SESSION;
+        let close = Op::CLOSE_SESSION;
         let mut queue = queue([(7, create), (8, create), (8, Op::SET_DATA), (7, close)]);
         assert_eq!([7, 8, 9].map(|id| queue.opens_session(id)), [false, true, false]);
         assert_eq!([7, 8].map(|id| queue.opens_and_closes_session(id)), [true, false]);
@@ -295,7 +304,7 @@ mod tests {
         let bytes = queue.take_bytes();
         while queue.pop_through(Zxid(20_000)).is_some() {}
         queue.put_bytes(bytes);
-        assert!(queue.session_ends.is_empty() && queue.session_of.is_empty());
+        assert!(queue.session_ops.is_empty() && queue.session_of.is_empty());
         assert!(queue.entries.capacity() <= ENTRIES_KEPT);
     }
 }

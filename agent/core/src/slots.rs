@@ -8,7 +8,7 @@ use std::collections::BinaryHeap;
 use std::ops::{Index, IndexMut};
 
 /// Memory for this many slots is never given back.
-const KEPT: usize = 256;
+const CAPACITY_MIN: usize = 256;
 
 /// The table. Indexing is for a number that is known to be in use.
 #[derive(Debug)]
@@ -63,10 +63,10 @@ impl<T> Slots<T> {
         }
         let end = self.slots.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
         self.slots.truncate(end);
-        if self.slots.capacity() > 4 * end.max(KEPT) {
-            self.slots.shrink_to(2 * end.max(KEPT));
+        if self.slots.capacity() > 4 * end.max(CAPACITY_MIN) {
+            self.slots.shrink_to(2 * end.max(CAPACITY_MIN));
             self.free.retain(|Reverse(number)| (*number as usize) < end);
-            self.free.shrink_to(KEPT);
+            self.free.shrink_to(CAPACITY_MIN);
         }
         value
     }
@@ -113,7 +113,9 @@ mod tests {
 
     #[test]
     fn a_value_gets_the_lowest_free_number() {
-        let (mut slots, mut model, mut rng) = (Slots::default(), BTreeSet::new(), Rng::new(1));
+        let mut slots = Slots::default();
+        let mut model = BTreeSet::new();
+        let mut rng = Rng::new(1);
         for _ in 0..20_000 {
             let number = rng.below(40) as u32;
             if model.remove(&number) {
@@ -131,12 +133,14 @@ mod tests {
     fn memory_returns_in_whichever_order_many_leave() {
         for stride in [1, 7919, 49_999] {
             let mut slots = Slots::default();
-            (0..=50_000).for_each(|value| assert_eq!(slots.insert(value), value));
+            for value in 0..=50_000 {
+                assert_eq!(slots.insert(value), value);
+            }
             for turn in 0..50_000 {
                 slots.remove(1 + turn * stride % 50_000);
             }
             assert_eq!((slots.end(), slots.insert(1)), (1, 1));
-            assert!(slots.slots.capacity() + slots.free.capacity() <= 8 * KEPT, "{stride}");
+            assert!(slots.slots.capacity() + slots.free.capacity() <= 8 * CAPACITY_MIN, "{stride}");
         }
     }
 }

@@ -41,7 +41,8 @@ impl Stored {
     /// The directory was made by `zk-agent recover`, with this epoch and this random id.
     pub fn on_recovered(&mut self, epoch: i64, id: u64) {
         self.provenance.get_or_insert_with(|| {
-            let (mut provenance, first) = (Provenance::default(), first_zxid(epoch));
+            let mut provenance = Provenance::default();
+            let first = first_zxid(epoch);
             provenance.lineage.push(Branch {
                 first,
                 after: Zxid::ZERO,
@@ -63,17 +64,21 @@ impl Stored {
 
     /// Verifies a state that was loaded without an error. `owner`: the server id that the directory had.
     pub fn on_loaded(&mut self, config: &Config, owner: Sid, state: &Recovered) -> Start {
-        let (last, epochs) = (state.tree.last_zxid(), state.epochs);
+        let last = state.tree.last_zxid();
+        let epochs = state.epochs;
         let assumed = self.assumed(epochs);
         let provenance = self.provenance.get_or_insert(assumed);
         if last < provenance.floor && !bugs::on(Bug::ShortLogServed) {
             let floor = provenance.floor;
             return Start::Damaged(format!("the data ends at {last}, and {floor} was committed"));
         }
+
         if provenance.repair == Some(Repair::Waiting) {
-            (provenance.repair, provenance.repaired_ms) = (None, None);
+            provenance.repair = None;
+            provenance.repaired_ms = None;
         }
-        forget_what_is_outdated(provenance, epochs);
+        drop_outdated_branches(provenance, epochs);
+
         let Some(member) = &config.ensemble else {
             provenance.standalone_after.get_or_insert(last);
             if self.list.as_ref().is_some_and(|list| list.is_outrun(provenance, epochs.current)) {
@@ -81,11 +86,13 @@ impl Stored {
             }
             return self.check_standalone(owner);
         };
+
         let Some(after) = provenance.standalone_after.take() else { return Start::Loaded };
         if let Some(list) = &mut self.list {
             // The file listed no other voter meanwhile, so a return to the old list is an edit.
             list.file = list.committed.clone();
         }
+
         // In a later epoch an earlier release has been a member here.
         if last > after && last.epoch() == after.epoch() {
             let has_others = member.members.voters().any(|sid| sid != member.me);
@@ -95,7 +102,8 @@ impl Stored {
             }
             // Copies of one directory get the same id, so they may form an ensemble.
             let id = (state.tree.digest() ^ (last.0 as u64).rotate_left(40)).max(1);
-            let (first, parent_epoch) = (Zxid(after.0 + 1), last.epoch().max(epochs.current));
+            let first = Zxid(after.0 + 1);
+            let parent_epoch = last.epoch().max(epochs.current);
             provenance.lineage.push(Branch { first, after, parent_epoch, id });
             provenance.floor = last;
         }
@@ -106,7 +114,7 @@ impl Stored {
     }
 
     fn check_standalone(&self, owner: Sid) -> Start {
-        let lists = self.list.iter().flat_map(|it| it.proposed.iter().chain([&it.committed]));
+        let lists = self.list.iter().flat_map(|list| list.proposed.iter().chain([&list.committed]));
         match lists.flat_map(|members| members.voters()).find(|sid| *sid != owner) {
             Some(other) if !bugs::on(Bug::MemberRunsAlone) => Start::Refused(format!(
                 "the settings make this server standalone, but its data belongs to an ensemble in which \
@@ -118,10 +126,10 @@ impl Stored {
         }
     }
 
-    /// The log or the snapshots of a member are damaged. Begins a repair: the server starts without a state.
+    /// Starts a repair of a damaged log or snapshot. The server then starts without any data.
     ///
     /// # Errors
-    /// Why it does not repair itself.
+    /// Returns the reason why the server cannot repair itself.
     pub fn on_damage(
         &mut self,
         config: &Config,
@@ -132,30 +140,36 @@ impl Stored {
         let has_other_quorum = self.has_quorum_without(member);
         let assumed = self.assumed(epochs);
         let provenance = self.provenance.get_or_insert(assumed);
-        match () {
-            () if !config.repair => Err("agent.repair is false"),
-            () if !has_other_quorum => Err("the other voters are no quorum"),
-            () if provenance.standalone_after.is_some() => Err("its data is a standalone server's"),
-            () if provenance.repair.is_none() && provenance.was_repaired_lately(wall_ms) => {
-                Err("it has done so within 24 hours")
-            }
-            () => {
-                let is_unchanged = matches!(provenance.repair, None | Some(Repair::Waiting));
-                provenance.begin_repair(
-                    if is_unchanged { Repair::Waiting } else { Repair::Fetching },
-                    wall_ms,
-                );
-                Ok(())
-            }
+
+        if !config.repair {
+            return Err("agent.repair is false");
         }
+        if !has_other_quorum {
+            return Err("the other voters do not form a quorum");
+        }
+        if provenance.standalone_after.is_some() {
+            return Err("its data comes from a standalone server");
+        }
+        if provenance.repair.is_none() && provenance.was_repaired_lately(wall_ms) {
+            return Err("it has done so within 24 hours");
+        }
+
+        let phase = match provenance.repair {
+            None | Some(Repair::Waiting) => Repair::Waiting,
+            Some(Repair::Fetching | Repair::CatchingUp) => Repair::Fetching,
+        };
+        provenance.begin_repair(phase, wall_ms);
+        Ok(())
     }
 
     /// The files that record what a member has promised or acknowledged are gone. Makes it abstain until
     /// it has caught up, and returns the provenance to save. Returns `None` if no leader could exist
     /// without its vote.
     pub fn on_records_lost(&mut self, config: &Config) -> Option<&Provenance> {
-        let is_standalone =
-            self.provenance.as_ref().is_some_and(|it| it.standalone_after.is_some());
+        let is_standalone = self
+            .provenance
+            .as_ref()
+            .is_some_and(|provenance| provenance.standalone_after.is_some());
         if is_standalone || !self.has_quorum_without(config.ensemble.as_ref()?) {
             return None;
         }
@@ -181,8 +195,9 @@ impl Stored {
 }
 
 /// An earlier release may have followed leaders on this directory, without a change of the provenance.
-fn forget_what_is_outdated(provenance: &mut Provenance, epochs: Epochs) {
-    if provenance.lineage.branches().last().is_some_and(|it| it.first.epoch() < epochs.current) {
+fn drop_outdated_branches(provenance: &mut Provenance, epochs: Epochs) {
+    let newest = provenance.lineage.branches().last();
+    if newest.is_some_and(|branch| branch.first.epoch() < epochs.current) {
         let mut lineage = provenance.lineage.clone();
         lineage.keep_through(provenance.floor);
         provenance.set_lineage(lineage);
@@ -193,6 +208,6 @@ fn forget_what_is_outdated(provenance: &mut Provenance, epochs: Epochs) {
 /// A standalone server without any joins an ensemble as an empty one.
 pub fn clients_znodes(tree: &DataTree) -> usize {
     let root = &tree.node(ROOT).stat;
-    tree.len().saturating_sub(RESERVED_ZNODES)
-        + usize::from((root.version, root.aversion) != (0, 0))
+    let is_root_modified = root.version != 0 || root.aversion != 0;
+    tree.len().saturating_sub(RESERVED_ZNODES) + usize::from(is_root_modified)
 }

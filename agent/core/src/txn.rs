@@ -7,7 +7,7 @@
 //! header: clientId i64, cxid i32, zxid i64, time i64, type i32     32 bytes
 //! body:   by type, see `Body`
 //! digest: version i32 (2), treeDigest i64                          12 bytes, may be missing
-//! author: "zkby", length u16, UTF-8                                ours, only after a digest
+//! author: "zkby", length u16, UTF-8                                zk-agent only, after a digest
 //! ```
 
 use std::borrow::Cow;
@@ -162,10 +162,12 @@ impl<'a> Txn<'a> {
     }
 }
 
-fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, top: bool) -> Result<Body<'a>> {
+fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, is_top_level: bool) -> Result<Body<'a>> {
     Ok(match op {
-        Op::CREATE_SESSION if top => Body::CreateSession(reader.int("CreateSessionTxn.timeOut")?),
-        Op::CLOSE_SESSION if top => Body::CloseSession(decode_close(reader)),
+        Op::CREATE_SESSION if is_top_level => {
+            Body::CreateSession(reader.int("CreateSessionTxn.timeOut")?)
+        }
+        Op::CLOSE_SESSION if is_top_level => Body::CloseSession(decode_close(reader)),
         Op::ERROR => Body::Error(Code(reader.int("ErrorTxn.err")?)),
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
             Body::Create(decode_create(op, reader)?)
@@ -181,12 +183,12 @@ fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, top: bool) -> Result<Body<'a
             AclList::scan(reader)?,
             reader.int("SetACLTxn.version")?,
         ),
-        Op::CHECK if !top => {
+        Op::CHECK if !is_top_level => {
             let path = reader.string("CheckVersionTxn.path")?;
             reader.int("CheckVersionTxn.version")?;
             Body::Check(path)
         }
-        Op::MULTI if top => {
+        Op::MULTI if is_top_level => {
             let count = reader.count("MultiTxn.txns")?.unwrap_or(0);
             let mut list = Vec::with_capacity(reader.capacity(count, 8));
             for _ in 0..count {
@@ -240,7 +242,7 @@ fn decode_create<'a>(op: Op, reader: &mut Reader<'a>) -> Result<CreateTxn<'a>> {
 }
 
 /// Writes the body of a create.
-#[expect(clippy::too_many_arguments, reason = "the fields of a record")]
+#[expect(clippy::too_many_arguments, reason = "each argument is a field of the record")]
 pub fn encode_create(
     out: &mut Vec<u8>,
     op: Op,

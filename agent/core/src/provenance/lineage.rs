@@ -68,9 +68,9 @@ impl ServerProcess {
     }
 
     /// Reads it from the end of a record, where it may be missing.
-    pub fn decode(from: &mut Reader<'_>) -> ServerProcess {
-        let id = from.long("process").unwrap_or(0) as u64;
-        ServerProcess { id, may_be_copy: from.boolean("copy").unwrap_or(false) }
+    pub fn decode(reader: &mut Reader<'_>) -> ServerProcess {
+        let id = reader.long("process").unwrap_or(0) as u64;
+        ServerProcess { id, may_be_copy: reader.boolean("copy").unwrap_or(false) }
     }
 }
 
@@ -111,10 +111,14 @@ pub struct Lineage(Vec<Branch>);
 impl Lineage {
     /// From a file or a packet; `None` unless the branches are valid and in order.
     pub fn of(branches: Vec<Branch>) -> Option<Lineage> {
-        let is_valid = |it: &Branch| Zxid::ZERO <= it.after && it.after < it.first && it.id != 0;
-        let ascends = branches.is_sorted_by(|a, b| a.first < b.first);
-        (ascends && branches.len() <= BRANCHES_MAX && branches.iter().all(is_valid))
-            .then_some(Lineage(branches))
+        let is_valid = |branch: &Branch| {
+            Zxid::ZERO <= branch.after && branch.after < branch.first && branch.id != 0
+        };
+        let is_sorted = branches.is_sorted_by(|older, newer| older.first < newer.first);
+        if !is_sorted || branches.len() > BRANCHES_MAX || !branches.iter().all(is_valid) {
+            return None;
+        }
+        Some(Lineage(branches))
     }
 
     /// The branches.
@@ -124,7 +128,10 @@ impl Lineage {
 
     /// The first zxid of the recovery with which this history begins; 0 if there is none.
     pub fn recovery(&self) -> Zxid {
-        self.0.first().filter(|it| it.parent_epoch < 0).map_or(Zxid::ZERO, |it| it.first)
+        match self.0.first() {
+            Some(branch) if branch.parent_epoch < 0 => branch.first,
+            _ => Zxid::ZERO,
+        }
     }
 
     /// The epoch of the newest branch; 0 if there is none.
@@ -147,29 +154,38 @@ impl Lineage {
 
     /// The branch that holds a zxid.
     pub fn branch_of(&self, zxid: Zxid) -> Option<&Branch> {
-        self.0.iter().rfind(|it| it.first <= zxid).filter(|it| it.first.epoch() == zxid.epoch())
+        self.0
+            .iter()
+            .rfind(|branch| branch.first <= zxid)
+            .filter(|branch| branch.first.epoch() == zxid.epoch())
     }
 
     /// A member has run standalone, and has logged no resumes then. Its next epoch gets a branch, and is never
     /// led. So a learner that still holds clients finds that it has missed a leader, and closes them.
     pub fn skip_epoch(&mut self, epochs: Epochs, last: Zxid) {
         // An epoch must be left for the leader.
-        let led = i32::try_from(epochs.accepted.max(last.epoch()).saturating_add(2));
-        let Ok(first) = led.map(|epoch| Zxid::new(epoch - 1, 0)) else { return };
-        let (after, parent_epoch) = (self.txn_through(last), epochs.current.max(last.epoch()));
+        let leader_epoch = i32::try_from(epochs.accepted.max(last.epoch()).saturating_add(2));
+        let Ok(first) = leader_epoch.map(|epoch| Zxid::new(epoch - 1, 0)) else { return };
+        let after = self.txn_through(last);
+        let parent_epoch = epochs.current.max(last.epoch());
         self.push(Branch { first, after, parent_epoch, id: first.0 as u64 });
     }
 
     /// The newest epoch that was skipped.
     pub fn skipped_epoch(&self) -> Option<i64> {
-        self.0.iter().rfind(|it| it.id == it.first.0 as u64).map(|it| it.first.epoch())
+        self.0
+            .iter()
+            .rfind(|branch| branch.id == branch.first.0 as u64)
+            .map(|branch| branch.first.epoch())
     }
 
     /// The last epoch before `epoch` that has had a quorum or was skipped. `None` unless the newest branch
     /// begins `epoch`.
     pub fn epoch_before(&self, epoch: i64) -> Option<i64> {
-        let newest =
-            self.0.last().filter(|it| (it.first.epoch(), it.first.counter()) == (epoch, 0))?;
+        let newest = self
+            .0
+            .last()
+            .filter(|branch| (branch.first.epoch(), branch.first.counter()) == (epoch, 0))?;
         self.skipped_epoch().max(Some(newest.parent_epoch))
     }
 
@@ -181,7 +197,7 @@ impl Lineage {
     /// The last txn through `zxid`, as far as it is known: an epoch's first zxid has no txn.
     pub fn txn_through(&self, mut zxid: Zxid) -> Zxid {
         while zxid.counter() == 0
-            && let Some(branch) = self.branch_of(zxid).filter(|it| it.parent_epoch >= 0)
+            && let Some(branch) = self.branch_of(zxid).filter(|branch| branch.parent_epoch >= 0)
         {
             zxid = branch.after;
         }
@@ -193,26 +209,35 @@ impl Lineage {
         if zxid <= Zxid::ZERO {
             return Found::Within;
         }
-        let mut later = self.0.iter().filter(|it| it.first > zxid);
-        let end = later.clone().map(|it| it.after).fold(last, Zxid::min);
-        let (is_left_out, own) = (zxid.counter() != 0 && zxid > end, self.position(zxid).branch);
-        if self.0.iter().any(|it| it.id == branch) {
+
+        let mut later = self.0.iter().filter(|known| known.first > zxid);
+        let end = later.clone().map(|known| known.after).fold(last, Zxid::min);
+        let is_left_out = zxid.counter() != 0 && zxid > end;
+        let own = self.position(zxid).branch;
+        if self.0.iter().any(|known| known.id == branch) {
             return match (own == branch, is_left_out) {
                 (true, false) => Found::Within,
                 (true, true) => Found::Tail,
                 (false, _) => Found::Reused,
             };
         }
+
         // A standalone server continues its last txn, also if it had entered later epochs without txns.
-        let is_overwritten =
-            |it: &Branch| it.first.epoch() < zxid.epoch() && zxid.epoch() <= it.parent_epoch;
+        let is_overwritten = |known: &Branch| {
+            known.first.epoch() < zxid.epoch() && zxid.epoch() <= known.parent_epoch
+        };
         let had_no_quorum = zxid.epoch() > epoch.max(last.epoch())
-            || later.any(|it| it.parent_epoch < zxid.epoch() && zxid.epoch() < it.first.epoch());
-        match () {
-            () if had_no_quorum || (branch != 0 && own != 0) => Found::Apart,
-            () if self.0.iter().any(is_overwritten) => Found::Reused,
-            () if is_left_out => Found::UnknownTail,
-            () => Found::Unknown,
+            || later.any(|known| {
+                known.parent_epoch < zxid.epoch() && zxid.epoch() < known.first.epoch()
+            });
+        if had_no_quorum || (branch != 0 && own != 0) {
+            Found::Apart
+        } else if self.0.iter().any(is_overwritten) {
+            Found::Reused
+        } else if is_left_out {
+            Found::UnknownTail
+        } else {
+            Found::Unknown
         }
     }
 
@@ -224,11 +249,15 @@ impl Lineage {
         end: (i64, Zxid),
         by_digest: impl FnOnce() -> Verdict,
     ) -> Verdict {
+        if bugs::on(Bug::ZxidsTrusted) {
+            return Verdict::Continues;
+        }
         let has_floor = matches!(self.find(claim.floor, end), Found::Within | Found::Unknown);
+        if !has_floor {
+            return if bugs::on(Bug::FloorIgnored) { Verdict::Database } else { Verdict::Diverged };
+        }
+
         match self.find(claim.last, end) {
-            _ if bugs::on(Bug::ZxidsTrusted) => Verdict::Continues,
-            _ if !has_floor && bugs::on(Bug::FloorIgnored) => Verdict::Database,
-            _ if !has_floor => Verdict::Diverged,
             Found::Apart => Verdict::Diverged,
             Found::Reused => Verdict::Database,
             _ if matches!(self.find(claim.end, end), Found::Apart | Found::Reused) => {
@@ -291,14 +320,16 @@ mod tests {
     #[test]
     fn a_tail_of_an_unknown_writer_is_verified_by_the_digest() {
         let last = Position { zxid: Zxid::new(4, 9), branch: 0 };
-        let (claim, end) = (Claim { last, end: last, ..Claim::default() }, (4, Zxid::new(4, 7)));
+        let claim = Claim { last, end: last, ..Claim::default() };
+        let end = (4, Zxid::new(4, 7));
         assert_eq!(lineage().verify(&claim, end, || Verdict::Database), Verdict::Database);
     }
 
     #[test]
     fn an_epoch_without_txns_does_not_include_later_standalone_txns() {
         let branch = |first, after, parent_epoch, id| Branch { first, after, parent_epoch, id };
-        let (last, mut lineage) = (Position { zxid: Zxid::new(4, 7), branch: 40 }, lineage());
+        let last = Position { zxid: Zxid::new(4, 7), branch: 40 };
+        let mut lineage = lineage();
         lineage.push(branch(Zxid::new(5, 0), last.zxid, 4, 50));
         let end = lineage.position(Zxid::new(5, 0));
         let claim = Claim { floor: last, last, end, ..Claim::default() };
@@ -314,7 +345,8 @@ mod tests {
     fn the_oldest_branches_are_dropped() {
         let mut lineage = lineage();
         for epoch in 5..1000 {
-            let (first, after) = (Zxid::new(epoch, 0), Zxid::new(4, 7));
+            let first = Zxid::new(epoch, 0);
+            let after = Zxid::new(4, 7);
             lineage.push(Branch { first, after, parent_epoch: 4, id: epoch as u64 });
         }
         assert_eq!(lineage.branches().len(), BRANCHES_MAX);

@@ -61,7 +61,8 @@ impl Provenance {
 
     /// Notes the beginning of a repair.
     pub fn begin_repair(&mut self, step: Repair, wall_ms: i64) {
-        (self.repair, self.repaired_ms) = (Some(step), Some(wall_ms));
+        self.repair = Some(step);
+        self.repaired_ms = Some(wall_ms);
     }
 }
 

@@ -135,7 +135,8 @@ impl AclTable {
 
     /// What that grows by when one more znode has this list.
     pub fn added_weight(&self, number: u32) -> u64 {
-        Some(self.entry(number)).filter(|entry| entry.uses == 0).map_or(0, Entry::weight)
+        let entry = self.entry(number);
+        if entry.uses == 0 { entry.weight() } else { 0 }
     }
 
     /// Number of lists that are kept.
@@ -151,8 +152,7 @@ impl AclTable {
     /// Drops the lists that no znode has. No txn may be pending.
     pub fn sweep(&mut self) {
         for number in 1..self.entries.len() {
-            if self.entries[number].as_ref().is_some_and(|entry| entry.uses == 0) {
-                let entry = self.entries[number].take().expect("looked at just now");
+            if let Some(entry) = self.entries[number].take_if(|entry| entry.uses == 0) {
                 self.by_bytes.remove(&entry.bytes);
                 self.free.push(number as u32);
             }

@@ -46,6 +46,7 @@ impl DataTree {
             }
             return Ok(self.insert(NIL, "", "", data, acl, stat));
         }
+
         let parent = path::parent(path).and_then(|parent| self.find(parent));
         let parent = parent.ok_or(Code::NO_NODE)?;
         if self.find(path).is_some() {
@@ -78,6 +79,7 @@ impl DataTree {
             generation: self.cursor.generation(),
             ..Znode::alone(stat, parent, acl)
         };
+
         let number = self.nodes.insert(&node);
         if parent != NIL {
             self.index.insert(self.hash(path), number);
@@ -93,8 +95,7 @@ impl DataTree {
         if digested(path) {
             self.digest = self.digest.wrapping_add(node_digest(node.crc, &node.stat));
         }
-        let (owner, acl, data_bytes) = (node.stat.ephemeral_owner, node.acl, node.data_bytes());
-        match Kind::of(owner, self.emulate_353) {
+        match Kind::of(node.stat.ephemeral_owner, self.emulate_353) {
             Kind::Persistent => {}
             Kind::Ephemeral(session) => {
                 self.ephemerals.entry(session).or_default().add(number, 1);
@@ -105,8 +106,8 @@ impl DataTree {
                 self.reapable.insert(number);
             }
         }
-        self.acls.hold(acl);
-        self.content_bytes += (path.len() + data_bytes) as u64;
+        self.acls.hold(node.acl);
+        self.content_bytes += (path.len() + node.data_bytes()) as u64;
         self.shared_path_bytes += self.shared_path_bytes_of(node, path);
     }
 
@@ -126,6 +127,7 @@ impl DataTree {
         if let Some(number) = existing {
             self.set_acl_number(number, acl);
         }
+
         let cversion = match txn.parent_cversion {
             -1 => self.nodes.get(parent).stat.cversion.wrapping_add(1),
             given => given,
@@ -139,6 +141,7 @@ impl DataTree {
         if existing.is_some() {
             return Err(Code::NODE_EXISTS);
         }
+
         let ephemeral_owner = match txn.op {
             Op::CREATE_CONTAINER => CONTAINER_OWNER,
             Op::CREATE_TTL => Kind::ttl_owner(txn.ttl_ms.clamp(1, super::znode::TTL_MAX_MS)),
@@ -159,6 +162,7 @@ impl DataTree {
         if txn.ephemeral {
             self.claim_one(number, session);
         }
+
         let bytes = txn.data.map_or(0, <[u8]>::len);
         self.quota_created(&txn.path);
         self.account(&txn.path, 1, bytes as i64);
@@ -173,6 +177,7 @@ impl DataTree {
         if zxid.0 > self.nodes.get(parent).stat.pzxid {
             self.change(parent, parent_path, |node| node.stat.pzxid = zxid.0);
         }
+
         let number = self.find(path).ok_or(Code::NO_NODE)?;
         if number == ROOT {
             // No server makes such a txn, but a log file may hold anything.
@@ -182,44 +187,45 @@ impl DataTree {
         if children > 0 {
             // A snapshot of Apache's may hold children that later txns create again.
             assert!(self.replaying, "a txn deletes a znode with {children} children");
-            self.prune(number, path, zxid);
+            self.delete_descendants(number, path, zxid);
         }
+
         self.take_image(number);
         let node = self.nodes.get(number);
         if digested(path) {
             self.digest = self.digest.wrapping_sub(node_digest(node.crc, &node.stat));
         }
-        let (owner, acl, block) = (node.stat.ephemeral_owner, node.acl, node.block);
-        let (data_bytes, block_bytes) = (node.data_bytes(), node.block_bytes());
-        match self.kind_by(number, owner) {
+        let data_bytes = node.data_bytes();
+        match self.kind_by(number, node.stat.ephemeral_owner) {
             Kind::Persistent => {}
             Kind::Ephemeral(session) => self.disown(session, number),
             Kind::Container | Kind::Ttl(_) => {
                 self.reapable.remove(&number);
             }
         }
-        self.acls.release(acl);
+        self.acls.release(node.acl);
         self.index.remove(self.hash(path), number);
         self.unlink(number);
-        self.arena.free(block, block_bytes);
+        self.arena.free(node.block, node.block_bytes());
         self.nodes.remove(number);
+
         self.content_bytes -= (path.len() + data_bytes) as u64;
         self.shared_path_bytes -= self.shared_path_bytes_of(&node, path.as_bytes());
         self.account(path, -1, -(data_bytes as i64));
         self.quota_deleted(path);
-        Ok(acl)
+        Ok(node.acl)
     }
 
     /// Deletes what is below a znode, deepest first.
-    fn prune(&mut self, number: u32, path: &str, zxid: Zxid) {
-        let mut order: Vec<u32> = self.children(number).collect();
-        let mut at = 0;
-        while at < order.len() {
-            let below: Vec<u32> = self.children(order[at]).collect();
-            order.extend(below);
-            at += 1;
+    fn delete_descendants(&mut self, number: u32, path: &str, zxid: Zxid) {
+        let mut descendants: Vec<u32> = self.children(number).collect();
+        let mut index = 0;
+        while index < descendants.len() {
+            let children: Vec<u32> = self.children(descendants[index]).collect();
+            descendants.extend(children);
+            index += 1;
         }
-        for child in order.into_iter().rev() {
+        for child in descendants.into_iter().rev() {
             let path = self.path(child);
             self.delete(&path, zxid).expect("the child was there just now");
         }

@@ -31,9 +31,9 @@ struct Chunk {
     /// First free block of the chain through freed blocks, as an offset in units.
     free: u32,
     /// Blocks below this number have been handed out at least once.
-    fresh: u32,
+    first_unused: u32,
     /// Whether the chunk is in its class's list of chunks with free blocks.
-    listed: bool,
+    is_available: bool,
 }
 
 /// All blocks.
@@ -41,7 +41,7 @@ struct Chunk {
 pub struct Arena {
     chunks: Vec<Chunk>,
     /// Per class: chunks that may have free blocks.
-    room: Vec<Vec<u32>>,
+    available: Vec<Vec<u32>>,
     /// Numbers of chunks that hold nothing.
     spare: Vec<u32>,
     large: Vec<Box<[u8]>>,
@@ -77,31 +77,34 @@ impl Arena {
         if length > SMALL_MAX {
             return self.alloc_large(length);
         }
+
         let (class, size) = class_of(length);
-        if self.room.len() <= class {
-            self.room.resize_with(class + 1, Vec::new);
+        if self.available.len() <= class {
+            self.available.resize_with(class + 1, Vec::new);
         }
-        let number = match self.room[class].last() {
+        let number = match self.available[class].last() {
             Some(number) => *number,
             None => self.open_chunk(class),
         };
+
         let chunk = &mut self.chunks[number as usize];
-        let at = if chunk.free != NO_BLOCK {
-            let at = chunk.free;
-            let start = at as usize * UNIT;
+        let offset = if chunk.free != NO_BLOCK {
+            let offset = chunk.free;
+            let start = offset as usize * UNIT;
             let next: [u8; 4] = chunk.bytes[start..start + 4].try_into().expect("four bytes");
             chunk.free = u32::from_le_bytes(next);
-            at
+            offset
         } else {
-            chunk.fresh += 1;
-            (chunk.fresh - 1) * (size / UNIT) as u32
+            chunk.first_unused += 1;
+            (chunk.first_unused - 1) * (size / UNIT) as u32
         };
+
         chunk.live += 1;
-        if chunk.free == NO_BLOCK && (chunk.fresh as usize + 1) * size > CHUNK_BYTES {
-            chunk.listed = false;
-            self.room[class].pop();
+        if chunk.free == NO_BLOCK && (chunk.first_unused as usize + 1) * size > CHUNK_BYTES {
+            chunk.is_available = false;
+            self.available[class].pop();
         }
-        Block(number * CHUNK_UNITS + at)
+        Block(number * CHUNK_UNITS + offset)
     }
 
     fn open_chunk(&mut self, class: usize) -> u32 {
@@ -115,15 +118,22 @@ impl Arena {
         chunk.class = class as u16;
         chunk.live = 0;
         chunk.free = NO_BLOCK;
-        chunk.fresh = 0;
-        chunk.listed = true;
-        self.room[class].push(number);
+        chunk.first_unused = 0;
+        chunk.is_available = true;
+        self.available[class].push(number);
         number
     }
 
     fn add_chunk(&mut self, bytes: Box<[u8]>) -> u32 {
         self.bytes += bytes.len();
-        let chunk = Chunk { bytes, class: 0, live: 0, free: NO_BLOCK, fresh: 0, listed: false };
+        let chunk = Chunk {
+            bytes,
+            class: 0,
+            live: 0,
+            free: NO_BLOCK,
+            first_unused: 0,
+            is_available: false,
+        };
         self.chunks.push(chunk);
         (self.chunks.len() - 1) as u32
     }
@@ -171,17 +181,20 @@ impl Arena {
             self.large_free.push(number);
             return;
         }
-        let (number, at) = (block.0 / CHUNK_UNITS, block.0 % CHUNK_UNITS);
+
+        let number = block.0 / CHUNK_UNITS;
+        let offset = block.0 % CHUNK_UNITS;
         let (class, _) = class_of(length);
         let chunk = &mut self.chunks[number as usize];
         assert_eq!(usize::from(chunk.class), class, "a block comes back with another length");
-        let start = at as usize * UNIT;
+        let start = offset as usize * UNIT;
         chunk.bytes[start..start + 4].copy_from_slice(&chunk.free.to_le_bytes());
-        chunk.free = at;
+        chunk.free = offset;
         chunk.live -= 1;
-        if !chunk.listed {
-            chunk.listed = true;
-            self.room[class].push(number);
+
+        if !chunk.is_available {
+            chunk.is_available = true;
+            self.available[class].push(number);
         }
         if chunk.live == 0 {
             self.retire(number, class);
@@ -190,15 +203,15 @@ impl Arena {
 
     /// An empty chunk leaves its class, unless it is the only one there with free blocks.
     fn retire(&mut self, number: u32, class: usize) {
-        let list = &mut self.room[class];
+        let list = &mut self.available[class];
         if list.len() == 1 {
             return;
         }
         // Recently used chunks are at the end, so the search from there is usually short.
-        let Some(at) = list.iter().rposition(|n| *n == number) else { return };
-        list.swap_remove(at);
+        let Some(position) = list.iter().rposition(|chunk| *chunk == number) else { return };
+        list.swap_remove(position);
         let chunk = &mut self.chunks[number as usize];
-        chunk.listed = false;
+        chunk.is_available = false;
         if self.spare.len() >= SPARE_CHUNKS_MAX {
             self.bytes -= std::mem::take(&mut chunk.bytes).len();
         }

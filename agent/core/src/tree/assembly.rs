@@ -1,6 +1,8 @@
 //! Builds a tree from the pieces of a snapshot, whose format is described in [`super::snapshot`].
 
-use zk_wire::jute::Reader;
+use std::fmt;
+
+use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::{StatPersisted, Zxid};
 
 use super::data_tree::DataTree;
@@ -34,21 +36,83 @@ pub struct Assembly {
     paths: Vec<(u32, String)>,
     path: Vec<u8>,
     /// The znodes that are connected to the root, parents first, until [`Assembly::enter`] takes them.
-    arrived: Vec<u32>,
+    batch: Vec<u32>,
     /// The hashes of their paths.
     hashes: Vec<u64>,
     index: IndexBuilder,
 }
 
 /// Parents whose paths are kept while a snapshot is read.
-const PATHS: usize = 4096;
+const CACHED_PATHS: usize = 4096;
 /// Znodes that are entered together. They are still in the processor's cache then.
-const ARRIVED_MAX: usize = 128;
+const BATCH_ZNODES_MAX: usize = 128;
 
-type Loaded<T> = Result<T, String>;
+/// The reason why a snapshot's pieces do not form a valid tree.
+#[derive(Debug)]
+pub enum AssemblyError {
+    Decode(DecodeError),
+    EmptyPiece,
+    PieceOutOfOrder(char),
+    UnknownPiece(char),
+    UnsupportedFormat(i32),
+    TruncatedZnode,
+    ZnodeOutOfRange { number: u32, parent: u32, slots: u32 },
+    InvalidZnode(u32),
+    UnknownAcl { number: u32, acl: u32 },
+    DuplicateZnode(u32),
+    WrongZnodeCount { actual: usize, expected: u32 },
+    MissingRoot,
+    MissingParent { number: u32, parent: u32 },
+    ParentCycle(u32),
+    WrongDigest { actual: u64, expected: u64 },
+}
 
-fn field<T>(read: zk_wire::jute::Result<T>) -> Loaded<T> {
-    read.map_err(|error| format!("snapshot piece: {error}"))
+impl fmt::Display for AssemblyError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Decode(error) => write!(f, "cannot decode a snapshot piece: {error}"),
+            Self::EmptyPiece => f.write_str("the snapshot contains an empty piece"),
+            Self::PieceOutOfOrder(tag) => write!(f, "snapshot piece {tag:?} is out of order"),
+            Self::UnknownPiece(tag) => write!(f, "unknown snapshot piece {tag:?}"),
+            Self::UnsupportedFormat(format) => write!(
+                f,
+                "unsupported snapshot format {format}; this release reads format {FORMAT}"
+            ),
+            Self::TruncatedZnode => f.write_str("a znode record is truncated"),
+            Self::ZnodeOutOfRange { number, parent, slots } => write!(
+                f,
+                "znode {number} or its parent {parent} is outside the snapshot's {slots} slots"
+            ),
+            Self::InvalidZnode(number) => write!(f, "znode {number} has an invalid name or parent"),
+            Self::UnknownAcl { number, acl } => {
+                write!(f, "znode {number} refers to unknown ACL {acl}")
+            }
+            Self::DuplicateZnode(number) => {
+                write!(f, "znode {number} appears twice in the snapshot")
+            }
+            Self::WrongZnodeCount { actual, expected } => write!(
+                f,
+                "the snapshot contains {actual} znodes, but its header specifies {expected}"
+            ),
+            Self::MissingRoot => f.write_str("the snapshot has no root znode"),
+            Self::MissingParent { number, parent } => {
+                write!(f, "parent {parent} of znode {number} is missing")
+            }
+            Self::ParentCycle(number) => write!(f, "the ancestors of znode {number} form a cycle"),
+            Self::WrongDigest { actual, expected } => write!(
+                f,
+                "the tree digest is {actual:#x}, but the snapshot specifies {expected:#x}"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for AssemblyError {}
+
+impl From<DecodeError> for AssemblyError {
+    fn from(error: DecodeError) -> AssemblyError {
+        AssemblyError::Decode(error)
+    }
 }
 
 impl Assembly {
@@ -58,38 +122,38 @@ impl Assembly {
     }
 
     /// Adds the next piece to a bare tree. After an error the tree is unusable.
-    pub fn piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Loaded<()> {
-        let (tag, rest) = bytes.split_first().ok_or("an empty snapshot piece")?;
+    pub fn piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Result<(), AssemblyError> {
+        let (tag, rest) = bytes.split_first().ok_or(AssemblyError::EmptyPiece)?;
         let mut reader = Reader::new(rest);
         if self.ended || (self.head.is_none() != (*tag == b'H')) {
-            return Err(format!("snapshot piece {:?} out of order", char::from(*tag)));
+            return Err(AssemblyError::PieceOutOfOrder(char::from(*tag)));
         }
+
         match tag {
-            b'H' => self.take_head(&mut reader),
+            b'H' => self.read_header(&mut reader),
             b'S' => {
                 while !reader.is_empty() {
-                    let session = field(reader.long("session"))?;
-                    self.sessions.push((session, field(reader.int("timeout"))?));
+                    let session = reader.long("session")?;
+                    self.sessions.push((session, reader.int("timeout")?));
                 }
                 Ok(())
             }
             b'A' => {
                 while !reader.is_empty() {
-                    let number = field(reader.int("acl number"))? as u32;
-                    let list = field(reader.buffer("acl list"))?.unwrap_or(&[]);
-                    let mut check = Reader::new(list);
-                    field(zk_wire::request::AclList::scan(&mut check))?;
+                    let number = reader.int("acl number")? as u32;
+                    let list = reader.buffer("acl list")?.unwrap_or(&[]);
+                    zk_wire::request::AclList::scan(&mut Reader::new(list))?;
                     self.acls.insert(number, tree.acls.intern(list));
                 }
                 Ok(())
             }
-            b'N' => self.take_znodes(tree, rest),
+            b'N' => self.read_znodes(tree, rest),
             b'E' => {
                 self.ended = true;
-                let count = field(reader.int("znodes"))? as u32;
+                let count = reader.int("znodes")? as u32;
                 self.finish(tree, count)
             }
-            other => Err(format!("unknown snapshot piece {:?}", char::from(*other))),
+            other => Err(AssemblyError::UnknownPiece(char::from(*other))),
         }
     }
 
@@ -98,59 +162,62 @@ impl Assembly {
         self.ended
     }
 
-    fn take_head(&mut self, reader: &mut Reader<'_>) -> Loaded<()> {
-        let format = field(reader.int("format"))?;
+    fn read_header(&mut self, reader: &mut Reader<'_>) -> Result<(), AssemblyError> {
+        let format = reader.int("format")?;
         if format != FORMAT {
-            return Err(format!("snapshot format {format}, this version reads {FORMAT}"));
+            return Err(AssemblyError::UnsupportedFormat(format));
         }
         let head = Head {
-            zxid: Zxid(field(reader.long("zxid"))?),
-            digest: field(reader.long("digest"))? as u64,
-            slots: field(reader.int("slots"))? as u32,
-            znodes: field(reader.int("znodes"))? as u32,
+            zxid: Zxid(reader.long("zxid")?),
+            digest: reader.long("digest")? as u64,
+            slots: reader.int("slots")? as u32,
+            znodes: reader.int("znodes")? as u32,
         };
         self.index = IndexBuilder::new(head.znodes.min(1 << 28) as usize);
-        self.paths = vec![(ROOT, String::new()); PATHS];
+        self.paths = vec![(ROOT, String::new()); CACHED_PATHS];
         self.head = Some(head);
         Ok(())
     }
 
-    fn take_znodes(&mut self, tree: &mut DataTree, mut rest: &[u8]) -> Loaded<()> {
-        const SHORT: &str = "a znode ends too early";
-        let slots = self.head.expect("checked before").slots;
+    fn read_znodes(&mut self, tree: &mut DataTree, mut rest: &[u8]) -> Result<(), AssemblyError> {
+        let slots = self.head.expect("the header is read first").slots;
         while !rest.is_empty() {
-            let (fixed, after) = rest.split_first_chunk::<FIXED_BYTES>().ok_or(SHORT)?;
+            let (fixed, after) =
+                rest.split_first_chunk::<FIXED_BYTES>().ok_or(AssemblyError::TruncatedZnode)?;
             let (words, _) = fixed.as_chunks();
             let [number, parent, acl, crc, name_length, data_length] =
-                std::array::from_fn(|at| u32::from_be_bytes(words[at]));
+                std::array::from_fn(|index| u32::from_be_bytes(words[index]));
             let stat =
                 StatPersisted::from_bytes(fixed.last_chunk().expect("it ends with the stat"));
             let data_bytes = if data_length == NULL_DATA { 0 } else { data_length as usize };
             let bytes = name_length as usize + data_bytes;
-            let content;
-            (content, rest) = after.split_at_checked(bytes).ok_or(SHORT)?;
+            let (content, remaining) =
+                after.split_at_checked(bytes).ok_or(AssemblyError::TruncatedZnode)?;
+            rest = remaining;
+
             if number >= slots || (parent >= slots && parent != NIL) {
-                return Err(format!("znode {number} below {parent} of {slots} slots"));
+                return Err(AssemblyError::ZnodeOutOfRange { number, parent, slots });
             }
             let name = &content[..name_length as usize];
-            let named = name.iter().all(|byte| byte.is_ascii() && *byte != b'/')
+            let is_valid_name = name.iter().all(|byte| byte.is_ascii() && *byte != b'/')
                 || std::str::from_utf8(name).is_ok_and(|name| !name.contains('/'));
-            if !named || name.is_empty() != (number == ROOT) || (parent == NIL) != (number == ROOT)
-            {
-                return Err(format!("znode {number} has no proper name or parent"));
+            let is_root = number == ROOT;
+            if !is_valid_name || name.is_empty() != is_root || (parent == NIL) != is_root {
+                return Err(AssemblyError::InvalidZnode(number));
             }
-            let given = acl;
-            let acl = self.acls.get(&given).copied();
-            let acl = acl.ok_or_else(|| format!("znode {number}: unknown ACL {given}"))?;
+            let Some(&acl) = self.acls.get(&acl) else {
+                return Err(AssemblyError::UnknownAcl { number, acl });
+            };
+
             let block = tree.arena.alloc(bytes);
             tree.arena.get_mut(block, bytes).copy_from_slice(content);
             let node =
                 Znode { block, name_length, data_length, crc, ..Znode::alone(&stat, parent, acl) };
             if !tree.nodes.insert_at(number, &node) {
-                return Err(format!("znode {number} comes twice"));
+                return Err(AssemblyError::DuplicateZnode(number));
             }
             // As a rule parents come first.
-            if number == ROOT || self.is_attached(parent) {
+            if is_root || self.is_attached(parent) {
                 self.attach(tree, number);
             }
         }
@@ -172,11 +239,12 @@ impl Assembly {
         self.attached[word] |= 1 << (number % 64);
         self.attached_count += 1;
         if number == ROOT {
-            return tree.enroll(ROOT, &tree.node(ROOT), b"");
+            tree.enroll(ROOT, &tree.node(ROOT), b"");
+            return;
         }
-        self.arrived.push(number);
-        if self.arrived.len() == ARRIVED_MAX {
-            self.enter(tree);
+        self.batch.push(number);
+        if self.batch.len() == BATCH_ZNODES_MAX {
+            self.link_batch(tree);
         }
     }
 
@@ -184,13 +252,14 @@ impl Assembly {
     ///
     /// Hashes and digests read what was written just before, and the processor then waits for all
     /// earlier writes. So they have a loop of their own, without writes to distant memory.
-    fn enter(&mut self, tree: &mut DataTree) {
-        for number in &self.arrived {
+    fn link_batch(&mut self, tree: &mut DataTree) {
+        for number in &self.batch {
             let node = tree.node(*number);
-            let (kept, path) = &mut self.paths[node.parent as usize % PATHS];
-            if *kept != node.parent {
-                *kept = node.parent;
-                *path = if *kept == ROOT { String::new() } else { tree.path(*kept) };
+            let (cached_parent, path) = &mut self.paths[node.parent as usize % CACHED_PATHS];
+            if *cached_parent != node.parent {
+                *cached_parent = node.parent;
+                *path =
+                    if *cached_parent == ROOT { String::new() } else { tree.path(*cached_parent) };
             }
             self.path.clear();
             self.path.extend_from_slice(path.as_bytes());
@@ -199,34 +268,36 @@ impl Assembly {
             tree.enroll(*number, &node, &self.path);
             self.hashes.push(hash(tree.seed, &self.path));
         }
-        for (number, hash) in self.arrived.drain(..).zip(self.hashes.drain(..)) {
+
+        for (number, hash) in self.batch.drain(..).zip(self.hashes.drain(..)) {
             tree.link(tree.nodes.slot(number).parent, number);
             tree.note_order(number);
             self.index.push(hash, number);
         }
     }
 
-    fn finish(&mut self, tree: &mut DataTree, count: u32) -> Loaded<()> {
-        let head = self.head.expect("checked before");
+    fn finish(&mut self, tree: &mut DataTree, count: u32) -> Result<(), AssemblyError> {
+        let head = self.head.expect("the header is read first");
         if count != head.znodes || tree.nodes.len() != head.znodes as usize {
-            let have = tree.nodes.len();
-            return Err(format!(
-                "{have} znodes where the head of the snapshot has {}",
-                head.znodes
-            ));
+            return Err(AssemblyError::WrongZnodeCount {
+                actual: tree.nodes.len(),
+                expected: head.znodes,
+            });
         }
         if tree.nodes.slots() == 0 || !tree.nodes.slot(ROOT).is_live() {
-            return Err("the snapshot has no root".to_owned());
+            return Err(AssemblyError::MissingRoot);
         }
+
         if self.attached_count < head.znodes {
             self.attach_rest(tree)?;
         }
-        self.enter(tree);
+        self.link_batch(tree);
         tree.index = std::mem::take(&mut self.index).finish();
         tree.nodes.link_free();
         tree.drop_stock();
+
         if tree.digest != head.digest {
-            return Err(format!("the tree's digest is {:#x}, not {:#x}", tree.digest, head.digest));
+            return Err(AssemblyError::WrongDigest { actual: tree.digest, expected: head.digest });
         }
         tree.last_zxid = head.zxid;
         self.paths = Vec::new();
@@ -234,22 +305,22 @@ impl Assembly {
     }
 
     /// Links the znodes that came before their parents, from the first ancestor that is connected.
-    fn attach_rest(&mut self, tree: &mut DataTree) -> Loaded<()> {
-        let mut above = Vec::new();
+    fn attach_rest(&mut self, tree: &mut DataTree) -> Result<(), AssemblyError> {
+        let mut unattached = Vec::new();
         for start in 0..tree.nodes.slots() {
             let mut number = start;
             while tree.nodes.slot(start).is_live() && !self.is_attached(number) {
-                above.push(number);
+                unattached.push(number);
                 let parent = tree.nodes.slot(number).parent;
                 if parent >= tree.nodes.slots() || !tree.nodes.slot(parent).is_live() {
-                    return Err(format!("znode {number}: its parent {parent} is not there"));
+                    return Err(AssemblyError::MissingParent { number, parent });
                 }
-                if above.len() > tree.nodes.len() {
-                    return Err(format!("znode {start} hangs on itself, not on the root"));
+                if unattached.len() > tree.nodes.len() {
+                    return Err(AssemblyError::ParentCycle(start));
                 }
                 number = parent;
             }
-            while let Some(number) = above.pop() {
+            while let Some(number) = unattached.pop() {
                 self.attach(tree, number);
             }
         }
@@ -266,12 +337,16 @@ mod tests {
     fn a_record_that_is_cut_or_has_a_bad_name_is_refused() {
         let mut tree = DataTree::fresh(1, false);
         tree.load("/äb", Some(b"x"), OPEN, &StatPersisted::default()).unwrap();
-        let (mut head, mut piece) = (Vec::new(), Vec::new());
+        let mut head = Vec::new();
+        let mut piece = Vec::new();
         tree.snapshot_begin(std::iter::empty(), |piece| head.push(piece.to_vec()));
         assert!(tree.snapshot_slice(1 << 20, &mut piece));
         let loads = |piece: &[u8]| {
-            let (mut copy, mut assembly) = (DataTree::bare(2, false), Assembly::default());
-            head.iter().for_each(|piece| assembly.piece(&mut copy, piece).unwrap());
+            let mut copy = DataTree::bare(2, false);
+            let mut assembly = Assembly::default();
+            for piece in &head {
+                assembly.piece(&mut copy, piece).unwrap();
+            }
             assembly.piece(&mut copy, piece).is_ok()
         };
         assert!(loads(&piece));

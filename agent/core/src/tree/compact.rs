@@ -28,16 +28,17 @@ const GOLDEN: u32 = 0x9e37_79b1;
 
 /// Factors that spread them nearly as well: their continued fractions hold only 1 and 2, in mixed order.
 const FACTORS: [u32; 256] = {
-    let (mut factors, mut at) = ([0; 256], 0);
-    while at < factors.len() {
-        let mut terms = (at as u64 + 1).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32 | 1 << 32;
+    let mut factors = [0; 256];
+    let mut index = 0;
+    while index < factors.len() {
+        let mut terms = (index as u64 + 1).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32 | 1 << 32;
         let mut fraction = 0u128;
         while terms > 1 {
             fraction = (1 << 96) / (((1 + terms as u128 % 2) << 48) + fraction);
             terms /= 2;
         }
-        factors[at] = (fraction >> 16) as u32 | 1;
-        at += 1;
+        factors[index] = (fraction >> 16) as u32 | 1;
+        index += 1;
     }
     factors
 };
@@ -70,12 +71,12 @@ impl CompactSet {
         if count == 0 {
             return None;
         }
-        let mut at = home(key, count);
+        let mut index = home(key, count);
         for _ in 0..count {
-            match self.slots[at] {
+            match self.slots[index] {
                 0 => return None,
-                slot if key_of(slot) == key => return Some(at),
-                _ => at = if at + 1 == count { 0 } else { at + 1 },
+                slot if key_of(slot) == key => return Some(index),
+                _ => index = if index + 1 == count { 0 } else { index + 1 },
             }
         }
         None
@@ -83,16 +84,16 @@ impl CompactSet {
 
     /// The marks of a key, 0 when it is not there.
     pub fn get(&self, key: u32) -> u32 {
-        self.find(key).map_or(0, |at| self.slots[at] & MARK_MASK)
+        self.find(key).map_or(0, |index| self.slots[index] & MARK_MASK)
     }
 
     /// Adds marks to a key; returns those that it had before.
     pub fn add(&mut self, key: u32, marks: u32) -> u32 {
         assert!(key <= KEY_MAX, "key {key} is too large for a compact set");
         assert!(marks != 0 && marks <= MARK_MASK, "marks {marks} are no marks");
-        if let Some(at) = self.find(key) {
-            let before = self.slots[at] & MARK_MASK;
-            self.slots[at] |= marks;
+        if let Some(index) = self.find(key) {
+            let before = self.slots[index] & MARK_MASK;
+            self.slots[index] |= marks;
             return before;
         }
         self.grow();
@@ -103,15 +104,16 @@ impl CompactSet {
 
     fn place(&mut self, slot: u32) {
         let count = self.slots.len();
-        let mut at = home(key_of(slot), count);
-        while self.slots[at] != 0 {
-            at = if at + 1 == count { 0 } else { at + 1 };
+        let mut index = home(key_of(slot), count);
+        while self.slots[index] != 0 {
+            index = if index + 1 == count { 0 } else { index + 1 };
         }
-        self.slots[at] = slot;
+        self.slots[index] = slot;
     }
 
     fn grow(&mut self) {
-        let (used, count) = (self.used as usize, self.slots.len());
+        let used = self.used as usize;
+        let count = self.slots.len();
         let fits = if count <= 1 { used < count } else { (used + 1) * 8 <= count * 7 };
         if !fits {
             self.resize(if used == 0 { 1 } else { (count * 3 / 2).max(SLOTS_MIN) });
@@ -127,14 +129,14 @@ impl CompactSet {
 
     /// Takes marks from a key, and the key itself when none are left; returns those it had before.
     pub fn remove(&mut self, key: u32, marks: u32) -> u32 {
-        let Some(at) = self.find(key) else { return 0 };
-        let before = self.slots[at] & MARK_MASK;
+        let Some(index) = self.find(key) else { return 0 };
+        let before = self.slots[index] & MARK_MASK;
         let left = before & !marks;
         if left != 0 {
-            self.slots[at] = (self.slots[at] & !MARK_MASK) | left;
+            self.slots[index] = (self.slots[index] & !MARK_MASK) | left;
             return before;
         }
-        self.remove_at(at);
+        self.remove_at(index);
         self.used -= 1;
         if self.used == 0 {
             self.slots = Box::default();
@@ -146,13 +148,14 @@ impl CompactSet {
 
     /// Takes marks from every key in one pass. `taken` gets each key that had any of them, with
     /// all marks that it had.
-    pub fn remove_from_all(&mut self, marks: u32, mut taken: impl FnMut(u32, u32)) {
+    pub fn remove_from_all(&mut self, marks: u32, mut on_removed: impl FnMut(u32, u32)) {
         let before = self.used;
         for slot in self.slots.iter_mut().filter(|slot| **slot & marks != 0) {
-            taken(key_of(*slot), *slot & MARK_MASK);
+            on_removed(key_of(*slot), *slot & MARK_MASK);
             *slot &= !marks;
             if *slot & MARK_MASK == 0 {
-                (*slot, self.used) = (0, self.used - 1);
+                *slot = 0;
+                self.used -= 1;
             }
         }
         // The emptied slots would end searches too early.
@@ -163,17 +166,17 @@ impl CompactSet {
 
     fn remove_at(&mut self, mut hole: usize) {
         let count = self.slots.len();
-        let mut at = hole;
+        let mut index = hole;
         for _ in 1..count {
-            at = if at + 1 == count { 0 } else { at + 1 };
-            let slot = self.slots[at];
+            index = if index + 1 == count { 0 } else { index + 1 };
+            let slot = self.slots[index];
             if slot == 0 {
                 break;
             }
             let home = home(key_of(slot), count);
-            if (at + count - home) % count >= (at + count - hole) % count {
+            if (index + count - home) % count >= (index + count - hole) % count {
                 self.slots[hole] = slot;
-                hole = at;
+                hole = index;
             }
         }
         self.slots[hole] = 0;
@@ -182,15 +185,16 @@ impl CompactSet {
     /// The longest distance of a key from the slot where its search begins.
     #[cfg(test)]
     pub fn longest_search(&self) -> usize {
-        let (count, used) = (self.slots.len(), self.slots.iter().enumerate());
+        let count = self.slots.len();
+        let used = self.slots.iter().enumerate();
         let distance =
-            |(at, slot): (usize, &u32)| (at + count - home(key_of(*slot), count)) % count;
+            |(index, slot): (usize, &u32)| (index + count - home(key_of(*slot), count)) % count;
         used.filter(|(_, slot)| **slot != 0).map(distance).max().unwrap_or(0)
     }
 
     /// Every key with its marks, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
-        self.slots.iter().filter(|s| **s != 0).map(|s| (key_of(*s), s & MARK_MASK))
+        self.slots.iter().filter(|slot| **slot != 0).map(|slot| (key_of(*slot), slot & MARK_MASK))
     }
 }
 
@@ -238,8 +242,11 @@ mod tests {
     /// Goal: the order of one set makes no long runs in it or in another.
     #[test]
     fn its_own_order_does_no_harm() {
-        let (mut set, mut other) = (CompactSet::default(), CompactSet::default());
-        (0..100_000).for_each(|key| _ = set.add(key, 1));
+        let mut set = CompactSet::default();
+        let mut other = CompactSet::default();
+        for key in 0..100_000 {
+            set.add(key, 1);
+        }
         for (done, (key, _)) in set.iter().collect::<Vec<_>>().into_iter().enumerate() {
             set.remove(key, 1);
             other.add(key, 1);
@@ -255,12 +262,15 @@ mod tests {
     #[test]
     fn marks_are_taken_from_all_keys_at_once() {
         for count in [1, 2, 3, 5, 5000] {
-            let (mut set, mut taken) = (CompactSet::default(), BTreeMap::new());
+            let mut set = CompactSet::default();
+            let mut removed = BTreeMap::new();
             let marks = |key: u32| 1 + key % 3;
-            (0..count).for_each(|key| assert_eq!(set.add(key, marks(key)), 0));
-            set.remove_from_all(1, |key, had| assert_eq!(taken.insert(key, had), None));
             for key in 0..count {
-                assert_eq!(taken.get(&key).copied(), Some(marks(key)).filter(|had| had & 1 != 0));
+                assert_eq!(set.add(key, marks(key)), 0);
+            }
+            set.remove_from_all(1, |key, had| assert_eq!(removed.insert(key, had), None));
+            for key in 0..count {
+                assert_eq!(removed.get(&key).copied(), Some(marks(key)).filter(|had| had & 1 != 0));
                 assert_eq!(set.get(key), marks(key) & 2);
             }
             assert_eq!(set.len(), set.iter().count());

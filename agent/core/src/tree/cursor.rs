@@ -27,7 +27,9 @@ impl Cursor {
 
     /// The snapshot is complete, so every znode has its mark.
     pub(super) fn finish(&mut self) {
-        (self.active, self.oldest, self.images) = (false, self.generation, Vec::new());
+        self.active = false;
+        self.oldest = self.generation;
+        self.images = Vec::new();
     }
 
     pub(super) fn begin(&mut self, end: u32, wire: bool) {

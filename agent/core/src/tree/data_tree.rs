@@ -114,7 +114,9 @@ impl DataTree {
 
     /// The sessions that own ephemerals, ascending, with the numbers of those.
     pub fn owners(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = u32> + '_)> + '_ {
-        self.ephemerals.iter().map(|(session, set)| (*session, set.iter().map(|(n, _)| n)))
+        self.ephemerals
+            .iter()
+            .map(|(session, set)| (*session, set.iter().map(|(number, _)| number)))
     }
 
     /// Containers and TTL znodes.
@@ -160,8 +162,8 @@ impl DataTree {
     /// The children of a znode, oldest first.
     pub fn children(&self, number: u32) -> impl Iterator<Item = u32> + '_ {
         let first = self.nodes.get(number).first_child;
-        std::iter::successors(Some(first).filter(|n| *n != NIL), |n| {
-            Some(self.nodes.slot(*n).next).filter(|n| *n != NIL)
+        std::iter::successors(Some(first).filter(|child| *child != NIL), |child| {
+            Some(self.nodes.slot(*child).next).filter(|child| *child != NIL)
         })
     }
 
@@ -170,15 +172,16 @@ impl DataTree {
         if number == ROOT {
             return "/".to_owned();
         }
-        let (mut chain, mut at) = (Vec::new(), number);
-        while at != ROOT {
-            chain.push(at);
-            at = self.nodes.slot(at).parent;
+        let mut chain = Vec::new();
+        let mut current = number;
+        while current != ROOT {
+            chain.push(current);
+            current = self.nodes.slot(current).parent;
         }
         let mut path = String::new();
-        for at in chain.into_iter().rev() {
+        for current in chain.into_iter().rev() {
             path.push('/');
-            path.push_str(self.name(at));
+            path.push_str(self.name(current));
         }
         path
     }
@@ -211,7 +214,9 @@ impl DataTree {
         while number != ROOT {
             let name = self.name_bytes(number);
             match rest.split_at_checked(rest.len().wrapping_sub(name.len())) {
-                Some(([above @ .., b'/'], last)) if is_same(last, name) => rest = above,
+                Some(([parent_path @ .., b'/'], last)) if names_equal(last, name) => {
+                    rest = parent_path
+                }
                 _ => return false,
             }
             number = self.nodes.slot(number).parent;
@@ -222,7 +227,7 @@ impl DataTree {
 
 /// Compares two names of one length. Most are so short that a call of `memcmp` would cost more.
 #[inline(always)]
-fn is_same(a: &[u8], b: &[u8]) -> bool {
+fn names_equal(a: &[u8], b: &[u8]) -> bool {
     fn ends<const N: usize>(a: &[u8], b: &[u8]) -> bool {
         a.first_chunk::<N>() == b.first_chunk() && a.last_chunk::<N>() == b.last_chunk()
     }

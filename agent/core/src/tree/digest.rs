@@ -56,8 +56,14 @@ mod tests {
     #[test]
     fn two_steps_give_the_crc_of_path_data_and_stat() {
         for czxid in [0, -1, 0x0102_0304_0506_0708] {
-            let (mzxid, pzxid, ctime_ms, mtime_ms, ephemeral_owner) = (2, 3, 4, 5, -9);
-            let (version, cversion, aversion) = (6, 7, -8);
+            let mzxid = 2;
+            let pzxid = 3;
+            let ctime_ms = 4;
+            let mtime_ms = 5;
+            let ephemeral_owner = -9;
+            let version = 6;
+            let cversion = 7;
+            let aversion = -8;
             let stat = StatPersisted {
                 czxid,
                 mzxid,
@@ -70,8 +76,12 @@ mod tests {
                 pzxid,
             };
             let mut all = b"/a/bdata".to_vec();
-            [czxid, mzxid, pzxid, ctime_ms, mtime_ms].into_iter().for_each(|n| all.put_long(n));
-            [version, cversion, aversion].into_iter().for_each(|n| all.put_int(n));
+            for field in [czxid, mzxid, pzxid, ctime_ms, mtime_ms] {
+                all.put_long(field);
+            }
+            for field in [version, cversion, aversion] {
+                all.put_int(field);
+            }
             all.put_long(ephemeral_owner);
             let digest = node_digest(crc_of("/a/b", Some(b"data")), &stat);
             assert_eq!(digest, u64::from(crc32fast::hash(&all)));

@@ -39,11 +39,11 @@ impl Shard {
 
     fn place(&mut self, slot: u64) {
         let count = self.slots.len();
-        let mut at = home(slot, count);
-        while self.slots[at] != 0 {
-            at = if at + 1 == count { 0 } else { at + 1 };
+        let mut position = home(slot, count);
+        while self.slots[position] != 0 {
+            position = if position + 1 == count { 0 } else { position + 1 };
         }
-        self.slots[at] = slot;
+        self.slots[position] = slot;
     }
 
     fn resize(&mut self, count: usize) {
@@ -56,18 +56,19 @@ impl Shard {
     /// Empties a slot and moves the following ones up, so that no search ends too early.
     fn remove_at(&mut self, mut hole: usize) {
         let count = self.slots.len();
-        let mut at = hole;
+        let mut position = hole;
         loop {
-            at = if at + 1 == count { 0 } else { at + 1 };
-            let slot = self.slots[at];
+            position = if position + 1 == count { 0 } else { position + 1 };
+            let slot = self.slots[position];
             if slot == 0 {
                 break;
             }
             let home = home(slot, count);
-            let reaches = (at + count - home) % count >= (at + count - hole) % count;
-            if reaches {
+            let can_fill_hole =
+                (position + count - home) % count >= (position + count - hole) % count;
+            if can_fill_hole {
                 self.slots[hole] = slot;
-                hole = at;
+                hole = position;
             }
         }
         self.slots[hole] = 0;
@@ -100,26 +101,26 @@ impl PathIndex {
 
     /// The number under this hash for which `same` returns true.
     #[inline]
-    pub fn find(&self, hash: u64, mut same: impl FnMut(u32) -> bool) -> Option<u32> {
+    pub fn find(&self, hash: u64, mut is_match: impl FnMut(u32) -> bool) -> Option<u32> {
         let shard = &self.shards[PathIndex::shard(hash)];
         let count = shard.slots.len();
         if count == 0 {
             return None;
         }
-        let wanted = hash as u32;
-        let mut at = home(hash << 32, count);
+        let short_hash = hash as u32;
+        let mut position = home(hash << 32, count);
         loop {
-            let slot = shard.slots[at];
+            let slot = shard.slots[position];
             if slot == 0 {
                 return None;
             }
-            if (slot >> 32) as u32 == wanted {
+            if (slot >> 32) as u32 == short_hash {
                 let number = (slot as u32).wrapping_sub(1);
-                if same(number) {
+                if is_match(number) {
                     return Some(number);
                 }
             }
-            at = if at + 1 == count { 0 } else { at + 1 };
+            position = if position + 1 == count { 0 } else { position + 1 };
         }
     }
 
@@ -127,9 +128,9 @@ impl PathIndex {
     #[inline]
     pub fn touch(&self, hash: u64) -> u64 {
         let slots = &self.shards[PathIndex::shard(hash)].slots;
-        let at = home(hash << 32, slots.len());
+        let position = home(hash << 32, slots.len());
         // A search often goes on into the next cache line.
-        slots.get(at).unwrap_or(&0) ^ slots.get(at + 4).unwrap_or(&0)
+        slots.get(position).unwrap_or(&0) ^ slots.get(position + 4).unwrap_or(&0)
     }
 
     /// The first number under this hash, which need not be the right one.
@@ -144,12 +145,12 @@ impl PathIndex {
         let slot = slot_of(hash, number);
         let count = shard.slots.len();
         assert!(count > 0, "an entry is removed from an empty shard");
-        let mut at = home(slot, count);
-        while shard.slots[at] != slot {
-            assert!(shard.slots[at] != 0, "an entry is removed that is not there");
-            at = if at + 1 == count { 0 } else { at + 1 };
+        let mut position = home(slot, count);
+        while shard.slots[position] != slot {
+            assert!(shard.slots[position] != 0, "an entry is removed that is not there");
+            position = if position + 1 == count { 0 } else { position + 1 };
         }
-        shard.remove_at(at);
+        shard.remove_at(position);
     }
 }
 
@@ -185,7 +186,9 @@ impl IndexBuilder {
             entries.append(&mut slots);
             slots.resize(self.slots, 0);
             let mut shard = Shard { slots, used: 0 };
-            entries.drain(..).for_each(|slot| shard.insert(slot));
+            for slot in entries.drain(..) {
+                shard.insert(slot);
+            }
             shard
         };
         PathIndex { shards: self.lists.into_iter().map(fill).collect() }
@@ -203,9 +206,13 @@ mod tests {
     fn a_built_index_has_all_entries() {
         let hash_of = |number: u32| hash(9, &number.to_le_bytes()) & 0x0300_0000_ffff_ffff;
         let mut builder = IndexBuilder::new(5000);
-        (0..5000).for_each(|number| builder.push(hash_of(number), number));
+        for number in 0..5000 {
+            builder.push(hash_of(number), number);
+        }
         let mut index = builder.finish();
-        assert!((0..5000).all(|number| index.find(hash_of(number), |it| it == number).is_some()));
+        for number in 0..5000 {
+            assert!(index.find(hash_of(number), |candidate| candidate == number).is_some());
+        }
         assert_eq!(index.guess(u64::MAX), None);
         index.insert(u64::MAX, 7);
         assert_eq!(index.guess(u64::MAX), Some(7));

@@ -41,7 +41,9 @@ impl DataTree {
     pub fn claim(&mut self, sessions: &BTreeMap<i64, i32>) {
         let owners = self.reapable().map(|number| (number, self.node(number).stat.ephemeral_owner));
         let owned: Vec<_> = owners.filter(|(_, owner)| sessions.contains_key(owner)).collect();
-        owned.into_iter().for_each(|(number, session)| self.claim_one(number, session));
+        for (number, session) in owned {
+            self.claim_one(number, session);
+        }
     }
 
     pub(super) fn claim_one(&mut self, number: u32, session: i64) {

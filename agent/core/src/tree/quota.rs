@@ -66,20 +66,20 @@ impl Track {
 /// at each start, and malformed text at the next write below the quota.
 pub fn breaks_apache(path: &str, data: Option<&[u8]>) -> bool {
     let Some(rest) = path.strip_prefix(QUOTA_ROOT) else { return false };
-    match quota_node(path) {
-        Some((_, LIMITS | STATS)) => !data.is_some_and(is_read_by_apache),
+    match split_quota_path(path) {
+        Some((_, LIMITS | STATS)) => !data.is_some_and(zookeeper_can_parse),
         _ => rest.strip_prefix('/') == Some(LIMITS),
     }
 }
 
-fn is_read_by_apache(text: &[u8]) -> bool {
+fn zookeeper_can_parse(text: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(text) else { return false };
-    let is_pair = |part: &str| {
+    let parse_value = |part: &str| {
         let (_, value) = part.split_once('=')?;
         value.split('=').next()?.parse::<i64>().ok()
     };
     let text = text.trim_end_matches([',', ';']);
-    text.is_empty() || text.split([',', ';']).all(|part| is_pair(part).is_some())
+    text.is_empty() || text.split([',', ';']).all(|part| parse_value(part).is_some())
 }
 
 /// The result of a quota check.
@@ -94,7 +94,7 @@ pub enum Verdict {
 }
 
 impl DataTree {
-    fn stats_of(&self, prefix: &str, kind: &str) -> Option<(String, u32)> {
+    fn find_quota_znode(&self, prefix: &str, kind: &str) -> Option<(String, u32)> {
         let path = format!("{QUOTA_ROOT}{prefix}/{kind}");
         let number = self.find(&path)?;
         Some((path, number))
@@ -105,7 +105,8 @@ impl DataTree {
         let later = self.quotas.prefixes.range::<str, _>((Excluded(after), Unbounded));
         later.map(|prefix| {
             let [limits, usage] = [LIMITS, STATS].map(|kind| {
-                let data = self.stats_of(prefix, kind).and_then(|(_, number)| self.data(number));
+                let data =
+                    self.find_quota_znode(prefix, kind).and_then(|(_, number)| self.data(number));
                 Track::parse(data.unwrap_or(&[]))
             });
             (prefix.as_str(), limits, usage)
@@ -115,61 +116,64 @@ impl DataTree {
     /// Adds a change of znodes and bytes to the usage of the path's quota.
     pub(super) fn account(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(prefix) = self.quotas.prefix(path) else { return };
-        let Some((stats, number)) = self.stats_of(prefix, STATS) else { return };
-        let mut track = Track::parse(self.data(number).unwrap_or(&[]));
-        track.add("count", count);
-        track.add("bytes", bytes);
-        let text = track.text();
+        let Some((stats, number)) = self.find_quota_znode(prefix, STATS) else { return };
+        let mut usage = Track::parse(self.data(number).unwrap_or(&[]));
+        usage.add("count", count);
+        usage.add("bytes", bytes);
+        let text = usage.text();
         self.replace_data(number, &stats, Some(text.as_bytes()), |_| {});
     }
 
     /// A znode was created: it may switch a quota on or ask for a recount.
     pub(super) fn quota_created(&mut self, path: &str) {
-        let Some((governed, name)) = quota_node(path) else { return };
+        let Some((subtree, name)) = split_quota_path(path) else { return };
         match name {
             LIMITS => {
-                self.quotas.prefixes.insert(governed.to_owned());
+                self.quotas.prefixes.insert(subtree.to_owned());
             }
-            STATS => self.recount(governed),
+            STATS => self.recount(subtree),
             _ => {}
         }
     }
 
     /// A znode was deleted: it may switch a quota off.
     pub(super) fn quota_deleted(&mut self, path: &str) {
-        if let Some((governed, LIMITS)) = quota_node(path) {
-            self.quotas.prefixes.remove(governed);
+        if let Some((subtree, LIMITS)) = split_quota_path(path) {
+            self.quotas.prefixes.remove(subtree);
         }
     }
 
     /// Counts a subtree and writes the result into its stats znode.
-    fn recount(&mut self, governed: &str) {
-        let Some((stats, at)) = self.stats_of(governed, STATS) else { return };
-        let (mut count, mut bytes) = (0i64, 0i64);
-        let mut stack: Vec<u32> = self.find(governed).into_iter().collect();
+    fn recount(&mut self, subtree: &str) {
+        let Some((stats, stats_number)) = self.find_quota_znode(subtree, STATS) else { return };
+        let mut count = 0i64;
+        let mut bytes = 0i64;
+        let mut stack: Vec<u32> = self.find(subtree).into_iter().collect();
         while let Some(number) = stack.pop() {
             count += 1;
             bytes += self.node(number).data_bytes() as i64;
             stack.extend(self.children(number));
         }
         let text = Track::usage(count, bytes).text();
-        self.replace_data(at, &stats, Some(text.as_bytes()), |_| {});
+        self.replace_data(stats_number, &stats, Some(text.as_bytes()), |_| {});
     }
 
     /// After a load: enables every quota and counts its usage again.
     pub fn restore_quotas(&mut self) {
         let Some(root) = self.find(QUOTA_ROOT) else { return };
-        let (mut stack, mut limits) = (vec![root], Vec::new());
+        let mut stack = vec![root];
+        let mut limits = Vec::new();
         while let Some(number) = stack.pop() {
             if self.name(number) == LIMITS && self.node(number).children == 0 {
                 limits.push(self.path(number));
             }
             stack.extend(self.children(number));
         }
+
         for path in limits {
-            let Some((governed, LIMITS)) = quota_node(&path) else { continue };
-            self.quotas.prefixes.insert(governed.to_owned());
-            self.recount(governed);
+            let Some((subtree, LIMITS)) = split_quota_path(&path) else { continue };
+            self.quotas.prefixes.insert(subtree.to_owned());
+            self.recount(subtree);
         }
     }
 
@@ -186,11 +190,14 @@ impl DataTree {
     /// Whether a change would exceed a limit. Looks at applied usage only, as Apache does.
     pub fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Verdict {
         let Some(prefix) = self.quotas.prefix(path) else { return Verdict::Within };
-        let Some((_, limits)) = self.stats_of(prefix, LIMITS) else { return Verdict::Within };
+        let Some((_, limits)) = self.find_quota_znode(prefix, LIMITS) else {
+            return Verdict::Within;
+        };
         let limits = Track::parse(self.data(limits).unwrap_or(&[]));
         // Without a stats znode the limits are not enforced.
-        let Some((_, stats)) = self.stats_of(prefix, STATS) else { return Verdict::Within };
+        let Some((_, stats)) = self.find_quota_znode(prefix, STATS) else { return Verdict::Within };
         let usage = Track::parse(self.data(stats).unwrap_or(&[]));
+
         let mut verdict = Verdict::Within;
         for (delta, used, soft, hard) in [
             (count, usage.get("count"), limits.get("count"), limits.get("countHardLimit")),
@@ -209,10 +216,10 @@ impl DataTree {
 }
 
 /// Takes `/zookeeper/quota/a/b/zookeeper_limits` apart: the subtree `/a/b` and the last name.
-fn quota_node(path: &str) -> Option<(&str, &str)> {
+fn split_quota_path(path: &str) -> Option<(&str, &str)> {
     let rest = path.strip_prefix(QUOTA_ROOT)?;
-    let governed = path::parent(rest)?;
-    governed.starts_with('/').then(|| (governed, path::name(rest)))
+    let subtree = path::parent(rest)?;
+    subtree.starts_with('/').then(|| (subtree, path::name(rest)))
 }
 
 #[cfg(test)]
@@ -226,8 +233,8 @@ mod tests {
         }
         assert_eq!(Track::parse(b"garbage").get("count"), -1);
         assert_eq!(Track::parse(b"count=,bytes=7").text(), "count=-1,bytes=7");
-        assert_eq!(quota_node("/zookeeper/quota/a/zookeeper_limits"), Some(("/a", LIMITS)));
-        assert_eq!(quota_node("/zookeeper/quota/zookeeper_limits"), None);
+        assert_eq!(split_quota_path("/zookeeper/quota/a/zookeeper_limits"), Some(("/a", LIMITS)));
+        assert_eq!(split_quota_path("/zookeeper/quota/zookeeper_limits"), None);
     }
 
     #[test]

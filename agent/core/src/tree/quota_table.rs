@@ -15,18 +15,20 @@ impl Quotas {
         if self.prefixes.is_empty() {
             return None;
         }
-        let mut at = path;
-        while at.len() > 1 {
-            let before = self
+        let mut ancestor = path;
+        while ancestor.len() > 1 {
+            let predecessor = self
                 .prefixes
-                .range::<str, _>((Bound::Unbounded, Bound::Included(at)))
+                .range::<str, _>((Bound::Unbounded, Bound::Included(ancestor)))
                 .next_back()?;
-            if before == at {
-                return Some(at);
+            if predecessor == ancestor {
+                return Some(ancestor);
             }
             // An ancestor with limits sorts no later than `before`, so that begins with it too.
-            let same = before.bytes().zip(at.bytes()).take_while(|(a, b)| a == b).count();
-            at = &at[..at.bytes().take(same + 1).rposition(|byte| byte == b'/')?];
+            let common_bytes =
+                predecessor.bytes().zip(ancestor.bytes()).take_while(|(a, b)| a == b).count();
+            let slash = ancestor.bytes().take(common_bytes + 1).rposition(|byte| byte == b'/')?;
+            ancestor = &ancestor[..slash];
         }
         None
     }

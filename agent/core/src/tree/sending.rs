@@ -70,10 +70,10 @@ impl DataTree {
         assert!(self.cursor.active && self.cursor.wire, "nothing is being sent");
         let start = out.len();
         out.append(&mut self.cursor.images);
-        let far = self.cursor.at.saturating_add(SLICE_SLOTS_MAX);
+        let scan_limit = self.cursor.at.saturating_add(SLICE_SLOTS_MAX);
         while self.cursor.at < self.cursor.end && out.len() - start < bytes_max {
             // An empty slice would never be reported as sent, so the next would not be asked for.
-            if self.cursor.at >= far && out.len() > start {
+            if self.cursor.at >= scan_limit && out.len() > start {
                 break;
             }
             let number = self.cursor.at;
@@ -82,6 +82,7 @@ impl DataTree {
                 self.put_with_parents(number, out);
             }
         }
+
         if self.cursor.at < self.cursor.end {
             return false;
         }
@@ -94,18 +95,21 @@ impl DataTree {
     /// Writes a znode and its ancestors, as far as they were not sent.
     pub(super) fn put_with_parents(&mut self, number: u32, out: &mut Vec<u8>) {
         let generation = self.cursor.generation();
-        let is_sent =
-            |tree: &DataTree, at| at == NIL || tree.nodes.slot(at).generation == generation;
+        let is_sent = |tree: &DataTree, current| {
+            current == NIL || tree.nodes.slot(current).generation == generation
+        };
         if is_sent(self, number) {
             return;
         }
+
         // As a rule the parent was sent, and this list needs no memory.
-        let (mut above, mut at) = (Vec::new(), self.nodes.slot(number).parent);
-        while !is_sent(self, at) {
-            above.push(at);
-            at = self.nodes.slot(at).parent;
+        let mut unsent_ancestors = Vec::new();
+        let mut current = self.nodes.slot(number).parent;
+        while !is_sent(self, current) {
+            unsent_ancestors.push(current);
+            current = self.nodes.slot(current).parent;
         }
-        for number in above.into_iter().rev().chain([number]) {
+        for number in unsent_ancestors.into_iter().rev().chain([number]) {
             self.put_znode(number, out);
             self.nodes.slot_mut(number).generation = generation;
         }
@@ -122,8 +126,11 @@ impl DataTree {
 
     /// Writes a znode's path as a string, from its last name to its first. The root's is empty.
     fn put_path(&self, number: u32, out: &mut Vec<u8>) {
-        let up = std::iter::successors(Some(number), |at| Some(self.nodes.slot(*at).parent));
-        let names = up.take_while(|at| *at != ROOT).map(|at| self.name_bytes(at));
+        let ancestors =
+            std::iter::successors(Some(number), |current| Some(self.nodes.slot(*current).parent));
+        let names = ancestors
+            .take_while(|current| *current != ROOT)
+            .map(|current| self.name_bytes(current));
         let length: usize = names.clone().map(|name| name.len() + 1).sum();
         let start = out.len();
         out.put_int(length as i32);

@@ -3,6 +3,7 @@
 //! The last child has no `next`. The `prev` of the first child is the last one.
 
 use super::data_tree::DataTree;
+use super::slab::Slot;
 use super::znode::NIL;
 
 impl DataTree {
@@ -24,8 +25,7 @@ impl DataTree {
     }
 
     pub(super) fn unlink(&mut self, child: u32) {
-        let node = self.nodes.slot(child);
-        let (parent, prev, next) = (node.parent, node.prev, node.next);
+        let Slot { parent, prev, next, .. } = *self.nodes.slot(child);
         let wide = self.nodes.wide_mut(parent);
         wide.children -= 1;
         let first = wide.first_child;
@@ -48,8 +48,9 @@ impl DataTree {
 
     /// Sorts older znodes first. Those of one multi are equally old, unless they have sequence numbers.
     fn age(&self, child: u32) -> (i64, Option<[u8; 10]>) {
-        let digits = self.name_bytes(child).last_chunk().copied();
-        (self.nodes.slot(child).czxid, digits.filter(|it| it.iter().all(u8::is_ascii_digit)))
+        let suffix = self.name_bytes(child).last_chunk::<10>().copied();
+        let sequence = suffix.filter(|suffix| suffix.iter().all(u8::is_ascii_digit));
+        (self.nodes.slot(child).czxid, sequence)
     }
 
     /// Puts the children of a loaded snapshot into the order of their creation.
@@ -59,8 +60,11 @@ impl DataTree {
             children.extend(self.children(parent).map(|child| (self.age(child), child)));
             children.sort_by_key(|(age, _)| *age);
             let wide = self.nodes.wide_mut(parent);
-            (wide.first_child, wide.children) = (NIL, 0);
-            children.drain(..).for_each(|(_, child)| self.link(parent, child));
+            wide.first_child = NIL;
+            wide.children = 0;
+            for (_, child) in children.drain(..) {
+                self.link(parent, child);
+            }
         }
     }
 }
@@ -81,7 +85,9 @@ mod tests {
     /// Goal: the order is that of creation, also where slots were used again and after a snapshot.
     #[test]
     fn children_come_oldest_first() {
-        let (mut tree, mut model, mut rng) = (DataTree::fresh(1, false), Vec::new(), Rng::new(1));
+        let mut tree = DataTree::fresh(1, false);
+        let mut model = Vec::new();
+        let mut rng = Rng::new(1);
         tree.load("/p", None, OPEN, &StatPersisted::default()).unwrap();
         for czxid in 1..600 {
             if rng.below(5) < 2 && !model.is_empty() {
@@ -95,7 +101,8 @@ mod tests {
             }
             assert_eq!(names(&tree), model);
         }
-        let (mut loader, mut piece) = (Loader::new(&Config::default()), Vec::new());
+        let mut loader = Loader::new(&Config::default());
+        let mut piece = Vec::new();
         tree.snapshot_begin(std::iter::empty(), |piece| loader.piece(piece).unwrap());
         assert!(tree.snapshot_slice(1 << 20, &mut piece));
         loader.piece(&std::mem::take(&mut piece)).unwrap();

@@ -12,7 +12,7 @@ use super::znode::{NIL, NULL_DATA, Znode};
 /// Entries of a chunk: 56 KiB.
 pub(super) const CHUNK: usize = 1024;
 
-/// Values of `Slot::form` that are no lengths.
+// These values of `ZnodeSlot::form` are markers rather than data lengths.
 const FORM_NULL_DATA: u16 = u16::MAX - 2;
 const FORM_WIDE: u16 = u16::MAX - 1;
 const FORM_FREE: u16 = u16::MAX;
@@ -208,7 +208,8 @@ impl Slab {
 
     /// The znodes that have children, and how many. Only a znode without any is deleted, so a free entry has none.
     pub fn parents(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
-        let wides = (0..self.wides.len).map(|at| self.wides.get(at)).filter(|it| it.children > 0);
+        let wides =
+            (0..self.wides.len).map(|index| self.wides.get(index)).filter(|wide| wide.children > 0);
         wides.map(|wide| (self.slot(wide.first_child).parent, wide.children))
     }
 
@@ -245,7 +246,7 @@ impl Slab {
     pub fn get(&self, number: u32) -> Znode {
         let slot = self.slot(number);
         let wide = if slot.form == FORM_WIDE { *self.wides.get(slot.rest) } else { slot.widened() };
-        let time = |at: usize| i64::from(wide.times[at]) << 32 | i64::from(slot.times[at]);
+        let time = |index: usize| i64::from(wide.times[index]) << 32 | i64::from(slot.times[index]);
         Znode {
             stat: StatPersisted {
                 czxid: slot.czxid,
@@ -280,7 +281,7 @@ impl Slab {
         let (form, rest) = match narrow(node) {
             Some(narrow) if form != FORM_WIDE => narrow,
             _ => {
-                let entry = if form == FORM_WIDE { rest } else { self.take_wide() };
+                let entry = if form == FORM_WIDE { rest } else { self.allocate_wide() };
                 *self.wides.get_mut(entry) = Wide {
                     pzxid: node.stat.pzxid,
                     owner: node.stat.ephemeral_owner,
@@ -317,15 +318,17 @@ impl Slab {
     #[inline]
     pub fn wide_mut(&mut self, number: u32) -> &mut Wide {
         if self.slot(number).form != FORM_WIDE {
-            let (entry, wide) = (self.take_wide(), self.slot(number).widened());
+            let entry = self.allocate_wide();
+            let wide = self.slot(number).widened();
             *self.wides.get_mut(entry) = wide;
             let slot = self.slot_mut(number);
-            (slot.form, slot.rest) = (FORM_WIDE, entry);
+            slot.form = FORM_WIDE;
+            slot.rest = entry;
         }
         self.wides.get_mut(self.slots.get(number).rest)
     }
 
-    fn take_wide(&mut self) -> u32 {
+    fn allocate_wide(&mut self) -> u32 {
         if self.free_wide == NIL {
             return self.wides.grow(Wide::default());
         }
@@ -392,17 +395,18 @@ impl Slab {
     /// Frees the memory of the unused wide entries at the end, if they are most of the table. The slots stay,
     /// because other tables may hold their numbers.
     pub fn shrink(&mut self) {
-        let last = (0..self.wides.len).rfind(|at| self.wides.get(*at).acl != FREE_WIDE);
+        let last = (0..self.wides.len).rfind(|index| self.wides.get(*index).acl != FREE_WIDE);
         let end = last.map_or(0, |last| last + 1);
         if end >= self.wides.len / 2 {
             return;
         }
         self.wides.chunks.truncate((end as usize).div_ceil(CHUNK));
-        (self.wides.len, self.free_wide) = (end, NIL);
-        for at in (0..end).rev() {
-            let wide = self.wides.get_mut(at);
+        self.wides.len = end;
+        self.free_wide = NIL;
+        for index in (0..end).rev() {
+            let wide = self.wides.get_mut(index);
             if wide.acl == FREE_WIDE {
-                wide.first_child = std::mem::replace(&mut self.free_wide, at);
+                wide.first_child = std::mem::replace(&mut self.free_wide, index);
             }
         }
     }
@@ -427,8 +431,10 @@ mod tests {
     use crate::hash::Rng;
 
     fn usual() -> Znode {
-        let (czxid, ctime_ms) = (0x7_0000_0003, 1_790_000_000_000);
-        let (mzxid, mtime_ms) = (i64::MAX, (1 << 42) - 1);
+        let czxid = 0x7_0000_0003;
+        let ctime_ms = 1_790_000_000_000;
+        let mzxid = i64::MAX;
+        let mtime_ms = (1 << 42) - 1;
         let stat = StatPersisted { czxid, pzxid: czxid, mzxid, ctime_ms, mtime_ms, ..zero() };
         let stat = StatPersisted { version: -2, ..stat };
         Znode { name_length: 254, data_length: 65_532, ..Znode::alone(&stat, 7, 4095) }
@@ -469,13 +475,16 @@ mod tests {
         assert_eq!(slab.bytes(), 2 * 56);
     }
 
-    /// Goal: every value comes back, whichever form its znode has or had, and wide entries are reused.
-    /// Method: random changes of single fields, compared with plain copies.
+    /// Goal: both representations preserve every value, and wide entries are reused.
+    /// Method: change random fields one at a time, and compare the slab with unpacked copies.
     #[test]
     fn every_value_comes_back_exactly() {
-        let (mut slab, mut rng) = (Slab::default(), Rng::new(1));
+        let mut slab = Slab::default();
+        let mut rng = Rng::new(1);
         let mut copies: Vec<Znode> = vec![usual(); 3000];
-        copies.iter().for_each(|node| _ = slab.insert(node));
+        for node in &copies {
+            slab.insert(node);
+        }
         for _ in 0..200_000 {
             let number = rng.below(copies.len() as u64) as u32;
             let copy = &mut copies[number as usize];
@@ -513,7 +522,9 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_the_live_znodes_and_reuses_the_gaps() {
-        let (mut slab, mut live, mut rng) = (Slab::default(), Vec::new(), crate::hash::Rng::new(7));
+        let mut slab = Slab::default();
+        let mut live = Vec::new();
+        let mut rng = crate::hash::Rng::new(7);
         let mut owners = 1..;
         for kept in [2000, 1024, 1, 0, 700] {
             for ephemeral_owner in owners.by_ref().take(5000 - live.len()) {

@@ -10,7 +10,8 @@
 //! 'H'      format u32 (1), zxid i64, digest u64, slots u32, znodes u32
 //! 'S'      { session i64, timeout_ms i32 }*
 //! 'A'      { number u32, length u32, jute vector<ACL> }*
-//! 'N'      { number, parent, acl, crc, name length, data length u32 (-1 null), stat 60, name, data }*
+//! 'N'      { number, parent, acl, crc, name length, data length u32 (-1 null),
+//!            stat (60 bytes), name, data }*
 //! 'E'      znodes u32
 //! ```
 
@@ -32,6 +33,7 @@ impl DataTree {
         mut emit: impl FnMut(&[u8]),
     ) -> Zxid {
         self.cursor.begin(self.nodes.slots(), false);
+
         let mut piece = vec![b'H'];
         piece.put_int(FORMAT);
         piece.put_long(self.last_zxid.0);
@@ -39,6 +41,7 @@ impl DataTree {
         piece.put_int(self.nodes.slots() as i32);
         piece.put_int(self.nodes.len() as i32);
         emit(&piece);
+
         piece.clear();
         piece.push(b'S');
         for (session, timeout_ms) in sessions {
@@ -46,6 +49,7 @@ impl DataTree {
             piece.put_int(timeout_ms);
         }
         emit(&piece);
+
         piece.clear();
         piece.push(b'A');
         for (number, bytes) in self.acls.iter() {
@@ -81,6 +85,7 @@ impl DataTree {
         let start = out.len();
         out.push(b'N');
         out.append(&mut self.cursor.images);
+
         let generation = self.cursor.generation;
         let end = self.cursor.end.min(self.cursor.at.saturating_add(SLICE_SLOTS_MAX));
         while self.cursor.at < end && out.len() - start < bytes_max {
@@ -148,10 +153,13 @@ mod tests {
 
     /// Takes a snapshot and loads it, which fails if a znode is missing. Returns the number of slices.
     fn round_trip(tree: &mut DataTree) -> usize {
-        let (mut copy, mut assembly) = (DataTree::bare(2, false), Assembly::default());
+        let mut copy = DataTree::bare(2, false);
+        let mut assembly = Assembly::default();
         let mut take = |piece: &[u8]| assembly.piece(&mut copy, piece).unwrap();
         tree.snapshot_begin(std::iter::empty(), &mut take);
-        let (mut slices, mut last, mut piece) = (0, false, Vec::new());
+        let mut slices = 0;
+        let mut last = false;
+        let mut piece = Vec::new();
         while !last {
             last = tree.snapshot_slice(1 << 20, &mut piece);
             take(&std::mem::take(&mut piece));
@@ -167,14 +175,14 @@ mod tests {
     #[test]
     fn snapshots_that_were_given_up_leave_no_gap() {
         let mut tree = tree_of(20);
-        for given_up in [1, 254, 255, 256, 510, 511, 0] {
+        for aborted in [1, 254, 255, 256, 510, 511, 0] {
             let mark = tree.node(23).generation;
-            for _ in 0..given_up {
+            for _ in 0..aborted {
                 tree.snapshot_begin(std::iter::empty(), |_| {});
                 assert!(!tree.snapshot_slice(100, &mut Vec::new()));
                 tree.snapshot_abort();
             }
-            assert!(given_up >= 255 || tree.node(23).generation == mark, "after {given_up}");
+            assert!(aborted >= 255 || tree.node(23).generation == mark, "after {aborted}");
             round_trip(&mut tree);
         }
     }

@@ -21,22 +21,34 @@ pub struct Stock {
 impl Stock {
     /// Writes to all chunks.
     pub fn fill(&mut self) {
-        self.values.iter_mut().for_each(|chunk| chunk.resize(CHUNK_BYTES, 0));
-        self.slots.iter_mut().for_each(|chunk| chunk.resize(CHUNK, Slot::FREE));
+        for chunk in &mut self.values {
+            chunk.resize(CHUNK_BYTES, 0);
+        }
+        for chunk in &mut self.slots {
+            chunk.resize(CHUNK, Slot::FREE);
+        }
     }
 }
 
 impl DataTree {
     /// Takes the filled chunks of `stock`, and runs `load`. Then `stock` gets as many reserved chunks as
     /// `load` has used. They must be filled before the next call.
-    pub fn with_stock<T>(&mut self, stock: &mut Stock, load: impl FnOnce(&mut Self) -> T) -> T {
-        stock.values.drain(..).for_each(|chunk| self.arena.add_stock(chunk));
-        stock.slots.drain(..).for_each(|chunk| self.nodes.add_stock(chunk));
-        let used = |tree: &Self| (tree.arena.chunks_in_use(), tree.nodes.chunks_in_use());
-        let (before, result, after) = (used(self), load(self), used(self));
-        let [values, slots] = [after.0 - before.0, after.1 - before.1].map(|it| it.min(CHUNKS_MAX));
-        stock.values.resize_with(values, || Vec::with_capacity(CHUNK_BYTES));
-        stock.slots.resize_with(slots, || Vec::with_capacity(CHUNK));
+    pub fn with_stock<T>(&mut self, chunks: &mut Stock, load: impl FnOnce(&mut Self) -> T) -> T {
+        for chunk in chunks.values.drain(..) {
+            self.arena.add_stock(chunk);
+        }
+        for chunk in chunks.slots.drain(..) {
+            self.nodes.add_stock(chunk);
+        }
+
+        let values_before = self.arena.chunks_in_use();
+        let slots_before = self.nodes.chunks_in_use();
+        let result = load(self);
+
+        let values = (self.arena.chunks_in_use() - values_before).min(CHUNKS_MAX);
+        let slots = (self.nodes.chunks_in_use() - slots_before).min(CHUNKS_MAX);
+        chunks.values.resize_with(values, || Vec::with_capacity(CHUNK_BYTES));
+        chunks.slots.resize_with(slots, || Vec::with_capacity(CHUNK));
         result
     }
 
@@ -58,21 +70,25 @@ mod tests {
     /// Goal: a tree is the same with and without a stock, and keeps no memory that it does not use.
     #[test]
     fn a_stock_is_used_and_its_rest_is_freed() {
-        let (mut tree, mut pieces) = (DataTree::fresh(1, false), Vec::new());
+        let mut tree = DataTree::fresh(1, false);
+        let mut pieces = Vec::new();
         for number in 0..10_000 {
             let data = vec![number as u8; number % 100];
             tree.load(&format!("/{number}"), Some(&data), OPEN, &StatPersisted::default()).unwrap();
         }
         tree.snapshot_begin(std::iter::empty(), |piece| pieces.push(piece.to_vec()));
-        let (mut is_last, mut piece) = (false, Vec::new());
+        let mut is_last = false;
+        let mut piece = Vec::new();
         while !is_last {
             is_last = tree.snapshot_slice(300_000, &mut piece);
             pieces.push(std::mem::take(&mut piece));
         }
         tree.snapshot_end(&mut piece);
         pieces.push(piece);
-        let (mut copy, mut assembly) = (DataTree::bare(2, false), Assembly::default());
-        let (mut stock, mut filled) = (Stock::default(), (0, 0));
+        let mut copy = DataTree::bare(2, false);
+        let mut assembly = Assembly::default();
+        let mut stock = Stock::default();
+        let mut filled = (0, 0);
         for piece in &pieces {
             stock.fill();
             filled = (filled.0 + stock.values.len(), filled.1 + stock.slots.len());
@@ -88,14 +104,17 @@ mod tests {
     /// Goal: a znode that changes during a snapshot comes first, and must not double the slab.
     #[test]
     fn a_high_number_in_the_first_piece_reserves_little() {
-        let (mut tree, count) = (DataTree::fresh(1, false), 2 * CHUNKS_MAX * CHUNK);
+        let mut tree = DataTree::fresh(1, false);
+        let count = 2 * CHUNKS_MAX * CHUNK;
         for number in 1..=count {
             tree.load(&format!("/{number}"), None, OPEN, &StatPersisted::default()).unwrap();
         }
-        let (mut copy, mut assembly) = (DataTree::bare(2, false), Assembly::default());
+        let mut copy = DataTree::bare(2, false);
+        let mut assembly = Assembly::default();
         tree.snapshot_begin(std::iter::empty(), |piece| assembly.piece(&mut copy, piece).unwrap());
         tree.set_data(&format!("/{count}"), None, 1, Zxid(1), 0).unwrap();
-        let (mut stock, mut piece) = (Stock::default(), Vec::new());
+        let mut stock = Stock::default();
+        let mut piece = Vec::new();
         tree.snapshot_slice(1000, &mut piece);
         copy.with_stock(&mut stock, |copy| assembly.piece(copy, &piece)).unwrap();
         assert!(copy.nodes.slots() as usize > count && stock.slots.len() <= CHUNKS_MAX);

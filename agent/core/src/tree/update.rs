@@ -9,12 +9,12 @@ impl DataTree {
     pub(super) fn change(&mut self, number: u32, path: &str, change: impl FnOnce(&mut Znode)) {
         self.take_image(number);
         let mut node = self.nodes.get(number);
-        let counts = digested(path);
-        if counts {
+        let is_in_digest = digested(path);
+        if is_in_digest {
             self.digest = self.digest.wrapping_sub(node_digest(node.crc, &node.stat));
         }
         change(&mut node);
-        if counts {
+        if is_in_digest {
             self.digest = self.digest.wrapping_add(node_digest(node.crc, &node.stat));
         }
         self.nodes.put(number, &node);
@@ -33,8 +33,10 @@ impl DataTree {
         self.take_image(number);
         let node = self.nodes.get(number);
         let name_length = node.name_length as usize;
-        let (old, old_bytes, new_bytes) =
-            (node.block, node.block_bytes(), name_length + bytes.len());
+        let old = node.block;
+        let old_bytes = node.block_bytes();
+        let new_bytes = name_length + bytes.len();
+
         let mut block = old;
         if !self.arena.same_size(old_bytes, new_bytes) {
             block = self.arena.alloc(new_bytes);
@@ -43,6 +45,7 @@ impl DataTree {
             self.arena.free(old, old_bytes);
         }
         self.arena.get_mut(block, new_bytes)[name_length..].copy_from_slice(bytes);
+
         self.content_bytes = self.content_bytes + new_bytes as u64 - old_bytes as u64;
         self.change(number, path, |node| {
             node.block = block;

@@ -22,7 +22,8 @@ impl DataTree {
     /// The numbers of a session's ephemerals, and how many there are.
     pub fn owned_by(&self, session: i64) -> (usize, impl Iterator<Item = u32> + '_) {
         let set = self.ephemerals.get(&session);
-        (set.map_or(0, |set| set.len()), set.into_iter().flat_map(|set| set.iter()).map(|(n, _)| n))
+        let entries = set.into_iter().flat_map(|set| set.iter());
+        (set.map_or(0, |set| set.len()), entries.map(|(number, _)| number))
     }
 
     /// A number above those of all znodes.
@@ -49,16 +50,17 @@ impl DataTree {
 
     /// Every znode with its path, parents before their children; the root's path is empty.
     pub fn walk(&self, mut visit: impl FnMut(&str, u32)) {
-        let (mut path, mut stack) = (String::new(), vec![(ROOT, 0)]);
-        while let Some((number, above)) = stack.pop() {
-            path.truncate(above);
+        let mut path = String::new();
+        let mut stack = vec![(ROOT, 0)];
+        while let Some((number, parent_length)) = stack.pop() {
+            path.truncate(parent_length);
             if number != ROOT {
                 path.push('/');
                 path.push_str(self.name(number));
             }
             visit(&path, number);
-            let below = path.len();
-            stack.extend(self.children(number).map(|child| (child, below)));
+            let path_length = path.len();
+            stack.extend(self.children(number).map(|child| (child, path_length)));
         }
     }
 
@@ -67,37 +69,50 @@ impl DataTree {
         if number == ROOT {
             return self.len() as u64 - 1;
         }
-        let (mut count, mut stack) = (0, vec![number]);
-        while let Some(at) = stack.pop() {
-            count += u64::from(self.nodes.get(at).children);
-            if count
-                > u64::from(
-                    self.nodes.wide_count() / WIDES_PER_CHILD + self.slots() / SLOTS_PER_CHILD,
-                )
-            {
+        let full_scan_cost =
+            self.nodes.wide_count() / WIDES_PER_CHILD + self.slots() / SLOTS_PER_CHILD;
+        let mut count = 0;
+        let mut stack = vec![number];
+        while let Some(parent) = stack.pop() {
+            count += u64::from(self.nodes.get(parent).children);
+            if count > u64::from(full_scan_cost) {
                 return self.descendants_by_parents(number);
             }
-            stack.extend(self.children(at).filter(|n| self.nodes.get(*n).first_child != NIL));
+            stack.extend(
+                self.children(parent).filter(|child| self.nodes.get(*child).first_child != NIL),
+            );
         }
         count
     }
 
     /// The same from all parents of the tree, which visits no znode without children.
     fn descendants_by_parents(&self, top: u32) -> u64 {
-        // By number: 0 if it is not known yet whether a parent is below `top`, 1 if not, and 2 if so.
-        let (mut known, mut chain) = (vec![0u8; self.slots() as usize], Vec::new());
-        (known[ROOT as usize], known[top as usize]) = (1, 2);
-        let below = self.nodes.parents().filter(|(parent, _)| {
-            let mut at = *parent;
-            while known[at as usize] == 0 {
-                chain.push(at);
-                at = self.nodes.slot(at).parent;
+        const UNKNOWN: u8 = 0;
+        const OUTSIDE: u8 = 1;
+        const INSIDE: u8 = 2;
+
+        // Remember for each znode whether it is inside the subtree.
+        let mut locations = vec![UNKNOWN; self.slots() as usize];
+        locations[ROOT as usize] = OUTSIDE;
+        locations[top as usize] = INSIDE;
+
+        let mut count = 0;
+        let mut unresolved = Vec::new();
+        for (parent, children) in self.nodes.parents() {
+            let mut ancestor = parent;
+            while locations[ancestor as usize] == UNKNOWN {
+                unresolved.push(ancestor);
+                ancestor = self.nodes.slot(ancestor).parent;
             }
-            let found = known[at as usize];
-            chain.drain(..).for_each(|at| known[at as usize] = found);
-            found == 2
-        });
-        below.map(|(_, children)| u64::from(children)).sum()
+            let location = locations[ancestor as usize];
+            for number in unresolved.drain(..) {
+                locations[number as usize] = location;
+            }
+            if location == INSIDE {
+                count += u64::from(children);
+            }
+        }
+        count
     }
 }
 
@@ -105,17 +120,17 @@ impl DataTree {
 /// several look-ups overlap.
 pub struct Warmer<'t> {
     tree: &'t DataTree,
-    hashes: [u64; SIDE_BY_SIDE],
+    hashes: [u64; PREFETCH_BATCH],
     count: usize,
 }
 
 /// Look-ups at once; a processor has no more loads in flight.
-const SIDE_BY_SIDE: usize = 32;
+const PREFETCH_BATCH: usize = 32;
 
 impl<'t> Warmer<'t> {
     /// Warms this tree. Nothing is done for the last paths before `finish`.
     pub fn new(tree: &'t DataTree) -> Warmer<'t> {
-        Warmer { tree, hashes: [0; SIDE_BY_SIDE], count: 0 }
+        Warmer { tree, hashes: [0; PREFETCH_BATCH], count: 0 }
     }
 
     /// Adds a path, which need not exist.
@@ -123,7 +138,7 @@ impl<'t> Warmer<'t> {
     pub fn add(&mut self, path: &[u8]) {
         self.hashes[self.count] = hash(self.tree.seed, path);
         self.count += 1;
-        if self.count == SIDE_BY_SIDE {
+        if self.count == PREFETCH_BATCH {
             self.touch();
         }
     }
@@ -139,14 +154,15 @@ impl<'t> Warmer<'t> {
     /// The loads that miss have short loops of their own. A processor runs only a few hundred instructions
     /// ahead, and not beyond a branch that it has guessed wrong.
     fn touch(&mut self) {
-        let (tree, hashes) = (self.tree, &self.hashes[..std::mem::take(&mut self.count)]);
+        let tree = self.tree;
+        let hashes = &self.hashes[..std::mem::take(&mut self.count)];
         let mut sum = hashes.iter().fold(0, |sum, hash| sum ^ tree.index.touch(*hash));
-        let numbers = &mut [ROOT; SIDE_BY_SIDE][..hashes.len()];
+        let numbers = &mut [ROOT; PREFETCH_BATCH][..hashes.len()];
         for (number, hash) in numbers.iter_mut().zip(hashes) {
             *number = tree.index.guess(*hash).unwrap_or(ROOT);
         }
         sum = numbers.iter().fold(sum, |sum, number| sum ^ tree.nodes.slot(*number).touch());
-        let contents = &mut [&[][..]; SIDE_BY_SIDE][..hashes.len()];
+        let contents = &mut [&[][..]; PREFETCH_BATCH][..hashes.len()];
         for (content, number) in contents.iter_mut().zip(numbers) {
             *content = tree.content(*number);
         }
@@ -167,7 +183,8 @@ mod tests {
 
     #[test]
     fn both_ways_count_the_same_descendants() {
-        let (mut tree, mut rng) = (DataTree::fresh(1, false), Rng::new(1));
+        let mut tree = DataTree::fresh(1, false);
+        let mut rng = Rng::new(1);
         let mut paths = vec!["/zookeeper".to_owned()];
         tree.delete("/zookeeper/config", Zxid(1)).unwrap();
         tree.delete("/zookeeper/quota", Zxid(1)).unwrap();
@@ -181,8 +198,9 @@ mod tests {
             }
         }
         for path in &paths {
-            let (number, prefix) = (tree.find(path).unwrap(), format!("{path}/"));
-            let count = paths.iter().filter(|it| it.starts_with(&prefix)).count() as u64;
+            let number = tree.find(path).unwrap();
+            let prefix = format!("{path}/");
+            let count = paths.iter().filter(|path| path.starts_with(&prefix)).count() as u64;
             assert_eq!([tree.descendants(number), tree.descendants_by_parents(number)], [count; 2]);
         }
         assert_eq!(tree.descendants(ROOT), paths.len() as u64);

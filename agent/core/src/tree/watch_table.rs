@@ -70,12 +70,12 @@ pub struct WatchTable {
     entries: Slots<Entry>,
     index: PathIndex,
     /// The most paths that the index has had. It does not shrink by itself.
-    paths_most: usize,
+    paths_peak: usize,
     by_conn: Vec<CompactSet>,
     tally: Tally,
     /// Which connections this firing has reached: the number of the firing, by connection.
-    told: Vec<u32>,
-    firing: u32,
+    notified_round: Vec<u32>,
+    round: u32,
     scratch: Vec<ConnId>,
 }
 
@@ -105,36 +105,37 @@ impl WatchTable {
 
     fn find(&self, path: &str) -> Option<u32> {
         let entries = &self.entries;
-        self.index.find(hash(self.seed, path.as_bytes()), |n| *entries[n].path == *path)
+        self.index.find(hash(self.seed, path.as_bytes()), |number| *entries[number].path == *path)
     }
 
     /// Sets watches of a connection on a path. Setting one again changes nothing.
     pub fn add(&mut self, conn: ConnId, path: &str, marks: u32) {
-        let number = self.find(path).unwrap_or_else(|| self.open(path));
+        let number = self.find(path).unwrap_or_else(|| self.insert_path(path));
         let before = self.entries[number].watchers.add(conn.0, marks);
         self.tally.count(before, before | marks);
         if before == 0 {
-            let at = conn.0 as usize;
-            if self.by_conn.len() <= at {
-                self.by_conn.resize_with(at + 1, CompactSet::default);
+            let conn_index = conn.0 as usize;
+            if self.by_conn.len() <= conn_index {
+                self.by_conn.resize_with(conn_index + 1, CompactSet::default);
             }
-            self.by_conn[at].add(number, 1);
+            self.by_conn[conn_index].add(number, 1);
         }
     }
 
-    fn open(&mut self, path: &str) -> u32 {
+    fn insert_path(&mut self, path: &str) -> u32 {
         let entry = Entry { path: path.into(), watchers: CompactSet::default() };
         let number = self.entries.insert(entry);
         self.index.insert(hash(self.seed, path.as_bytes()), number);
-        self.paths_most = self.paths_most.max(self.entries.used());
+        self.paths_peak = self.paths_peak.max(self.entries.used());
         number
     }
 
-    fn close(&mut self, number: u32) {
+    fn remove_path(&mut self, number: u32) {
         let entry = self.entries.remove(number);
         self.index.remove(hash(self.seed, entry.path.as_bytes()), number);
-        if self.entries.used() == REINDEXED_PATHS && self.paths_most >= 8 * REINDEXED_PATHS {
-            (self.index, self.paths_most) = (PathIndex::default(), REINDEXED_PATHS);
+        if self.entries.used() == REINDEXED_PATHS && self.paths_peak >= 8 * REINDEXED_PATHS {
+            self.index = PathIndex::default();
+            self.paths_peak = REINDEXED_PATHS;
             for (number, entry) in self.entries.iter() {
                 self.index.insert(hash(self.seed, entry.path.as_bytes()), number);
             }
@@ -162,7 +163,7 @@ impl WatchTable {
             self.by_conn[conn.0 as usize].remove(number, 1);
         }
         if empty {
-            self.close(number);
+            self.remove_path(number);
         }
     }
 
@@ -178,17 +179,17 @@ impl WatchTable {
             let empty = watchers.is_empty();
             self.tally.count(before, 0);
             if empty {
-                self.close(number);
+                self.remove_path(number);
             }
         }
     }
 
     /// Begins a firing: from here each connection is reached once by `fire`.
     pub fn begin(&mut self) {
-        self.firing = self.firing.wrapping_add(1);
-        if self.firing == 0 {
-            self.told.fill(0);
-            self.firing = 1;
+        self.round = self.round.wrapping_add(1);
+        if self.round == 0 {
+            self.notified_round.fill(0);
+            self.round = 1;
         }
     }
 
@@ -198,17 +199,18 @@ impl WatchTable {
     pub fn fire(&mut self, path: &str, exact: u32, ancestors: bool) -> &[ConnId] {
         self.scratch.clear();
         if let Some(number) = self.find(path) {
-            self.reach(number, exact);
+            self.collect_watchers(number, exact);
             let one_shot = exact & (mark::DATA | mark::CHILD);
             self.consume(number, one_shot);
         }
         if ancestors && self.tally.recursive > 0 && path.len() > 1 {
             let mut prefixes = Prefixes::new(self.seed);
             for (end, _) in path.match_indices('/') {
-                let above = if end == 0 { "/" } else { &path[..end] };
-                let is_it = |number| *self.entries[number].path == *above;
-                if let Some(number) = self.index.find(prefixes.hash(above.as_bytes()), is_it) {
-                    self.reach(number, mark::RECURSIVE);
+                let ancestor = if end == 0 { "/" } else { &path[..end] };
+                let is_match = |number| *self.entries[number].path == *ancestor;
+                if let Some(number) = self.index.find(prefixes.hash(ancestor.as_bytes()), is_match)
+                {
+                    self.collect_watchers(number, mark::RECURSIVE);
                 }
             }
         }
@@ -216,17 +218,17 @@ impl WatchTable {
         &self.scratch
     }
 
-    fn reach(&mut self, number: u32, marks: u32) {
-        for (conn, has) in self.entries[number].watchers.iter() {
-            let at = conn as usize;
-            if has & marks == 0 {
+    fn collect_watchers(&mut self, number: u32, marks: u32) {
+        for (conn, conn_marks) in self.entries[number].watchers.iter() {
+            let conn_index = conn as usize;
+            if conn_marks & marks == 0 {
                 continue;
             }
-            if self.told.len() <= at {
-                self.told.resize(at + 1, 0);
+            if self.notified_round.len() <= conn_index {
+                self.notified_round.resize(conn_index + 1, 0);
             }
-            if self.told[at] != self.firing {
-                self.told[at] = self.firing;
+            if self.notified_round[conn_index] != self.round {
+                self.notified_round[conn_index] = self.round;
                 self.scratch.push(ConnId(conn));
             }
         }
@@ -234,20 +236,20 @@ impl WatchTable {
 
     fn consume(&mut self, number: u32, one_shot: u32) {
         let watchers = &mut self.entries[number].watchers;
-        let mut left = Vec::new();
+        let mut former_watchers = Vec::new();
         watchers.remove_from_all(one_shot, |conn, before| {
             self.tally.count(before, before & !one_shot);
             if before & !one_shot == 0 {
-                left.push(conn);
+                former_watchers.push(conn);
             }
         });
         // In the order of the set, nearly every connection would cost cache misses.
-        left.sort_unstable();
-        for conn in left {
+        former_watchers.sort_unstable();
+        for conn in former_watchers {
             self.by_conn[conn as usize].remove(number, 1);
         }
         if watchers.is_empty() {
-            self.close(number);
+            self.remove_path(number);
         }
     }
 
@@ -265,7 +267,7 @@ impl WatchTable {
     pub fn entry(&self, number: usize) -> (&str, impl Iterator<Item = (ConnId, u32)> + '_) {
         let entry = self.entries.get(number as u32);
         let watchers = entry.into_iter().flat_map(|entry| entry.watchers.iter());
-        (entry.map_or("", |it| &it.path), watchers.map(|(conn, marks)| (ConnId(conn), marks)))
+        (entry.map_or("", |entry| &entry.path), watchers.map(|(conn, marks)| (ConnId(conn), marks)))
     }
 
     /// How many paths a connection watches, and those paths with its marks.
@@ -286,7 +288,8 @@ mod tests {
     #[test]
     fn one_shot_goes_persistent_stays_each_is_told_once() {
         let mut table = WatchTable::new(1);
-        let (a, b) = (ConnId(1), ConnId(2));
+        let a = ConnId(1);
+        let b = ConnId(2);
         table.add(a, "/x", mark::DATA | mark::PERSISTENT);
         table.add(a, "/", mark::RECURSIVE);
         table.add(b, "/x", mark::CHILD);
@@ -310,31 +313,44 @@ mod tests {
     #[test]
     fn watchers_that_return_are_found_in_a_few_steps() {
         let mut table = WatchTable::new(1);
-        (0..MANY).for_each(|conn| table.add(ConnId(conn), "/x", mark::DATA));
+        for conn in 0..MANY {
+            table.add(ConnId(conn), "/x", mark::DATA);
+        }
         table.begin();
         let reached = table.fire("/x", mark::DATA, false).to_vec();
         assert!(reached.len() == MANY as usize && table.is_empty());
-        reached[..reached.len() / 4].iter().for_each(|conn| table.add(*conn, "/x", mark::DATA));
+        for conn in &reached[..reached.len() / 4] {
+            table.add(*conn, "/x", mark::DATA);
+        }
         assert!(table.entries[0].watchers.longest_search() < 16);
     }
 
     /// Goal: the same for the paths of a connection, which get the numbers that another one has freed.
     #[test]
     fn paths_that_return_are_found_in_a_few_steps() {
-        let (mut table, conn) = (WatchTable::new(1), ConnId(0));
-        (0..MANY).for_each(|n| table.add(conn, &format!("/{n}"), mark::DATA));
+        let mut table = WatchTable::new(1);
+        let conn = ConnId(0);
+        for n in 0..MANY {
+            table.add(conn, &format!("/{n}"), mark::DATA);
+        }
         table.add(ConnId(1), "/last", mark::DATA);
         table.drop_conn(conn);
-        (0..MANY / 4).for_each(|n| table.add(conn, &format!("/{n}"), mark::DATA));
+        for n in 0..MANY / 4 {
+            table.add(conn, &format!("/{n}"), mark::DATA);
+        }
         assert!(table.by_conn[0].longest_search() < 16);
     }
 
     #[test]
     fn entries_and_index_shrink_when_many_have_left() {
         let mut table = WatchTable::new(1);
-        (0..MANY).for_each(|n| table.add(ConnId(n), &format!("/{n}"), mark::DATA));
+        for n in 0..MANY {
+            table.add(ConnId(n), &format!("/{n}"), mark::DATA);
+        }
         let most_bytes = table.index.bytes();
-        (1..MANY).for_each(|conn| table.drop_conn(ConnId(conn)));
+        for conn in 1..MANY {
+            table.drop_conn(ConnId(conn));
+        }
         assert_eq!((table.entries(), table.get(ConnId(0), "/0")), (1, mark::DATA));
         assert!(table.index.bytes() < most_bytes / 4, "{}", table.index.bytes());
     }
