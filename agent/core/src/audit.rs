@@ -1,6 +1,7 @@
-//! The facts of the audit log: which client asked for which change, and with what result.
+//! Builds audit log entries, which record who requested each change and whether it succeeded.
 //!
-//! The shell writes the lines. Texts of clients are shortened, so that a line never loses its end.
+//! The shell formats and writes the entries. Text supplied by clients is truncated here, so that
+//! the final fields of a log line are never cut off.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,17 +12,17 @@ use zk_wire::{Acl, Id, Op, Reader, perms};
 
 use crate::txn::Body;
 
-/// Bytes of a path in a line, at most.
+/// Paths in audit entries are truncated to this length.
 pub const PATH_BYTES_MAX: usize = 2048;
-/// Bytes of an ACL in a line, at most.
+/// ACLs in audit entries are truncated to this length.
 pub const ACL_BYTES_MAX: usize = 1024;
-/// Bytes of the names of a client in a line, at most.
+/// The list of a client's user names is truncated to this length.
 pub const USERS_BYTES_MAX: usize = 512;
 
 /// The author of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum By {
-    /// A client: its names, joined by commas (empty when it has none), and its address.
+    /// A client, with its comma-separated user names (if any) and its address.
     Client(String, IpAddr),
     /// This server itself.
     Server,
@@ -32,21 +33,20 @@ pub enum By {
 pub struct Audit {
     /// The session that the change belongs to.
     pub session: i64,
-    /// Its author.
     pub by: By,
-    /// The operation, in the words of Apache's server.
+    /// The name that ZooKeeper uses for the operation.
     pub operation: &'static str,
-    /// The znode; the requested path if the change failed.
+    /// The path of the affected znode, or the requested path if the change failed.
     pub path: Option<String>,
-    /// Kind of the znode that was created.
+    /// The kind of znode that was created.
     pub kind: Option<&'static str>,
-    /// The list that was set.
+    /// The ACL that was set.
     pub acl: Option<String>,
     /// Whether the change was made.
     pub success: bool,
 }
 
-/// A client's request, kept with its txn until the result is known.
+/// The audited fields of a request, which are kept until the request's result is known.
 #[derive(Clone, Debug)]
 pub struct Audited {
     users: String,
@@ -60,7 +60,7 @@ pub struct Audited {
 }
 
 impl Audited {
-    /// Reads a request's record; `None` for operations that are not audited.
+    /// Extracts the audited fields from a request. Returns `None` if the operation is not audited.
     pub fn of(op: Op, record: Reader<'_>, ids: &[Id], address: IpAddr) -> Option<Box<Audited>> {
         operation(op)?;
         let mut request = Audited {
@@ -68,7 +68,7 @@ impl Audited {
             address,
             op,
             path: None,
-            // Apache's server also logs this kind for a malformed request.
+            // ZooKeeper logs this kind even if the request is malformed.
             kind: is_create(op).then_some("persistent"),
             acl: None,
             kinds: BTreeMap::new(),
@@ -123,7 +123,8 @@ impl Audited {
         }
     }
 
-    /// The lines of a txn that was applied, or of a request that never became one (`None`).
+    /// Returns the audit entries for this request. `body` is the applied transaction, or `None` if
+    /// the request was rejected before it became a transaction.
     pub fn lines(&self, session: i64, body: Option<&Body<'_>>) -> Vec<Audit> {
         let line = |operation: &'static str, path, kind, acl, success| Audit {
             session,
@@ -164,18 +165,18 @@ impl Audited {
 }
 
 impl Audit {
-    /// A reconfig that an operator has asked for, by the files or on the local socket.
+    /// Creates the entry for a reconfig requested through the configuration files or local socket.
     pub fn reconfig() -> Audit {
         Audit { operation: "reconfig", ..Audit::ephemeral(0, "/zookeeper/config") }
     }
 
-    /// A request on the admin port to end `session`, from a caller with these identities.
+    /// Creates the entry for an admin port request to end `session`. `ids` identifies the caller.
     pub fn end_session(session: i64, ids: &[Id], address: IpAddr, success: bool) -> Audit {
         let by = By::Client(users(ids), address);
         Audit { session, by, operation: "endSession", path: None, kind: None, acl: None, success }
     }
 
-    /// An ephemeral that is deleted with its session.
+    /// Creates the entry for an ephemeral znode that is deleted because its session ended.
     pub fn ephemeral(session: i64, path: &str) -> Audit {
         Audit {
             session,
@@ -229,7 +230,7 @@ fn kind(create_flags: i32) -> Option<&'static str> {
     }
 }
 
-/// The names that Apache's providers give identities; `super` and `world` have none.
+/// Joins the user names of `ids`. As in ZooKeeper, `super` and `world` identities have no name.
 fn users(ids: &[Id]) -> String {
     let names = ids.iter().filter_map(|id| match id.scheme() {
         "ip" | "x509" | "sasl" => Some(id.id()),
@@ -244,7 +245,7 @@ fn acl_text(list: &[u8]) -> Option<String> {
     let list = Acl::decode_list(&mut Reader::new(list)).ok()??;
     let mut text = String::new();
     for acl in list {
-        // The text is shortened below, so a huge list need not be formatted.
+        // The text is truncated below, so there is no need to format the rest of a huge ACL.
         if text.len() > ACL_BYTES_MAX {
             break;
         }

@@ -1,11 +1,10 @@
-//! Known bugs of such servers. The simulator switches on one at a time, to prove that it finds
-//! them.
+//! Deliberately planted bugs, which the simulator enables one at a time to show that it finds them.
 //!
-//! Those that can be made from outside are in its `planted.rs`; each other one is inside one small
-//! function of the core. Without the feature `bugs` every switch is a constant `false`, and the
-//! server refuses to be built with it. Numbers are ZOOKEEPER issues. A switch belongs to a thread.
+//! Bugs that can be injected from outside the core are implemented in the simulator's `planted.rs`.
+//! Each of the others is confined to one small function in the core. Without the `bugs` feature,
+//! every check is a constant `false`, and the server cannot be built with that feature.
 
-/// A bug.
+/// A planted bug, as described in [`ALL`]. The numbers refer to ZooKeeper's issue tracker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     Zk3911,
@@ -89,21 +88,23 @@ pub enum Bug {
     EmptyJoinerCounts,
     NewListTruncated,
     NewListUnstored,
-    /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
+    /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
+    /// simulator only sends small requests.
     TxnUnbounded,
-    /// A copy of a member's disk is taken for that member. Scripted schedules find this bug and the next four.
+    /// A server started from a copy of a member's disk is mistaken for that member. This bug and
+    /// the next four are found by scripted schedules.
     CopyTrusted,
-    /// A server leads under a membership whose reconfig is not in its history.
+    /// A server leads with a membership whose reconfig transaction it does not have.
     ReconfigUnchecked,
     /// Only the stored addresses are dialed.
     FileAddressesIgnored,
-    /// Old members continue to serve beside the recovered ensemble.
+    /// Former members continue to serve clients after the ensemble has been recovered elsewhere.
     RecoveryIgnored,
-    /// The votes and the membership of another ensemble count.
+    /// A server accepts votes and memberships from a different ensemble.
     ForeignListAdopted,
 }
 
-/// Every bug, with its name on the command line and what it does.
+/// The bugs that random simulation must find, each with its command-line name and description.
 pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::Zk3911, "3911", "NEWLEADER is acknowledged before the history is on disk"),
     (Bug::Zk4643, "4643", "the epoch is entered on disk before its history is there"),
@@ -208,12 +209,12 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::NewListTruncated, "new-list-truncated", "txns of a newer list are taken as uncommitted"),
 ];
 
-/// The bug of that name.
+/// Looks up a bug by its command-line name.
 pub fn named(name: &str) -> Option<Bug> {
     ALL.iter().find(|(_, known, _)| *known == name).map(|(bug, ..)| *bug)
 }
 
-/// Whether the switches are compiled in.
+/// Whether this build includes the planted bugs.
 pub const COMPILED: bool = cfg!(feature = "bugs");
 
 #[cfg(feature = "bugs")]
@@ -221,19 +222,19 @@ thread_local! {
     static BUG: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
-/// Switches a bug on, or all off.
+/// Enables one bug on the current thread, or disables all bugs if `bug` is `None`.
 #[cfg(feature = "bugs")]
 pub fn switch(bug: Option<Bug>) {
     BUG.set(bug);
 }
 
-/// Whether this bug is switched on.
+/// Returns whether `bug` is enabled on the current thread.
 #[cfg(feature = "bugs")]
 pub fn on(bug: Bug) -> bool {
     BUG.get() == Some(bug)
 }
 
-/// No bug is ever switched on.
+/// Returns `false`, because this build has no planted bugs.
 #[cfg(not(feature = "bugs"))]
 #[inline(always)]
 pub const fn on(_: Bug) -> bool {

@@ -1,133 +1,144 @@
-//! The core's limits and switches. The shell's `settings` has checked them.
+//! The core's configuration. The shell validates all values before passing them in.
 
 use crate::ids::Cluster;
 use crate::members::Members;
 use crate::provenance::{Provenance, StoredList};
 
-/// Turns `user:password` into the base64 text after `user:` in a digest id. It must be pure. It is
-/// a function so that the core needs no hash library.
+/// A pure function that hashes `user:password` into the base64 part of a `digest` identity. The
+/// shell supplies it, so that the core does not depend on a hash library.
 pub type PasswordDigest = fn(&[u8]) -> String;
 
-/// Apache's default `jute.maxbuffer`, and ours.
+/// The default `jute.maxbuffer` of both ZooKeeper and zk-agent.
 pub const APACHE_REQUEST_BYTES_MAX: usize = 0xf_ffff;
 
-/// Immutable settings of a replica.
+/// The settings of a replica.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Bits 63..56 of the ids of new sessions. 1 for a standalone server, as Apache has it.
+    /// The top byte of new session IDs. As in ZooKeeper, a standalone server uses 1.
     pub session_tag: u8,
-    /// The seed of hash tables and of the snapshot trigger. It need not be secret from the
-    /// operator.
+    /// The seed for hash tables and snapshot timing. It does not have to be hidden from operators.
     pub seed: u64,
-    /// Milliseconds of a tick: sessions expire in buckets of this width.
+    /// The length of a tick, which is also the granularity of session expiry.
     pub tick_ms: i32,
-    /// Smallest session timeout that is granted, in ms.
+    /// The shortest session timeout that a client can negotiate.
     pub session_timeout_min_ms: i32,
-    /// Largest session timeout that is granted, in ms. Wins over the smallest.
+    /// The longest session timeout that a client can negotiate. It overrides a larger minimum.
     pub session_timeout_max_ms: i32,
-    /// Largest request body in bytes (`jute.maxbuffer`).
+    /// The maximum size of a request body (`jute.maxbuffer`).
     pub request_bytes_max: usize,
-    /// Above this many pending txns, busy connections are not read (`globalOutstandingLimit`).
+    /// The number of pending transactions above which the server stops reading from busy
+    /// connections (`globalOutstandingLimit`).
     pub outstanding_max: usize,
-    /// Pending txns at which further requests wait (`request_throttle_max_requests`); 0: off.
+    /// The number of pending transactions at which new requests are throttled, or 0 to disable
+    /// throttling (`request_throttle_max_requests`).
     pub throttle_requests_max: usize,
-    /// Ms of such a wait above which a request is refused (`throttled_op_wait_time`); 0 for never.
+    /// How long a throttled request may wait before it is rejected, or 0 for no limit
+    /// (`throttled_op_wait_time`).
     pub throttled_op_wait_ms: i64,
-    /// Whether a request that waited longer than its session's timeout ends its connection
+    /// Whether to close a connection whose request has waited longer than the session timeout
     /// (`request_stale_latency_check`).
     pub throttle_drops_late: bool,
-    /// `None` when the digest provider is switched off.
+    /// The password hash function, or `None` if the `digest` scheme is disabled.
     pub password_digest: Option<PasswordDigest>,
-    /// `super:<base64>`: the identity that becomes super user.
+    /// The superuser's `digest` identity, in the form `super:<base64>`.
     pub super_digest: Option<String>,
-    /// Whether ACLs may use the scheme `x509`.
+    /// Whether ACLs may use the `x509` scheme.
     pub x509: bool,
-    /// Whether its ids may be any text, because they are alternative names and not subjects.
+    /// Whether `x509` IDs may be arbitrary text, because they come from subject alternative names.
     pub x509_any: bool,
-    /// The certificate that makes a super user (`X509AuthenticationProvider.superUser`).
+    /// The superuser's certificate identity (`X509AuthenticationProvider.superUser`).
     pub x509_super: Option<String>,
-    /// How clients authenticate by SASL; `None` when there is no section for it.
+    /// The SASL settings for clients, or `None` if SASL is not configured.
     pub sasl: Option<SaslConfig>,
-    /// `skipACL=yes`: no permission checks at all.
+    /// Whether to skip all permission checks (`skipACL`).
     pub skip_acl: bool,
     /// Whether hard quotas are enforced (`enforceQuota`).
     pub enforce_quota: bool,
-    /// Whether `reconfig` is allowed; a standalone server then answers UNIMPLEMENTED.
+    /// Whether `reconfig` is enabled. If so, a standalone server answers it with `UNIMPLEMENTED`.
     pub reconfig_enabled: bool,
-    /// Whether a single voter is standalone (`standaloneEnabled`); then a reconfig must leave two.
+    /// Whether a single voter runs standalone (`standaloneEnabled`). If so, a reconfig must leave
+    /// at least two voters.
     pub standalone_enabled: bool,
-    /// Whether a reconfig may name several addresses of a server (`multiAddress.enabled`).
+    /// Whether a reconfig may give a server several addresses (`multiAddress.enabled`).
     pub several_addresses: bool,
-    /// Whether txns carry a digest of the tree (`digest.enabled`).
+    /// Whether transactions include the tree digest (`digest.enabled`).
     pub digest_enabled: bool,
-    /// Whether txns name their author: a history is kept (`agent.historyHours`).
+    /// Whether transactions record their author for the change history (`agent.historyHours`).
     pub logs_authors: bool,
-    /// Whether closeSession txns list the ephemerals (`closeSessionTxn.enabled`).
+    /// Whether closeSession transactions list the ephemeral znodes (`closeSessionTxn.enabled`).
     pub close_session_paths: bool,
-    /// A session with more ephemerals ends in several txns (`agent.ephemeralsPerTxnMax`); 1 at least.
+    /// The maximum number of ephemeral znodes that one transaction deletes when a session ends
+    /// (`agent.ephemeralsPerTxnMax`). Must be at least 1.
     pub ephemerals_per_txn_max: usize,
-    /// A list with more children or ephemerals is encoded in slices; 1 at least.
+    /// Lists of children or ephemeral znodes that are longer than this are encoded incrementally.
+    /// Must be at least 1.
     pub listed_at_once_max: usize,
-    /// Names accepted by the `ensemble` scheme; `None` when the provider is not configured.
+    /// The names that the `ensemble` scheme accepts, or `None` if that scheme is not configured.
     pub ensemble_names: Option<Vec<String>>,
-    /// Schemes of which a connection must hold one identity (`enforce.auth.schemes`); empty: off.
+    /// If not empty, clients must authenticate with one of these schemes (`enforce.auth.schemes`).
     pub enforced_schemes: Vec<String>,
-    /// Time between two scans for containers and TTL znodes to delete, in ms.
+    /// The interval between scans for container and TTL znodes to delete.
     pub container_check_ms: i64,
-    /// Deletions of containers and TTL znodes per minute at most.
+    /// The maximum number of container and TTL znodes to delete per minute.
     pub container_per_minute_max: u32,
-    /// Age in ms at which a container that never had a child is deleted; 0 for never.
+    /// The age at which a container that never had a child is deleted, or 0 to keep it.
     pub container_never_used_ms: i64,
-    /// Txns after which a snapshot is due, between half of this and all of it (`snapCount`).
+    /// The maximum number of transactions between snapshots (`snapCount`). The actual threshold is
+    /// chosen randomly between 50% and 100% of this value.
     pub snapshot_txns: u32,
-    /// Bytes of log after which a snapshot is due, between half and all of it; 0 for no limit.
+    /// The maximum log growth between snapshots, or 0 for no limit. The actual threshold is
+    /// randomized as for `snapshot_txns`.
     pub snapshot_log_bytes: u64,
-    /// The least number of recent txns that is kept in memory for learners.
+    /// The minimum number of recent transactions to cache for learners.
     pub history_txns_min: usize,
-    /// Above this many bytes, older ones are dropped.
+    /// The normal size limit of the transaction cache.
     pub history_bytes_max: usize,
-    /// The limit also for a few large txns. A learner that lacks them is sent the log on disk.
+    /// The size limit that applies even if the cache has only the minimum number of transactions. A
+    /// learner that needs evicted transactions receives them from the log on disk.
     pub history_few_bytes_max: usize,
-    /// The limit while a learner that is being brought up needs them. They are sent at once, so a
-    /// connection must be able to queue as much.
+    /// The cache's size limit while a synchronizing learner needs its contents. They are sent all
+    /// at once, so a peer connection must be able to queue this many bytes.
     pub history_pinned_bytes_max: usize,
-    /// The tree's weight above which writes that grow it are refused.
+    /// The tree weight above which writes that would enlarge the tree are rejected.
     pub tree_bytes_max: u64,
-    /// Bytes of pending txns above which connections with something outstanding are not read.
+    /// The total size of pending transactions above which the server stops reading from connections
+    /// that have outstanding requests.
     pub pending_bytes_max: usize,
-    /// Bytes of log, in thousandths of the database, up to which a learner is brought up from the
-    /// log on disk (`snapshotSizeFactor`); 0 for any number, `None` for never.
+    /// The maximum amount of log to send to a learner instead of the whole database, in thousandths
+    /// of the database size (`snapshotSizeFactor`). `Some(0)` means no limit, and `None` disables
+    /// synchronization from the log.
     pub log_sync_permille: Option<u32>,
-    /// Txns of an epoch above which a leader begins the next one.
+    /// The number of transactions after which a leader starts a new epoch.
     pub epoch_txns_max: u32,
-    /// Whether a member with damaged files or a wrong tree fetches the data again (`agent.repair`).
+    /// Whether a member replaces damaged data with a copy from the leader (`agent.repair`).
     pub repair: bool,
-    /// The longest time for which clients are held through an election or a restart, in ms; 0 for never
+    /// The maximum time to hold clients during an election or restart, or 0 to disable holding
     /// (`agent.holdMs`).
     pub hold_ms: i64,
-    /// Whether all of Apache's members apply a create2 in a multi (`agent.create2InMulti`).
+    /// Whether every ZooKeeper member supports create2 inside a multi (`agent.create2InMulti`).
     pub create2_in_multi: bool,
-    /// The ensemble; `None` for a standalone server.
+    /// The ensemble settings, or `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
-    /// How servers are treated whose certificates do not name their hosts (`ssl.quorum.members`).
+    /// How to treat a peer whose certificate does not match its host (`ssl.quorum.members`).
     pub peer_names: PeerNames,
-    /// The kind of new sessions (`localSessionsEnabled`, `localSessionsUpgradingEnabled`).
+    /// Whether new sessions are local (`localSessionsEnabled`, `localSessionsUpgradingEnabled`).
     pub local_sessions: LocalSessions,
-    /// Ms without a leader until read-only mode begins (`readonlymode.enabled`); `None` for never.
+    /// How long to wait for a leader before entering read-only mode, or `None` if that mode is
+    /// disabled (`readonlymode.enabled`).
     pub read_only_after_ms: Option<i64>,
-    /// Whether a leader of an ensemble takes clients (`leaderServes`).
+    /// Whether the leader accepts client connections (`leaderServes`).
     pub leader_serves: bool,
-    /// Whether the audit log is on (`audit.enable`).
+    /// Whether the audit log is enabled (`audit.enable`).
     pub audit: bool,
-    /// A request that takes this many ms or more counts as slow; with `None` no request does.
+    /// The latency at which a request is reported as slow, or `None` to disable these reports.
     pub slow_request_ms: Option<i64>,
-    /// Whether clients may create znodes with a TTL (`extendedTypesEnabled`); existing ones keep
-    /// theirs. The settings default to off, because Apache's servers without the switch delete such
-    /// znodes.
+    /// Whether clients may create TTL znodes (`extendedTypesEnabled`). Existing TTL znodes are not
+    /// affected. The setting is off by default, because a ZooKeeper server without it deletes them.
     pub ttl_znodes: bool,
-    /// They also may if the tree has held such a znode: the key is not set, and an earlier release needed none.
+    /// Whether to allow TTL znodes anyway if the tree has contained one. This applies when
+    /// `extendedTypesEnabled` is unset, because an earlier release did not require it.
     pub ttl_if_present: bool,
-    /// Emulate the TTL encoding of 3.5.3 (`emulate353TTLNodes`).
+    /// Whether to accept ZooKeeper 3.5.3's TTL encoding (`emulate353TTLNodes`).
     pub emulate_353_ttl: bool,
 }
 
@@ -192,77 +203,78 @@ impl Default for Config {
     }
 }
 
-/// The rules for clients that authenticate by SASL.
+/// The settings for SASL authentication of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SaslConfig {
-    /// Whether a client that has failed stays connected, without an id (`allowSaslFailedClients`).
+    /// Whether a client stays connected after failing to authenticate (`allowSaslFailedClients`).
     pub admits_failed: bool,
-    /// The users that are super users, too (`superUser`, `superUser.N`).
+    /// The users that have superuser access (`superUser`, `superUser.N`).
     pub supers: Vec<String>,
-    /// An id that every SASL user matches in an ACL (`letAnySaslUserDoX`).
+    /// An ACL identity that matches every SASL user (`letAnySaslUserDoX`).
     pub anyone: Option<String>,
 }
 
-/// How a peer is treated whose certificate does not name its host in the server list.
+/// The policy for a peer whose certificate does not match its host in the membership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerNames {
-    /// Its connection is closed.
+    /// Close the connection.
     #[default]
     Required,
-    /// It is accepted, with a warning.
+    /// Accept the peer and log a warning.
     Warned,
-    /// It is accepted: any certificate of a trusted issuer makes a member.
+    /// Accept any peer that has a certificate from a trusted issuer.
     Ignored,
 }
 
-/// The kind of new sessions in an ensemble. A standalone server has no local sessions.
+/// Controls whether new sessions are local. A standalone server never has local sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LocalSessions {
-    /// They are global.
+    /// All sessions are global.
     #[default]
     Off,
-    /// They are local, and cannot have ephemerals.
+    /// New sessions are local and cannot create ephemeral znodes.
     On,
-    /// They are local until they create an ephemeral.
+    /// New sessions are local, and become global when they create an ephemeral znode.
     Upgraded,
 }
 
-/// The settings of a member.
+/// The settings and stored state that an ensemble member starts with.
 #[derive(Clone, Debug)]
 pub struct EnsembleConfig {
-    /// This server's id.
+    /// This server's ID.
     pub me: i64,
-    /// All servers, this one included: the list of the settings.
+    /// The configured membership, including this server.
     pub members: Members,
-    /// A newer one that was proposed before this start ([`crate::Effect::MembersProposed`]).
+    /// A newer membership that was proposed before startup ([`crate::Effect::MembersProposed`]).
     pub proposed: Option<Members>,
-    /// The list that is stored with the data ([`crate::Effect::SaveList`]).
+    /// The membership that is stored with the data ([`crate::Effect::SaveList`]).
     pub list: Option<StoredList>,
-    /// Where the data comes from ([`crate::Effect::SaveProvenance`]).
+    /// The stored provenance of the data ([`crate::Effect::SaveProvenance`]).
     pub provenance: Provenance,
-    /// Ticks that discovery and synchronisation may take (`initLimit`).
+    /// The time limit for discovery and synchronization, in ticks (`initLimit`).
     pub init_ticks: u32,
-    /// Ticks after which a silent server counts as gone (`syncLimit`).
+    /// The number of ticks after which a silent peer is considered down (`syncLimit`).
     pub sync_ticks: u32,
-    /// How long a better vote is waited for once a quorum agrees, in ms. Apache's servers wait 200.
+    /// How long to wait for a better vote once a quorum agrees. ZooKeeper waits 200 ms.
     pub settle_ms: i64,
-    /// The id of the ensemble whose data this server has.
+    /// The ID of the ensemble that this server's data belongs to.
     pub cluster: Cluster,
-    /// A new random number for each start, for the ids of the ensemble and of epochs; not 0.
+    /// A nonzero random number chosen at startup, from which ensemble and branch IDs are derived.
     pub fresh_cluster: u128,
-    /// What this server does while its disk is empty.
+    /// How this server votes while it has no data.
     pub empty_disk: EmptyDisk,
 }
 
-/// What a server does whose disk has no epoch. It cannot know whether it is new, or whether it has
-/// lost a disk with promises on it.
+/// The voting policy for a server that has no stored epoch. Such a server cannot tell whether it is
+/// new or has lost data that it had acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EmptyDisk {
-    /// It votes like any other: the operator has declared the ensemble new (the file `initialize`).
+    /// Vote normally. The operator has declared the ensemble new by creating the `initialize` file.
     Votes,
-    /// It waits for every other voter's vote, and then votes for no lesser history than the best.
+    /// Wait to hear from every other voter, then vote only for a candidate that is at least as up
+    /// to date as the best of those votes.
     #[default]
     Asks,
-    /// It does not vote before it has followed a leader (`db.autocreate=false`).
+    /// Do not vote until this server has followed a leader (`db.autocreate=false`).
     Abstains,
 }

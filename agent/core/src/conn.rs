@@ -1,4 +1,4 @@
-//! A client's connection in the core: identities, the order of replies, and the figures of `cons`.
+//! The core's state for one client connection: its identities, reply queue and statistics.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -9,29 +9,29 @@ use zk_wire::{Code, Id, Op, Zxid};
 use crate::ids::Client;
 use crate::time::Now;
 
-/// Above this many waiting requests the connection is not read.
+/// The server stops reading from a connection that has more than this many waiting requests.
 pub const WAITING_MAX: usize = 4096;
-/// The same for their bytes, with those that their replies will have.
+/// The server also stops reading when the waiting requests and expected replies exceed this size.
 pub const WAITING_BYTES_MAX: usize = 1 << 20;
-/// Identities of a connection, at most. A learner sends them to the leader with each write.
+/// The maximum number of identities per connection. A learner forwards them with every write.
 pub const IDS_MAX: usize = 1024;
-/// The same for their bytes.
+/// The maximum total size of a connection's identities.
 pub const ID_BYTES_MAX: usize = 256 << 10;
 
-/// How far a connection has come.
+/// The stage of a connection's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// The client has sent nothing yet.
     Fresh,
     /// The session is being created.
     Opening,
-    /// Requests are answered.
+    /// The session is established, and requests are being processed.
     Open,
-    /// A long list is being encoded for it. Its later requests are parked.
+    /// A long list is being encoded for the client. Later requests are queued.
     Listing,
-    /// The reply to its closeSession waits for the last txn of the session. Requests are ignored.
+    /// The closeSession reply is waiting for the session's last transaction. Requests are ignored.
     Ending,
-    /// Further frames are ignored.
+    /// The connection is being closed, and further frames are ignored.
     Closing,
 }
 
@@ -46,7 +46,7 @@ pub enum Handshake {
     Answered,
 }
 
-/// What a member knows about the leader's timer for a connection's session, on the monotonic clock.
+/// A member's view of the leader's expiry timer for a session. Times use the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct SessionLease {
     /// When the client last sent a frame.
@@ -67,40 +67,40 @@ impl SessionLease {
         self.expires_ms = self.expires_ms.max(at_ms + i64::from(timeout_ms));
     }
 
-    /// Whether the client has shown a sign of life that the leader may not know of.
+    /// Returns whether the client has been active since the last confirmed renewal.
     pub fn has_unconfirmed_activity(&self) -> bool {
         self.heard_ms > self.renewed_ms
     }
 }
 
-/// Which servers know a connection's session.
+/// Describes which servers know about a connection's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionScope {
-    /// All of them.
+    /// All servers know about the session.
     Global,
-    /// This server only.
+    /// Only this server knows about the session.
     Local,
-    /// It was local, and its createSession is pending.
+    /// The session is becoming global, and its createSession transaction is pending.
     Upgrading,
-    /// None: it was local and has ended, and its last reply is waiting.
+    /// The local session has ended, but its last reply has not been sent yet.
     Ended,
 }
 
-/// A request that waits for its reply.
+/// A request in a connection's reply queue.
 #[derive(Debug)]
 pub enum Waiting {
-    /// A write; it is answered when its txn is applied.
+    /// A write, which is answered when its transaction is applied.
     Write,
-    /// A sync that a leader has not confirmed, with its frame.
+    /// The frame of a sync that the leader has not confirmed yet.
     Sync(Box<[u8]>),
-    /// A request that is answered after the earlier ones, with the bytes that its reply is expected to have.
+    /// A request that only has to wait for earlier requests, with the expected size of its reply.
     Frame(Box<[u8]>, usize),
-    /// The same, with a code that is already known, and no body.
+    /// A request that will be answered with this code and no body, after the earlier requests.
     Refused(RequestHeader, Code),
 }
 
 impl Waiting {
-    /// Lets a sync be answered like a read. Returns false for anything else.
+    /// Marks a sync as confirmed, so that it can be answered. Returns `false` for other requests.
     pub fn confirm(&mut self) -> bool {
         let Waiting::Sync(frame) = self else { return false };
         *self = Waiting::Frame(std::mem::take(frame), 0);
@@ -108,37 +108,34 @@ impl Waiting {
     }
 }
 
-/// What `cons` shows of a connection. Times in ms.
+/// The per-connection statistics that the `cons` command reports.
 #[derive(Clone, Debug, Default)]
 pub struct ConnStats {
-    /// Frames received.
+    /// The number of frames received.
     pub received: u64,
-    /// Frames sent.
+    /// The number of frames sent.
     pub sent: u64,
-    /// Four letters of the last operation, `None` before the first.
+    /// The abbreviated name of the last operation, if there has been one.
     pub last_op: Option<&'static str>,
-    /// Xid of the last request.
+    /// The xid of the last request.
     pub last_cxid: i64,
-    /// Zxid in the last reply.
+    /// The zxid in the last reply.
     pub last_zxid: i64,
-    /// When the last reply went out, on the monotonic clock.
+    /// The monotonic time at which the last reply was sent.
     pub last_response_ms: i64,
-    /// Wall clock when the connection was made.
+    /// The wall-clock time at which the connection was established.
     pub established_ms: i64,
-    /// Latency of the last request.
     pub last_latency_ms: i64,
-    /// Smallest latency; 0 until `crst`, as in Apache's server.
+    /// The lowest latency. As in ZooKeeper, it stays 0 until `crst` resets the statistics.
     pub min_latency_ms: i64,
-    /// Largest latency.
     pub max_latency_ms: i64,
-    /// Requests measured.
+    /// The number of requests included in `total_latency_ms`.
     pub count: u64,
-    /// Sum of their latencies.
     pub total_latency_ms: i64,
 }
 
 impl ConnStats {
-    /// Counts a reply.
+    /// Records a reply and its latency.
     #[inline]
     pub fn answered(&mut self, now: Now, arrived_ms: i64, op: &'static str, xid: i32, zxid: Zxid) {
         let latency_ms = now.mono_ms - arrived_ms;
@@ -154,7 +151,7 @@ impl ConnStats {
         self.total_latency_ms += latency_ms;
     }
 
-    /// Resets the counters, for `crst`.
+    /// Resets the statistics for the `crst` command.
     pub fn reset(&mut self) {
         let established_ms = self.established_ms;
         *self = ConnStats {
@@ -168,55 +165,49 @@ impl ConnStats {
     }
 }
 
-/// A connection.
+/// The protocol state of a client connection.
 #[derive(Debug)]
 pub struct Conn {
-    /// Its number, and which use of that number it is.
     pub client: Client,
     /// The client's address.
     pub peer: IpAddr,
-    /// Its identities; they are only ever added.
+    /// The client's authenticated identities. An identity is never removed.
     pub ids: Vec<Id>,
-    /// How far it has come.
     pub phase: Phase,
-    /// In a stall, the handshake is answered while the phase is still `Opening`.
+    /// The handshake state. During a stall, the response is sent while `phase` is still `Opening`.
     pub handshake: Handshake,
-    /// For how long its session is safe from expiry.
+    /// The period during which the leader is known not to expire the session.
     pub lease: SessionLease,
-    /// Its session, 0 before there is one.
+    /// The session ID, or 0 if there is no session yet.
     pub session: i64,
-    /// Which servers know the session.
     pub scope: SessionScope,
     /// The session's slot in the global or the local table.
     pub slot: u32,
-    /// Negotiated timeout in ms.
+    /// The negotiated session timeout.
     pub timeout_ms: i32,
     /// Whether the client's handshake had the readOnly byte.
     pub says_read_only: bool,
-    /// The order of replies. While it is empty, a read is answered at once.
+    /// The unanswered requests, in reply order. If it is empty, reads are answered immediately.
     pub waiting: VecDeque<Waiting>,
-    /// Syncs that a later write has confirmed, and whose own confirmation will still arrive.
+    /// The number of confirmations still expected for syncs that a later write already confirmed.
     pub syncs_passed: u32,
-    /// Bytes of the frames that wait, here or in the throttle, and of their expected replies.
+    /// The total size of the queued and throttled requests and their expected replies.
     pub waiting_bytes: usize,
-    /// The largest of its writes that wait and may not be pending at this server yet.
+    /// The size of the largest waiting write, which may not be in the pending queue yet.
     pub write_bytes: usize,
-    /// Requests that wait in the throttle.
+    /// The number of requests that are waiting in the throttle.
     pub throttled: usize,
-    /// Requests with an xid above 0 that are not answered.
+    /// The number of unanswered requests that have a positive xid.
     pub outstanding: u32,
     /// The xid of the SASL token that the shell is checking.
     pub sasl_xid: Option<i32>,
-    /// Its session has a newer connection to another server.
+    /// Whether the session has a newer connection to another server.
     pub has_moved: bool,
-    /// Whether reading is paused.
     pub paused: bool,
-    /// For `cons`.
     pub stats: ConnStats,
 }
 
 impl Conn {
-    /// A connection that was just made.
     pub fn new(client: Client, peer: IpAddr, wall_ms: i64) -> Conn {
         let stats = ConnStats {
             established_ms: wall_ms,
@@ -249,14 +240,14 @@ impl Conn {
         }
     }
 
-    /// Adds an identity unless it is there.
+    /// Adds an identity unless the connection already has it.
     pub fn add_id(&mut self, id: Id) {
         if !self.ids.contains(&id) {
             self.ids.push(id);
         }
     }
 
-    /// Whether it has more identities than it may have.
+    /// Returns whether the identities exceed [`IDS_MAX`] or [`ID_BYTES_MAX`].
     pub fn has_too_many_ids(&self) -> bool {
         let bytes = self.ids.iter().map(|id| id.id().len());
         self.ids.len() > IDS_MAX || bytes.sum::<usize>() > ID_BYTES_MAX
@@ -268,20 +259,20 @@ impl Conn {
         self.waiting.push_back(Waiting::Frame(frame.into(), reply_bytes));
     }
 
-    /// A write is about to wait.
+    /// Records the size of a write that is about to be queued.
     #[inline]
     pub fn note_write(&mut self, bytes: usize) {
         let is_first = self.waiting.is_empty() && self.throttled == 0;
         self.write_bytes = if is_first { bytes } else { self.write_bytes.max(bytes) };
     }
 
-    /// Whether so much waits that no more should be read.
+    /// Returns whether the backlog is so large that the server should stop reading requests.
     pub fn is_full(&self) -> bool {
         self.waiting.len() + self.throttled > WAITING_MAX || self.waiting_bytes > WAITING_BYTES_MAX
     }
 }
 
-/// The four letters by which `cons` names an operation.
+/// Returns the abbreviation that the `cons` command uses for an operation.
 pub fn letters(op: Op) -> &'static str {
     match op {
         Op::PING => "PING",

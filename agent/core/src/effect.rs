@@ -1,4 +1,4 @@
-//! The results of an event. The shell carries them out in list order.
+//! The core's outputs: actions that the shell must carry out in order.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -11,204 +11,171 @@ use crate::members::Members;
 use crate::provenance::{Provenance, StoredList};
 use crate::refusal::Cause;
 
-/// One thing to do. Byte ranges point into [`Effects::bytes`].
+/// An action that the core requests from the shell. Byte ranges refer to [`Effects::bytes`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Append a txn to the log and make it durable; answered by `Event::Durable`.
+    /// Append a transaction to the log and sync it. The shell responds with `Event::Durable`.
     Append {
-        /// Its zxid; each one is larger than the one before.
+        /// The transaction's zxid, which is greater than that of the previous append.
         zxid: Zxid,
-        /// TxnHeader, record and digest as Apache's servers write them.
+        /// The header, body and digest in ZooKeeper's format.
         txn: Range<usize>,
     },
-    /// Send these bytes, which are whole frames with their lengths, to a client.
+    /// Send complete, length-prefixed frames to a client.
     Send {
-        /// The client.
         conn: ConnId,
-        /// Replies and watch events, ready to be written. Several effects may share a range.
+        /// The encoded replies and watch events. Several effects may share a range.
         frames: Range<usize>,
     },
-    /// Close a connection after what was sent before has been flushed.
-    Close {
-        /// The connection.
-        conn: ConnId,
-    },
-    /// Check a client's SASL token; answered by `ClientAuthenticated`. Meanwhile the client is not
-    /// read.
+    /// Flush a client connection's queued output, then close it.
+    Close { conn: ConnId },
+    /// Verify a client's SASL token, and stop reading from the client in the meantime. The shell
+    /// responds with `Event::ClientAuthenticated`.
     Authenticate {
-        /// The client.
         conn: ConnId,
-        /// The token; it may be empty.
+        /// The token, which may be empty.
         token: Range<usize>,
     },
     /// Stop reading requests from a connection.
-    Pause {
-        /// The connection.
-        conn: ConnId,
-    },
-    /// Read requests from it again.
-    Resume {
-        /// The connection.
-        conn: ConnId,
-    },
-    /// A snapshot has begun. The shell steps `Event::SnapshotSlice` until the last piece has come.
+    Pause { conn: ConnId },
+    /// Resume reading requests from a connection.
+    Resume { conn: ConnId },
+    /// Start writing a snapshot. The shell requests each piece with `Event::SnapshotSlice`.
     SnapshotBegin {
-        /// It holds every txn through this zxid, and no later one.
+        /// The last transaction that the snapshot includes.
         zxid: Zxid,
-        /// It is a leader's database. Once it is on disk it replaces the log and all other
-        /// snapshots, atomically. Nothing is appended meanwhile.
+        /// Whether this is a database received from the leader. Once on disk, it atomically
+        /// replaces the log and all other snapshots. Nothing is appended until then.
         replaces: bool,
     },
-    /// The running snapshot is given up.
+    /// Discard the running snapshot.
     SnapshotAbandon,
-    /// A piece of the running snapshot.
+    /// Write the next piece of the running snapshot.
     SnapshotBytes {
-        /// The piece, opaque to the shell; pieces are loaded in the order they came in.
+        /// The piece, which is opaque to the shell. Pieces must be loaded in the order written.
         piece: Range<usize>,
-        /// True for the last one.
+        /// Whether this piece completes the snapshot.
         last: bool,
     },
-    /// Connect to a peer, resolving its names again; answered by `PeerConnected` or `PeerClosed`.
+    /// Resolve a peer's addresses and connect to it. The shell responds with `Event::PeerConnected`
+    /// or `Event::PeerClosed`.
     Dial {
-        /// The number of the connection.
         peer: PeerId,
-        /// Host names or addresses with their ports, all of the same server.
+        /// The alternative hosts and ports of the peer.
         addresses: Vec<(String, u16)>,
-        /// Which port it is.
         port: Port,
     },
     /// Send bytes to a peer, in order.
     SendPeer {
-        /// The connection.
         peer: PeerId,
-        /// What to send. Several effects may share a range.
+        /// The bytes to send. Several effects may share a range.
         bytes: Range<usize>,
     },
-    /// Close a connection to a peer after what was sent before has been flushed.
-    ClosePeer {
-        /// The connection.
-        peer: PeerId,
-    },
-    /// Read txns of the log for a learner; answered by `LogRead`. Each learner has one read at a
-    /// time.
+    /// Flush a peer connection's queued output, then close it.
+    ClosePeer { peer: PeerId },
+    /// Read transactions from the log for a learner. The shell responds with `Event::LogRead`. Each
+    /// learner has at most one read in progress.
     ReadLog {
-        /// The learner.
         peer: PeerId,
-        /// The piece begins after this txn.
+        /// The zxid after which to start reading.
         after: Zxid,
-        /// It ends with this txn at the latest, which is durable.
+        /// The last transaction that may be included. It is already durable.
         through: Zxid,
-        /// Bytes of txns after which the piece ends; it has at least one txn if there is one.
+        /// The size at which to stop reading. At least one transaction is read if any is available.
         bytes_max: usize,
     },
-    /// Store the epochs durably, AFTER every earlier append; answered by `EpochsSaved`.
-    SaveEpochs {
-        /// What to write.
-        epochs: Epochs,
-    },
-    /// Store the ensemble's id durably, BEFORE any later effect. The next start reads it as
-    /// `EnsembleConfig::cluster`.
+    /// Store the epochs durably, *after* all earlier appends. The shell responds with
+    /// `Event::EpochsSaved`.
+    SaveEpochs { epochs: Epochs },
+    /// Store the ensemble ID durably, *before* any later effect. It becomes
+    /// `EnsembleConfig::cluster` at the next startup.
     SaveCluster {
-        /// What to write, with an id.
+        /// The ID to store, which is never 0.
         cluster: Cluster,
     },
-    /// Store the provenance durably, BEFORE later txns, epochs and received databases.
+    /// Store the provenance durably, *before* any later transaction, epoch or received database.
     SaveProvenance {
-        /// What to write.
         provenance: Box<Provenance>,
-        /// Only the commit floor has risen, so nothing need wait.
+        /// Whether only the commit floor has changed, in which case later writes need not wait.
         lazily: bool,
     },
-    /// Store the list of members in the same way.
-    SaveList {
-        /// What to write.
-        list: Box<StoredList>,
-    },
-    /// The files that the next received database replaces are set aside, not removed.
+    /// Store the membership durably, with the same ordering guarantee as `SaveProvenance`.
+    SaveList { list: Box<StoredList> },
+    /// When the next received database replaces the files, set them aside instead of deleting them.
     SetAside,
-    /// A repair has ended.
+    /// Report that a repair has finished.
     Repaired,
-    /// Durably remove all txns and snapshots after a zxid, then load the state again; answered by
-    /// `Reloaded`. Nothing is removed without a zxid, or if no older state reaches that zxid.
+    /// Durably remove all transactions and snapshots after `cut`, then reload the state. Nothing is
+    /// removed if the state at `cut` cannot be rebuilt from the remaining files. The shell responds
+    /// with `Event::Reloaded`.
     Reload {
-        /// The newest txn that stays.
+        /// The last transaction to keep, or `None` to reload without truncating.
         cut: Option<Zxid>,
     },
-    /// Store a proposed configuration durably, BEFORE any later effect. The next start reads it as
-    /// `EnsembleConfig::proposed`, unless it is in force by then.
-    MembersProposed {
-        /// What was proposed.
-        members: Box<Members>,
-    },
-    /// A configuration is in force: this server's own ports follow it.
+    /// Store a proposed membership durably, *before* any later effect. It becomes
+    /// `EnsembleConfig::proposed` at the next startup, unless it has taken effect by then.
+    MembersProposed { members: Box<Members> },
+    /// Update this server's listening ports for a membership that has taken effect.
     MembersInForce {
-        /// What is in force.
         members: Box<Members>,
-        /// Store it, as `EnsembleConfig::members` of the next start. False if this server has never
-        /// been a member: it restarts with the list that it was given.
+        /// Whether to store the membership as `EnsembleConfig::members` for the next startup. A
+        /// server that has never been a member restarts with its configured membership instead.
         kept: bool,
     },
-    /// From now on clients are served, or not.
-    Serve {
-        /// Whether they are.
-        on: bool,
-    },
-    /// Something an operator should read.
+    /// Start or stop serving clients.
+    Serve { on: bool },
+    /// Write a log message.
     Log {
-        /// Its level.
         level: Level,
-        /// One line, without client data.
+        /// The message, which must be a single line without client data.
         line: String,
     },
-    /// A client or its request is refused. The shell adds the address, and limits the lines.
+    /// Report a refused client or request. The shell logs it with the client's address, subject to
+    /// a rate limit.
     Refused {
-        /// Its connection.
         conn: ConnId,
-        /// The kind of refusal.
         cause: Cause,
-        /// What is wrong, and the remedy.
+        /// A description of the problem and how to fix it.
         reason: Cow<'static, str>,
     },
-    /// A line of the audit log; only with `Config::audit`.
+    /// Write an audit log entry. This is emitted only if `Config::audit` is set.
     Audit(Box<Audit>),
 }
 
-/// The level of a log line.
+/// The severity of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// Something is wrong.
+    /// An operation has failed.
     Error,
-    /// Something will be wrong.
+    /// A condition may lead to a failure.
     Warn,
-    /// An operator should know it.
+    /// A normal event is relevant to operators.
     Info,
-    /// It helps to find a fault.
+    /// A detail is useful for troubleshooting.
     Debug,
 }
 
-/// The effects in order, and their bytes. The shell reuses them, so that a turn allocates nothing.
+/// An ordered list of effects and the bytes that they refer to. The shell reuses both buffers to
+/// avoid allocating in each turn.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// What to do, in order.
     pub list: Vec<Effect>,
-    /// The bytes of frames, txns and snapshot pieces.
+    /// The contents of frames, transactions and snapshot pieces.
     pub bytes: Vec<u8>,
 }
 
 impl Effects {
-    /// An empty list.
     pub fn new() -> Effects {
         Effects::default()
     }
 
-    /// Forgets everything that has been carried out; keeps the memory.
+    /// Removes all effects, keeping the allocated memory.
     pub fn clear(&mut self) {
         self.list.clear();
         self.bytes.clear();
     }
 
-    /// Sends the frames in `bytes` from `start` on. Adjacent frames of one connection share an
-    /// effect.
+    /// Sends the frames in `bytes[start..]` to a client, extending the previous effect if possible.
     pub fn send(&mut self, conn: ConnId, start: usize) {
         let end = self.bytes.len();
         if let Some(Effect::Send { conn: to, frames }) = self.list.last_mut()
@@ -221,7 +188,7 @@ impl Effects {
         self.list.push(Effect::Send { conn, frames: start..end });
     }
 
-    /// The same for a peer.
+    /// Sends `bytes[start..]` to a peer, extending the previous effect if possible.
     pub fn send_peer(&mut self, peer: PeerId, start: usize) {
         let end = self.bytes.len();
         if let Some(Effect::SendPeer { peer: to, bytes }) = self.list.last_mut()
@@ -234,12 +201,10 @@ impl Effects {
         self.list.push(Effect::SendPeer { peer, bytes: start..end });
     }
 
-    /// Adds lines for the audit log.
     pub fn audit(&mut self, lines: Vec<Audit>) {
         self.list.extend(lines.into_iter().map(|line| Effect::Audit(Box::new(line))));
     }
 
-    /// Adds a line for the log.
     pub fn log(&mut self, level: Level, line: String) {
         self.list.push(Effect::Log { level, line });
     }

@@ -1,4 +1,4 @@
-//! What can happen to a replica.
+//! The core's inputs: events that the shell reports to the replica.
 
 use std::net::IpAddr;
 
@@ -15,196 +15,141 @@ use crate::order::Order;
 pub enum SaslStep<'a> {
     /// The client has to answer this token.
     Continue(&'a [u8]),
-    /// The client is this user; the token, if there is one, authenticates the server to it.
+    /// The client has authenticated as this user. The optional token proves the server's identity.
     Done(Option<&'a [u8]>, &'a str),
-    /// The client is not authenticated.
+    /// Authentication has failed.
     Refused,
 }
 
-/// Something that happened outside.
+/// An external event for the core to handle.
 #[derive(Debug)]
 pub enum Event<'a> {
     /// Time has passed.
     Tick,
     /// A client has connected.
     ClientOpened {
-        /// Its place in the shell's table.
         conn: ConnId,
-        /// The address it came from; it becomes the `ip` identity.
+        /// The client's address, which becomes its `ip` identity.
         peer: IpAddr,
-        /// The subject of its certificate, which becomes the `x509` identity.
+        /// The subject of the client's certificate, which becomes its `x509` identity.
         certificate: Option<&'a str>,
     },
-    /// The client that has just been opened is a caller on the unix socket, and so the super user.
-    ClientTrusted {
-        /// The client.
-        conn: ConnId,
-    },
-    /// The client that has just been opened has given a SASL user's password to the admin port.
+    /// The newly opened connection came through the Unix socket, so it has superuser access.
+    ClientTrusted { conn: ConnId },
+    /// The newly opened connection has logged in on the admin port with a SASL user's password.
     ClientLoggedIn {
-        /// The client.
         conn: ConnId,
         /// The user's ID in ACLs.
         user: &'a str,
     },
     /// The shell has checked the token of [`Effect::Authenticate`](crate::Effect::Authenticate).
-    ClientAuthenticated {
-        /// The client.
-        conn: ConnId,
-        /// The result.
-        step: SaslStep<'a>,
-    },
-    /// A whole frame of a client, without its length. The first one is the ConnectRequest.
-    ClientRequest {
-        /// The client.
-        conn: ConnId,
-        /// The body of the frame.
-        frame: &'a [u8],
-    },
-    /// A frame above `request_bytes_max` whose body the shell has skipped or will skip.
+    ClientAuthenticated { conn: ConnId, step: SaslStep<'a> },
+    /// A client has sent a complete frame, given here without its length prefix. The first frame on
+    /// a connection is the `ConnectRequest`.
+    ClientRequest { conn: ConnId, frame: &'a [u8] },
+    /// A client has sent a frame that exceeds `request_bytes_max`. The shell discards the body.
     ClientOversized {
-        /// The client.
         conn: ConnId,
-        /// The first bytes of the body, at least 8.
+        /// The start of the body, at least 8 bytes long.
         head: &'a [u8],
     },
-    /// A client lives, but the shell has no request of it: it declines to read, or one is still arriving.
-    ClientUnread {
-        /// The client.
-        conn: ConnId,
-    },
-    /// A client's connection has ended, from either side.
-    ClientClosed {
-        /// The connection.
-        conn: ConnId,
-    },
-    /// Every txn up to and including this zxid is on disk.
-    Durable {
-        /// The newest one on disk.
-        zxid: Zxid,
-    },
-    /// Whether the log's disk has free space. Without it writes are refused.
-    DiskSpace {
-        /// True: writes may go on.
-        available: bool,
-    },
+    /// A client is alive, but the shell has no request to deliver, because reading is paused or a
+    /// request is still arriving.
+    ClientUnread { conn: ConnId },
+    /// A client connection has been closed by either side.
+    ClientClosed { conn: ConnId },
+    /// All transactions up to and including `zxid` are on disk.
+    Durable { zxid: Zxid },
+    /// The log's disk has filled up or has free space again. Writes are rejected while it is full.
+    DiskSpace { available: bool },
     /// The memory limit has changed.
     TreeLimit {
         /// The new `Config::tree_bytes_max`.
         bytes_max: u64,
     },
-    /// The settings were read again.
+    /// The configuration has been reloaded.
     SettingsRead {
         /// The new `Config::hold_ms`.
         hold_ms: i64,
         /// The new `Config::logs_authors`.
         logs_authors: bool,
     },
-    /// The last process has handed over these connections. It is the first event, or does not come.
+    /// The previous process has handed over its connections. This can only be the first event.
     Adopted {
-        /// From [`Replica::hand_over`](crate::Replica::hand_over).
+        /// The shared state from [`Replica::hand_over`](crate::Replica::hand_over).
         head: &'a [u8],
-        /// Their new numbers, each with its bytes from
+        /// The new ID of each connection, with its state from
         /// [`Replica::hand_over_conn`](crate::Replica::hand_over_conn).
         conns: &'a [(ConnId, &'a [u8])],
     },
-    /// The shell can take more of the running snapshot.
+    /// The shell is ready for the next piece of the running snapshot.
     SnapshotSlice {
-        /// About how many bytes to give at most.
+        /// The approximate maximum size of the piece.
         bytes_max: usize,
     },
     /// The running snapshot is safely on disk.
-    SnapshotTaken {
-        /// Its zxid.
-        zxid: Zxid,
-    },
-    /// The running snapshot could not be written; it is given up and tried again later.
+    SnapshotTaken { zxid: Zxid },
+    /// The running snapshot could not be written. The core aborts it and tries again later.
     SnapshotFailed,
-    /// The operator or the shell asks for a snapshot now. Ignored while one runs.
+    /// An operator or the shell has requested a snapshot. This is ignored if one is running.
     SnapshotWanted,
-    /// The newest snapshot was removed from the disk, so another one of the same state is useful.
+    /// The newest snapshot has been deleted, so a new one is needed even if nothing has changed.
     SnapshotLost,
-    /// An operator's order for the leader; see [`Replica::answer`](crate::Replica::answer).
+    /// An operator has sent a command for the leader. The result is available from
+    /// [`Replica::answer`](crate::Replica::answer).
     Order {
-        /// No other order of this process has it.
+        /// An ID for the command that is unique within this process.
         number: i64,
-        /// What to do.
         order: &'a Order,
     },
-    /// An operator ends a session. Its client cannot prevent that by connecting again.
+    /// An operator has asked to end a session. The client cannot prevent this by reconnecting.
     EndSession {
-        /// A global session, or a local one of this server.
+        /// The ID of a global session, or of a local session on this server.
         session: i64,
     },
-    /// The file of settings was read again.
-    FileRead {
-        /// Its list.
-        members: &'a Members,
-    },
-    /// This server is about to stop, and begins nothing new. The shell goes on stepping until
-    /// [`Replica::is_idle`](crate::Replica::is_idle).
+    /// The membership has been reloaded from the configuration file.
+    FileRead { members: &'a Members },
+    /// The server is about to stop and must not start new work. The shell keeps delivering events
+    /// until [`Replica::is_idle`](crate::Replica::is_idle) returns true.
     Stopping,
-    /// It stops now. It disconnects its learners, so that they elect another leader at once.
+    /// The server is stopping now. A leader disconnects its learners, so that they start an
+    /// election immediately.
     Stopped,
-    /// The same, but it holds its clients for the next process. The shell first waits for
-    /// [`Replica::is_settled`](crate::Replica::is_settled).
+    /// The server is stopping now, but holds its clients for the next process. The shell first
+    /// waits for [`Replica::is_settled`](crate::Replica::is_settled).
     HandingOver,
-    /// The shell has verified a peer's certificate. This comes BEFORE `PeerAccepted` or
+    /// The shell has verified a peer's certificate. This event comes *before* `PeerAccepted` or
     /// `PeerConnected`.
     PeerCertified {
-        /// The connection.
         peer: PeerId,
-        /// Its subject and the peer's address, for the log.
+        /// The certificate's subject and the peer's address, for log messages.
         subject: &'a str,
-        /// The hosts that it names: names, perhaps with `*` as their first label, and addresses as text.
+        /// The IP addresses and host names in the certificate. A name's first label may be `*`.
         names: &'a [String],
     },
     /// A peer has connected to one of our ports.
-    PeerAccepted {
-        /// The connection.
-        peer: PeerId,
-        /// To which port.
-        port: Port,
-    },
-    /// The connection of [`Effect::Dial`](crate::Effect::Dial) is established.
-    PeerConnected {
-        /// The connection.
-        peer: PeerId,
-    },
-    /// Bytes of a peer, in order, cut anywhere.
-    PeerBytes {
-        /// The connection.
-        peer: PeerId,
-        /// The bytes.
-        bytes: &'a [u8],
-    },
+    PeerAccepted { peer: PeerId, port: Port },
+    /// The connection requested by [`Effect::Dial`](crate::Effect::Dial) has been established.
+    PeerConnected { peer: PeerId },
+    /// Bytes have arrived from a peer. They are in order, but may end in the middle of a packet.
+    PeerBytes { peer: PeerId, bytes: &'a [u8] },
     /// Everything that was sent to a peer has been handed to the network.
-    PeerDrained {
-        /// The connection.
-        peer: PeerId,
-    },
-    /// A peer's connection has ended, from either side, or could not be established.
-    PeerClosed {
-        /// The connection.
-        peer: PeerId,
-    },
-    /// Txns of the log, as [`Effect::ReadLog`](crate::Effect::ReadLog) asked for.
+    PeerDrained { peer: PeerId },
+    /// A peer connection has been closed by either side, or could not be established.
+    PeerClosed { peer: PeerId },
+    /// The read requested by [`Effect::ReadLog`](crate::Effect::ReadLog) has finished.
     LogRead {
-        /// The learner.
         peer: PeerId,
-        /// The piece begins after this txn.
+        /// The zxid after which reading started.
         after: Zxid,
-        /// `None` if the log is unreadable or has been purged.
+        /// The transactions, or `None` if the log is unreadable or has been purged.
         piece: Option<&'a LogPiece>,
     },
     /// The epochs are on disk.
-    EpochsSaved {
-        /// The stored epochs.
-        epochs: Epochs,
-    },
-    /// The log was truncated durably, and the state was loaded again.
+    EpochsSaved { epochs: Epochs },
+    /// The log has been durably truncated and the state has been reloaded.
     Reloaded {
-        /// The state; the core takes it.
+        /// The loaded state. The core takes ownership of it and leaves `None`.
         recovered: &'a mut Option<Box<Recovered>>,
     },
 }

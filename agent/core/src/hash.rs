@@ -1,7 +1,7 @@
-//! A seeded hash of paths for the tables of this crate.
+//! A seeded hash function for paths, and a deterministic random number generator.
 //!
-//! Folded multiplication over eight bytes at a time. It is not cryptographic, but clients do not
-//! know its seed and so cannot prepare collisions.
+//! The hash uses folded multiplication on eight bytes at a time. It is not cryptographic, but
+//! clients cannot precompute collisions because they do not know the seed.
 
 const K0: u64 = 0x9e37_79b9_7f4a_7c15;
 const K1: u64 = 0xd6e8_feb8_6659_fd93;
@@ -12,7 +12,7 @@ fn fold(a: u64, b: u64) -> u64 {
     (wide as u64) ^ ((wide >> 64) as u64)
 }
 
-/// Hashes bytes under a seed. All 64 bits are usable.
+/// Hashes `bytes` with a seed. All 64 bits of the result are well distributed.
 #[inline]
 pub fn hash(seed: u64, bytes: &[u8]) -> u64 {
     finish(seed, absorb(seed, seed ^ K0, bytes.as_chunks().0), bytes)
@@ -26,11 +26,11 @@ fn absorb(seed: u64, mut state: u64, words: &[[u8; 8]]) -> u64 {
     state
 }
 
-/// `state` holds all whole words of the bytes.
+/// Completes a hash. `state` must already include every complete 8-byte word of `bytes`.
 #[inline(always)]
 fn finish(seed: u64, state: u64, bytes: &[u8]) -> u64 {
     let (_, rest) = bytes.as_chunks::<8>();
-    // The remaining bytes as a little-endian number. A copy of a variable length would be a call.
+    // Read the remainder as a little-endian number. A variable-length copy would call `memcpy`.
     let last = match bytes.last_chunk() {
         Some(word) => u64::from_le_bytes(*word) >> 8 >> (56 - 8 * rest.len()),
         None => rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)),
@@ -38,23 +38,22 @@ fn finish(seed: u64, state: u64, bytes: &[u8]) -> u64 {
     fold(fold(state ^ last, K1 ^ (bytes.len() as u64)) ^ K1, K0 ^ seed)
 }
 
-/// Hashes ever longer beginnings of the same bytes, and reads each byte once.
+/// Hashes successively longer prefixes of a byte string without rehashing the earlier bytes.
 #[derive(Debug)]
 pub struct Prefixes {
     seed: u64,
-    /// The state after this many words.
+    /// The hash state after the first `words` 8-byte words.
     state: u64,
     words: usize,
 }
 
 impl Prefixes {
-    /// Nothing is hashed yet.
     #[inline]
     pub fn new(seed: u64) -> Prefixes {
         Prefixes { seed, state: seed ^ K0, words: 0 }
     }
 
-    /// The same as [`hash`]. The bytes begin with those of the last call.
+    /// Returns the same value as [`hash`]. `bytes` must start with the bytes of the previous call.
     #[inline]
     pub fn hash(&mut self, bytes: &[u8]) -> u64 {
         let (words, _) = bytes.as_chunks();
@@ -64,18 +63,17 @@ impl Prefixes {
     }
 }
 
-/// A small deterministic generator (xorshift), for example for the point at which a snapshot is
-/// due.
+/// A deterministic xorshift generator, used for purposes such as randomizing snapshot timing.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
 impl Rng {
-    /// Starts from a seed; any seed will do.
+    /// Creates a generator. Every seed is valid, including 0.
     pub fn new(seed: u64) -> Rng {
         Rng(hash(seed, b"rng") | 1)
     }
 
-    /// A number below `bound`; 0 when the bound is 0.
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;

@@ -1,10 +1,11 @@
-//! Histograms with a fixed error: every value is known to within 1 %.
+//! Histograms that record values with a relative error of at most 1%.
 //!
-//! Values below 128 have a bucket each; above that each doubling has 64. Adding a value needs no
-//! allocation. A reader takes a [`Distribution`], which holds only the buckets that are in use.
+//! Each value below 128 has its own bucket. Above that, each doubling is divided into 64 buckets.
+//! Recording a value never allocates. Readers take a [`HistogramSnapshot`], which contains only the
+//! nonempty buckets.
 
 const STEP_BITS: u32 = 6;
-/// Larger values count as this one in the buckets, and exactly in the sum and the maximum.
+/// Larger values are counted in the last bucket. The sum and maximum still use the exact value.
 const VALUE_MAX: u64 = (1 << 30) - 1;
 const BUCKETS: usize = bucket_of(VALUE_MAX) + 1;
 
@@ -13,25 +14,25 @@ const fn bucket_of(value: u64) -> usize {
     ((shift as usize) << STEP_BITS) + (value >> shift) as usize
 }
 
-/// The middle of a bucket.
+/// Returns the midpoint of a bucket.
 fn value_of(bucket: usize) -> f64 {
     let shift = (bucket >> STEP_BITS).saturating_sub(1);
     let lowest = (bucket - (shift << STEP_BITS)) << shift;
     lowest as f64 + ((1usize << shift) - 1) as f64 / 2.0
 }
 
-/// Counts values of one unit.
+/// A histogram of nonnegative integers with logarithmic buckets.
 #[derive(Debug)]
 pub struct Histogram {
     counts: Box<[u64]>,
     count: u64,
     sum: u64,
-    /// Above `max` while the histogram is empty.
+    /// The smallest value, or `u64::MAX` if the histogram is empty.
     min: u64,
     max: u64,
-    /// The newest value of [`Histogram::add`], which is counted above; `None` before the first.
+    /// The value that was most recently passed to [`Histogram::add`].
     last: Option<i64>,
-    /// How often it has come again since. Those times are not counted above.
+    /// How many times `last` has been repeated. The other fields do not include these repeats yet.
     repeats: u64,
 }
 
@@ -50,8 +51,10 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// Adds a value. A negative one, as a wall clock can give, counts as 0. The same value as the last
-    /// costs only one counter, because the txns of a batch mostly have equal times.
+    /// Records a value. Negative values, which wall-clock differences can produce, count as 0.
+    ///
+    /// Repeating the previous value only increments a counter. This case is common, because the
+    /// transactions in a batch usually have the same latency.
     #[inline]
     pub fn add(&mut self, value: i64) {
         if self.last == Some(value) {
@@ -83,7 +86,7 @@ impl Histogram {
         self.max = self.max.max(value);
     }
 
-    /// A copy of the counts.
+    /// Returns a copy of the current counts.
     pub fn distribution(&self) -> Distribution {
         let used = bucket_of(self.min.min(VALUE_MAX))..=bucket_of(self.max.min(VALUE_MAX));
         let counts = self.counts.get(used.clone()).unwrap_or_default();
@@ -104,30 +107,28 @@ impl Histogram {
     }
 }
 
-/// The state of a [`Histogram`] at one time.
+/// A point-in-time copy of a [`Histogram`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distribution {
-    /// Numbers and counts of the buckets, ascending.
+    /// The index and count of each nonempty bucket, in ascending order.
     buckets: Vec<(usize, u64)>,
     /// The number of values.
     pub count: u64,
-    /// Their sum.
     pub sum: u64,
-    /// The smallest one; 0 if there is none.
+    /// The smallest value, or 0 if there are no values.
     pub min: u64,
-    /// The largest one.
     pub max: u64,
 }
 
 impl Distribution {
-    /// The distribution of a single value.
+    /// Creates a snapshot that contains a single value.
     pub fn of_one(value: i64) -> Distribution {
         let value = value.max(0) as u64;
         let buckets = vec![(bucket_of(value.min(VALUE_MAX)), 1)];
         Distribution { buckets, count: 1, sum: value, min: value, max: value }
     }
 
-    /// The value that this share of all values does not exceed; `None` if there is no value.
+    /// Returns the quantile for a `share` between 0 and 1, or `None` if there are no values.
     pub fn quantile(&self, share: f64) -> Option<f64> {
         let rank = (self.count as f64 * share).ceil() as u64;
         let mut seen = 0;
@@ -140,14 +141,14 @@ impl Distribution {
         None
     }
 
-    /// The number of values up to a bound.
+    /// Returns the number of values up to and including the bucket that contains `bound`.
     pub fn count_through(&self, bound: u64) -> u64 {
         let last = bucket_of(bound.min(VALUE_MAX));
         self.buckets.iter().take_while(|(bucket, _)| *bucket <= last).map(|(_, count)| count).sum()
     }
 
-    /// The values that were added after `before`; all of them if the histogram was reset meanwhile.
-    /// `min` and `max` stay those of all values.
+    /// Returns the values recorded since `before`, or all values if the histogram has been reset.
+    /// The result's `min` and `max` still cover all values.
     pub fn since(&self, before: &Distribution) -> Distribution {
         let mut new = self.clone();
         for (bucket, old) in &before.buckets {
@@ -162,8 +163,7 @@ impl Distribution {
         new
     }
 
-    /// With the least and the largest value taken from the buckets, for a result of
-    /// [`Distribution::since`].
+    /// Recomputes `min` and `max` from the buckets. This is useful for the result of `since`.
     pub fn narrowed(self) -> Distribution {
         let [min, max] = [0.0, 1.0].map(|share| self.quantile(share).unwrap_or(0.0) as u64);
         Distribution { min, max, ..self }

@@ -1,4 +1,6 @@
-//! Txns for learners: the newest applied ones in memory, and pieces of the log on disk.
+//! Buffers transactions for synchronizing learners.
+//!
+//! Recent transactions come from an in-memory cache. Older ones are read from the log in pieces.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -7,49 +9,49 @@ use zk_wire::Zxid;
 
 use crate::config::Config;
 
-/// Bytes of a chunk, unless one txn is larger.
+/// The size of a cache chunk. A larger transaction gets a chunk of its own.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// A txn, and where its bytes are.
+/// The location of a cached transaction.
 #[derive(Debug)]
 struct Entry {
     zxid: Zxid,
-    /// Chunks are counted from the first that the window ever had, modulo 2^32.
+    /// The chunk's sequence number since the cache was created, modulo 2^32.
     chunk: u32,
     bytes: Range<u32>,
 }
 
-/// A window over the newest applied txns, without gaps inside an epoch. Their bytes are in chunks, so
-/// that the window moves and grows without copying them.
+/// A cache of the most recently applied transactions, with no gaps within an epoch. The bytes are
+/// stored in chunks, so that the cache can grow and evict entries without copying them.
 #[derive(Debug)]
 pub struct History {
-    /// Txns that are kept at least, as far as `few_bytes_max` allows.
+    /// The minimum number of transactions to keep, as long as they fit in `few_bytes_max`.
     txns_min: usize,
     few_bytes_max: usize,
-    /// Above this many bytes, older txns are dropped.
+    /// The size above which the oldest transactions are normally evicted.
     bytes_max: usize,
-    /// The limit while a learner needs the oldest txn.
+    /// The size limit while a learner still needs the oldest transaction.
     pinned_bytes_max: usize,
     entries: VecDeque<Entry>,
-    /// Each holds at least one of the entries' txns.
+    /// The encoded transactions. Every chunk contains at least one that is still cached.
     chunks: VecDeque<Vec<u8>>,
-    /// The number of the oldest chunk.
+    /// The sequence number of the oldest chunk.
     first_chunk: u32,
-    /// Bytes of the entries' txns.
+    /// The total size of the cached transactions.
     bytes: usize,
-    /// The txn before the oldest one that is kept.
+    /// The zxid immediately before the oldest cached transaction.
     before: Zxid,
-    /// A learner that is being brought up has everything up to here.
+    /// The zxid after which a synchronizing learner still needs every transaction.
     pinned: Option<Zxid>,
 }
 
 impl History {
-    /// Bytes of memory for the txns.
+    /// Returns the memory allocated for the encoded transactions.
     pub fn memory_bytes(&self) -> usize {
         self.chunks.iter().map(Vec::capacity).sum()
     }
 
-    /// A window that begins after this txn.
+    /// Creates an empty cache for the transactions that follow `before`.
     pub fn new(config: &Config, before: Zxid) -> History {
         History {
             txns_min: config.history_txns_min,
@@ -65,14 +67,14 @@ impl History {
         }
     }
 
-    /// An empty window with the same limits, which begins after this txn.
+    /// Returns an empty cache with the same limits, for the transactions that follow `before`.
     pub fn emptied(&self, before: Zxid) -> History {
         let entries = VecDeque::new();
         let chunks = VecDeque::new();
         History { entries, chunks, bytes: 0, before, pinned: None, ..*self }
     }
 
-    /// Keeps the txns after this one for a learner, within a limit.
+    /// Protects the transactions after `zxid` from eviction, up to `pinned_bytes_max`.
     pub fn pin(&mut self, zxid: Option<Zxid>) {
         self.pinned = zxid;
     }
@@ -90,27 +92,28 @@ impl History {
         self.bytes > bytes_max
     }
 
-    /// Empties the window, which then begins after this txn.
+    /// Clears the cache and prepares it for the transactions that follow `before`.
     pub fn reset(&mut self, before: Zxid) {
         *self = self.emptied(before);
     }
 
-    /// The txn before the oldest one that is kept: a learner that has it lacks nothing else.
+    /// Returns the zxid immediately before the oldest cached transaction. A learner that has
+    /// reached this zxid can catch up from the cache alone.
     pub fn before(&self) -> Zxid {
         self.before
     }
 
-    /// The newest txn.
+    /// Returns the zxid of the newest transaction.
     pub fn last(&self) -> Zxid {
         self.entries.back().map_or(self.before, |entry| entry.zxid)
     }
 
-    /// The zxids, oldest first.
+    /// Iterates over the cached zxids, oldest first.
     pub fn zxids(&self) -> impl DoubleEndedIterator<Item = Zxid> + '_ {
         self.entries.iter().map(|entry| entry.zxid)
     }
 
-    /// Adds a txn that was applied.
+    /// Appends an applied transaction, evicting old transactions if the cache is full.
     pub fn push(&mut self, zxid: Zxid, txn: &[u8]) {
         let last = self.last();
         assert!(zxid > last, "txn {zxid} is applied after {last}");
@@ -119,7 +122,8 @@ impl History {
 
         if self.chunks.back().is_none_or(|last| last.capacity() - last.len() < txn.len()) {
             if let Some(last) = self.chunks.back_mut() {
-                // Otherwise txns of about half a chunk would leave half of the memory unused.
+                // Without this, transactions just over half a chunk in size would waste nearly half
+                // of the memory.
                 last.shrink_to(last.len() + CHUNK_BYTES / 16);
             }
             self.chunks.push_back(Vec::with_capacity(txn.len().max(CHUNK_BYTES)));
@@ -136,7 +140,7 @@ impl History {
         }
     }
 
-    /// Adds a replayed txn. After a gap the window begins again.
+    /// Appends a replayed transaction, clearing the cache first if there is a gap.
     pub fn push_replayed(&mut self, zxid: Zxid, txn: &[u8]) {
         let last = self.last();
         if zxid <= last || (zxid.epoch() == last.epoch() && zxid.0 != last.0 + 1) {
@@ -155,7 +159,7 @@ impl History {
         }
     }
 
-    /// Txns above this one, oldest first.
+    /// Iterates over the transactions after `zxid`, oldest first.
     pub fn after(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, &[u8])> {
         let from = self.entries.partition_point(|entry| entry.zxid <= zxid);
         self.entries.range(from..).map(|Entry { zxid, chunk, bytes }| {
@@ -164,7 +168,7 @@ impl History {
         })
     }
 
-    /// The newest txn at or below this one, as far as the window knows.
+    /// Returns the newest transaction at or before `zxid`, or `None` if `zxid` predates the cache.
     pub fn at_or_below(&self, zxid: Zxid) -> Option<Zxid> {
         let end = self.entries.partition_point(|entry| entry.zxid <= zxid);
         match end.checked_sub(1) {
@@ -174,36 +178,34 @@ impl History {
     }
 }
 
-/// Txns of the log on disk, oldest first and without gaps.
+/// Consecutive transactions that were read from the log on disk, oldest first.
 #[derive(Debug)]
 pub struct LogPiece {
-    /// The log's last txn before the piece; `None` if the log begins later.
+    /// The last transaction before this piece, or `None` if the log does not go back that far.
     pub before: Option<Zxid>,
-    /// In a first piece: the bytes of the log from here to its end, or a little more.
+    /// An upper estimate of the log size from this piece onward. Only the first piece needs it.
     pub bytes_above: u64,
     entries: Vec<(Zxid, Range<usize>)>,
     bytes: Vec<u8>,
 }
 
 impl LogPiece {
-    /// An empty piece after this txn.
     pub fn new(before: Option<Zxid>, bytes_above: u64) -> LogPiece {
         LogPiece { before, bytes_above, entries: Vec::new(), bytes: Vec::new() }
     }
 
-    /// Adds a txn.
     pub fn push(&mut self, zxid: Zxid, txn: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(txn);
         self.entries.push((zxid, start..self.bytes.len()));
     }
 
-    /// Bytes of its txns.
+    /// Returns the total size of the transactions.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Its txns.
+    /// Iterates over the transactions, oldest first.
     pub fn txns(&self) -> impl Iterator<Item = (Zxid, &[u8])> {
         self.entries.iter().map(|(zxid, range)| (*zxid, &self.bytes[range.clone()]))
     }
@@ -236,7 +238,7 @@ mod tests {
         assert_eq!(cache.after(Zxid::new(1, 2998)).count(), 1);
     }
 
-    /// Goal: the txns that a learner needs stay while it is brought up, within a limit.
+    /// Goal: the transactions that a synchronizing learner needs stay cached, up to the limit.
     #[test]
     fn what_stands_above_a_pin_stays() {
         let mut cache = cache_after(Zxid::new(1, 4));
@@ -256,7 +258,7 @@ mod tests {
         assert_eq!(cache.entries.len(), Config::default().history_few_bytes_max / 400_000);
     }
 
-    /// Goal: a few large txns are limited too, and their memory is freed.
+    /// Goal: the size limit applies even to a few large transactions, and their memory is freed.
     #[test]
     fn few_large_txns_are_bounded_in_bytes() {
         let mut cache = cache_after(Zxid::new(1, 0));
@@ -276,13 +278,13 @@ mod tests {
         }
         assert!(cache.memory_bytes() <= BYTES_MAX + CHUNK_BYTES, "{}", cache.memory_bytes());
         assert!(cache.entries.len() >= TXNS_MIN);
-        // One that is above the bound by itself stays until the next one comes.
+        // A transaction that exceeds the limit by itself is kept until the next one arrives.
         let next = Zxid(cache.last().0 + 1);
         cache.push(next, &vec![7u8; Config::default().history_few_bytes_max + 1]);
         assert_eq!(cache.zxids().collect::<Vec<_>>(), [next]);
     }
 
-    /// Goal: txns of all sizes come back as they were, and memory stays close to the limit.
+    /// Goal: transactions of all sizes are returned intact, and memory usage stays near the limit.
     #[test]
     fn txns_of_all_sizes_come_back_and_waste_little() {
         let config =

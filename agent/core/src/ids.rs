@@ -1,30 +1,31 @@
-//! Ids of connections and of the ensemble, and the stored epochs.
+//! Identifiers for connections, ensembles and epochs.
 
-/// A client's connection, by the number of its place in the shell's table. A number is used again
-/// only after [`Event::ClientClosed`](crate::Event::ClientClosed) was stepped for it.
+/// The index of a client connection in the shell's table. An index is reused only after the core
+/// has handled [`Event::ClientClosed`](crate::Event::ClientClosed) for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u32);
 
-/// One use of a connection's number. A reply for it does not reach a later connection with that number.
+/// A unique reference to a client connection. It prevents a reply from reaching a later connection
+/// that has reused the same [`ConnId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Client {
-    /// The number.
     pub conn: ConnId,
-    /// Which use of the number.
+    /// A counter that distinguishes connections with the same `conn`.
     pub serial: u64,
 }
 
-/// A connection to another server; a number is never reused. The core chooses those of dialed
-/// connections, below [`PeerId::ACCEPTED`], and the shell those of accepted ones.
+/// The ID of a connection to another server. IDs are never reused. The core assigns IDs below
+/// [`PeerId::ACCEPTED`] to outgoing connections, and the shell assigns the rest to incoming ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub u64);
 
 impl PeerId {
-    /// The first number of an accepted connection.
+    /// The lowest ID of an incoming connection.
     pub const ACCEPTED: u64 = 1 << 63;
 }
 
-/// As logs name it: `in3` was accepted, `out3` dialled.
+/// Formats the ID for log messages, such as `in3` for an incoming connection or `out3` for an
+/// outgoing one.
 impl std::fmt::Display for PeerId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0.checked_sub(PeerId::ACCEPTED) {
@@ -34,42 +35,42 @@ impl std::fmt::Display for PeerId {
     }
 }
 
-/// To which of a server's two ports for its peers a connection goes.
+/// One of the two ports on which a server accepts connections from its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Port {
-    /// Votes.
+    /// The port for leader election.
     Election,
-    /// Proposals.
+    /// The port for replication between the leader and its learners.
     Quorum,
 }
 
 /// The two epochs that a server stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Epochs {
-    /// The newest epoch that it promised to follow.
+    /// The newest epoch that the server has promised to follow.
     pub accepted: i64,
-    /// The epoch whose history it has.
+    /// The epoch of the last leader that the server synchronized with.
     pub current: i64,
 }
 
-/// The id of the ensemble whose data a server has.
+/// The identity of the ensemble that a server's data belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cluster {
-    /// The id; 0 while there is none.
+    /// The ensemble ID, or 0 if none has been assigned.
     pub id: u128,
-    /// Every voter has stored it, so no other id can be handed out.
+    /// Whether every voter has stored the ID, which makes it final.
     pub agreed: bool,
 }
 
 impl Cluster {
-    /// The id for a recovery that replaces this ensemble. It keeps the upper half of this id, so that
-    /// the former members recognize it. That half is 0 if the recovered server knew no ensemble.
+    /// Returns the ID for a recovered ensemble that replaces this one. The upper 64 bits are
+    /// preserved, so that former members recognize it. They are 0 if this ID was not final.
     #[must_use]
     pub fn after_recovery(self, random: u64) -> Cluster {
         Cluster { id: self.origin() << 64 | u128::from(random.max(1)), agreed: true }
     }
 
-    /// Whether it is certain that neither of these ensembles was recovered from the other.
+    /// Returns whether it is certain that neither ensemble was recovered from the other.
     pub(crate) fn is_unrelated_to(self, other: Cluster) -> bool {
         self.origin() != 0 && other.origin() != 0 && self.origin() != other.origin()
     }
@@ -78,13 +79,15 @@ impl Cluster {
         if self.agreed { self.id >> 64 } else { 0 }
     }
 
-    /// Whether the data of these two are of different ensembles, for certain.
+    /// Returns whether both IDs are final and identify different ensembles.
     pub fn clashes(self, other: Cluster) -> bool {
         self.agreed && other.agreed && self.id != other.id
     }
 
-    /// Whether a learner that serves takes its leader's id instead of this one. Another agreed id gives way
-    /// too: the learner was admitted before the leader had one, and now has the leader's data.
+    /// Returns whether a serving learner should replace this ID with its leader's.
+    ///
+    /// Even a final ID can be replaced by the leader's final ID. In that case, the learner joined
+    /// before the leader had an ID, and it now has the leader's data.
     pub(crate) fn yields_to(self, leader: Cluster) -> bool {
         leader.id != 0 && self != leader && (leader.agreed || !self.agreed)
     }

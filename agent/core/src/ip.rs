@@ -1,11 +1,9 @@
-//! The `ip` scheme: addresses with an optional number of bits.
+//! Parses and matches the rules of the `ip` ACL scheme: addresses with an optional prefix length.
 
-/// An address as bytes: 4 or 16.
+/// An IP address in network byte order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Address {
-    /// IPv4.
     V4([u8; 4]),
-    /// IPv6.
     V6([u8; 16]),
 }
 
@@ -18,7 +16,7 @@ impl Address {
     }
 }
 
-/// Reads a dotted quad or an IPv6 address without embedded IPv4 and without zone.
+/// Parses an IPv4 or IPv6 address. IPv6 zones and embedded IPv4 addresses are not supported.
 pub fn parse_address(text: &str) -> Option<Address> {
     if text.contains(':') {
         parse_v6(text).map(Address::V6)
@@ -87,16 +85,16 @@ fn parse_rule(text: &str) -> Option<(Address, u32)> {
     }
 }
 
-/// Whether an id of the scheme is well formed.
+/// Returns whether `rule` is a valid ID for the `ip` scheme.
 pub fn is_valid(rule: &str) -> bool {
     parse_rule(rule).is_some()
 }
 
-/// The addresses of one length that have the same first bits.
+/// The set of IPv4 or IPv6 addresses that share a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Network {
     address_bits: u8,
-    /// How many bits are compared.
+    /// The prefix length.
     pub bits: u8,
     prefix: [u8; 16],
 }
@@ -112,10 +110,10 @@ impl Network {
     }
 }
 
-/// The networks of a rule; none if it is malformed.
+/// Returns the networks that a rule matches. A malformed rule matches none.
 ///
-/// As Apache's server has it, an IPv4 peer is compared with the first four bytes of an IPv6 rule:
-/// `::/0` is for everybody.
+/// Like ZooKeeper, we compare an IPv4 client with the first four bytes of an IPv6 rule, so `::/0`
+/// matches every client.
 pub fn networks_of_rule(rule: &str) -> impl Iterator<Item = Network> + use<> {
     let rule = parse_rule(rule);
     [4, 16].into_iter().filter_map(move |length| {
@@ -124,13 +122,13 @@ pub fn networks_of_rule(rule: &str) -> impl Iterator<Item = Network> + use<> {
     })
 }
 
-/// The networks with these numbers of bits that a peer's address is in.
+/// Returns the network that contains `peer` for each of the prefix lengths in `bits`.
 pub fn networks_of_peer<'b>(peer: &str, bits: &'b [u8]) -> impl Iterator<Item = Network> + use<'b> {
     let peer = parse_address(peer);
     bits.iter().filter_map(move |bits| Some(Network::of(peer?.bytes(), (*bits).into())))
 }
 
-/// Whether a peer's address falls under a rule: equal in the first bits.
+/// Returns whether the address `peer` matches `rule`.
 pub fn matches(peer: &str, rule: &str) -> bool {
     let Some(peer) = parse_address(peer) else { return false };
     networks_of_rule(rule).any(|network| network == Network::of(peer.bytes(), network.bits.into()))

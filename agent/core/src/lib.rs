@@ -1,9 +1,10 @@
-//! The decisions of zk-agent. Events go in, effects come out, in order.
+//! The deterministic state machine that makes all of zk-agent's protocol decisions.
 //!
-//! This crate uses no clock, thread, file, socket, environment or randomness: all of it arrives in
-//! [`Config`], [`Now`] and [`Event`]. The only entry is [`Replica::step`](replica::Replica::step).
+//! [`Replica::step`](replica::Replica::step) takes an event and produces an ordered list of
+//! effects. The crate never accesses clocks, threads, files, sockets, the environment or a source
+//! of randomness. All of its inputs come from [`Config`], [`Now`] and [`Event`].
 //!
-//! A module uses only the modules that are declared above it.
+//! Each module may use only the modules that are declared above it.
 #![forbid(unsafe_code)]
 
 pub mod time;

@@ -1,7 +1,7 @@
-//! Builds a replica's state from the disk: a snapshot, then the txns after it.
+//! Rebuilds a replica's state from a snapshot and the transactions that follow it.
 //!
-//! Txns are applied by the rules of replay, because a snapshot that an Apache server wrote may hold
-//! the effects of txns that follow in its log.
+//! ZooKeeper's snapshots are fuzzy: they may already include the effects of later transactions.
+//! Replay therefore tolerates changes that have already been applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::tree::stock::Stock;
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Body, Txn, TxnHeader};
 
-/// Replays a txn: a znode that is missing, or already exists, is no error.
+/// Replays a transaction, ignoring errors about znodes that are missing or already exist.
 pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
     let zxid = header.zxid;
     match body {
@@ -52,31 +52,30 @@ pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
     }
 }
 
-/// The ACL that permits nothing to anybody. An empty list would permit everything.
+/// Returns an encoded ACL that grants no permissions. An empty ACL would allow everything.
 fn deny_all_acl() -> Vec<u8> {
     let mut list = Vec::new();
     Acl::encode_list(&[Acl::new(0, "world", "anyone")], &mut list);
     list
 }
 
-/// What a replica begins with.
+/// The loaded state from which a replica starts.
 #[derive(Debug)]
 pub struct Recovered {
-    /// The tree.
     pub tree: DataTree,
-    /// Sessions and their timeouts in ms.
+    /// The timeout of each session in milliseconds, by session ID.
     pub sessions: BTreeMap<i64, i32>,
-    /// The stored epochs, in an ensemble.
+    /// The stored epochs, which only ensemble members use.
     pub epochs: Epochs,
-    /// The newest txns after the snapshot, for learners; only in an ensemble.
+    /// The most recently replayed transactions. This is empty on a standalone server.
     pub history: History,
-    /// The number of txns after the snapshot.
+    /// The number of transactions that were replayed on top of the snapshot.
     pub txns_replayed: u64,
-    /// Txns whose digest was not the tree's: the first, and how many.
+    /// The zxid of the first tree digest mismatch during replay, and the number of mismatches.
     pub mismatches: Option<(Zxid, u64)>,
 }
 
-/// Builds a tree from pieces, or from the records of an Apache snapshot, and applies txns to it.
+/// Builds a tree from a zk-agent or ZooKeeper snapshot, then replays transactions on it.
 #[derive(Debug)]
 pub struct Loader {
     seed: u64,
@@ -85,20 +84,19 @@ pub struct Loader {
     sessions: BTreeMap<i64, i32>,
     assembly: Option<Assembly>,
     acls: BTreeMap<i64, u32>,
-    /// Znodes whose ACL the snapshot names and does not hold.
+    /// The paths of znodes that refer to an ACL which is missing from the snapshot.
     without_acl: BTreeSet<String>,
     begun: bool,
     replayed: u64,
     compare_from: Zxid,
     digest_enabled: bool,
-    /// The newest txns, in an ensemble.
+    /// The most recently replayed transactions, which only ensemble members keep.
     recent: History,
     in_ensemble: bool,
     mismatches: Option<(Zxid, u64)>,
 }
 
 impl Loader {
-    /// An empty loader.
     pub fn new(config: &Config) -> Loader {
         Loader {
             seed: config.seed,
@@ -118,7 +116,7 @@ impl Loader {
         }
     }
 
-    /// Forgets everything: the snapshot that was being read is of no use.
+    /// Discards everything that has been loaded, so that another snapshot can be tried.
     pub fn reset(&mut self) {
         let mut config = Config { seed: self.seed, ..Config::default() };
         config.emulate_353_ttl = self.emulate_353;
@@ -128,14 +126,14 @@ impl Loader {
         *self = Loader { recent, in_ensemble, ..Loader::new(&config) };
     }
 
-    /// The next piece of one of our own snapshots.
+    /// Loads the next piece of a zk-agent snapshot.
     pub fn piece(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
         assembly.piece(&mut self.tree, bytes).map_err(|error| error.to_string())
     }
 
-    /// Several pieces, with memory that was prepared for them. `stock` must be filled before it is passed again.
+    /// Loads several pieces into preallocated memory. Fill `chunks` again before the next call.
     pub fn pieces<'a>(
         &mut self,
         mut pieces: impl Iterator<Item = &'a [u8]>,
@@ -148,13 +146,13 @@ impl Loader {
             .map_err(|error| error.to_string())
     }
 
-    /// A session of an Apache snapshot.
+    /// Loads a session from a ZooKeeper snapshot.
     pub fn session(&mut self, session: i64, timeout_ms: i32) {
         self.begun = true;
         self.sessions.insert(session, timeout_ms);
     }
 
-    /// A list of the ACL table of an Apache snapshot: the jute bytes of the whole vector.
+    /// Loads a jute-encoded ACL from a ZooKeeper snapshot.
     pub fn acl(&mut self, number: i64, list: &[u8]) -> Result<(), String> {
         self.begun = true;
         let list =
@@ -163,11 +161,12 @@ impl Loader {
         Ok(())
     }
 
-    /// A znode of an Apache snapshot. Parents come first; -1 is the open ACL.
+    /// Loads a znode from a ZooKeeper snapshot. Its parent must already be loaded. An `acl` of -1
+    /// means the open ACL.
     ///
-    /// Apache's server writes its ACL table before the znodes, while writes go on. The ACL of a
-    /// later create or setACL is missing there and comes with the log; until then the znode permits
-    /// nothing.
+    /// ZooKeeper writes its ACL table before the znodes and keeps accepting writes in between, so a
+    /// znode can refer to an ACL that the table lacks. Such a znode denies all access until
+    /// replaying the log supplies its ACL.
     pub fn znode(
         &mut self,
         path: &str,
@@ -190,7 +189,7 @@ impl Loader {
         loaded.map(|_| ()).map_err(|code| format!("znode {path:?}: {code}"))
     }
 
-    /// The snapshot is complete, and holds the state at this zxid.
+    /// Finishes loading a snapshot, and verifies that it is complete and was taken at `zxid`.
     pub fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
         if let Some(assembly) = self.assembly.take() {
             if !assembly.is_complete() {
@@ -213,8 +212,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Znodes whose ACL neither the snapshot nor the log up to now has brought. Apache's server fails
-    /// each request for such a znode; here the super user can still give it an ACL.
+    /// Returns the paths of znodes whose ACL is in neither the snapshot nor the log replayed so
+    /// far. ZooKeeper fails every request for such a znode, but we let the superuser set a new ACL.
     pub fn without_acl(&self) -> Vec<&str> {
         let deny_all = deny_all_acl();
         let denies_all = |path: &&str| {
@@ -225,17 +224,17 @@ impl Loader {
         self.without_acl.iter().map(String::as_str).filter(denies_all).collect()
     }
 
-    /// The tree so far.
+    /// Returns the partially loaded tree.
     pub fn tree(&self) -> &DataTree {
         &self.tree
     }
 
-    /// Digests of txns below this zxid are not compared: an Apache snapshot is fuzzy up to there.
+    /// Skips digest checks before `zxid`, because a ZooKeeper snapshot is fuzzy up to that point.
     pub fn compare_from(&mut self, zxid: Zxid) {
         self.compare_from = zxid;
     }
 
-    /// A txn of the log above the snapshot.
+    /// Replays a transaction that follows the snapshot.
     pub fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
         let txn = Txn::decode(bytes).map_err(|error| format!("txn {zxid}: {error}"))?;
         if txn.header.zxid != zxid {
@@ -261,7 +260,7 @@ impl Loader {
         Ok(())
     }
 
-    /// The log begins with the snapshot, or else with the fresh database.
+    /// Prepares the tree for replay, starting from a new database if no snapshot was loaded.
     fn begin(&mut self) {
         if !self.begun {
             self.begun = true;
@@ -283,7 +282,7 @@ impl Loader {
         replay(&mut self.tree, header, body);
     }
 
-    /// The result. A loader that was given nothing gives the fresh database.
+    /// Returns the loaded state, which is a new database if nothing was loaded.
     pub fn finish(mut self) -> Recovered {
         self.begin();
         self.tree.replaying = false;
@@ -293,7 +292,7 @@ impl Loader {
             }
         }
         self.tree.restore_quotas();
-        // A database from a leader has no `snapshot_end`.
+        // This is repeated here because a database from the leader does not use `snapshot_end`.
         self.tree.claim(&self.sessions);
 
         // For a received database the caller sets the zxid.
@@ -309,7 +308,7 @@ impl Loader {
         }
     }
 
-    /// A database of 3.4 has no `/zookeeper/config`.
+    /// Adds a missing reserved znode. For example, ZooKeeper 3.4 has no `/zookeeper/config`.
     fn add_reserved(&mut self, path: &str) {
         let mut acl = acl_table::OPEN;
         let mut stat = StatPersisted::default();
@@ -382,7 +381,8 @@ mod tests {
         assert_eq!(acl("/lost"), [Acl::new(0, "world", "anyone")]);
     }
 
-    /// Goal: the ephemerals of Apache's server 255 go with their session, and a real TTL stays one.
+    /// Goal: ephemeral znodes from ZooKeeper server 255 are deleted with their session, while real
+    /// TTL znodes are unaffected.
     #[test]
     fn an_owner_that_looks_like_a_ttl_may_be_a_session() {
         let session = crate::tree::Kind::ttl_owner(0x1e_9c51_0000);

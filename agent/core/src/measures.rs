@@ -1,4 +1,4 @@
-//! What the core counts for metrics. No decision depends on it.
+//! The counters and histograms that the core collects for metrics. They never affect its decisions.
 
 use std::collections::BTreeMap;
 
@@ -9,51 +9,52 @@ use crate::histogram::Histogram;
 use crate::ids::ConnId;
 use crate::members::Sid;
 
-/// Namespaces that are counted by name. Clients choose the names; all further ones are "other".
+/// The maximum number of namespaces to track by name, since clients can create any number of them.
+/// Additional namespaces are counted as "other".
 pub const NAMESPACES_MAX: usize = 100;
-/// Operations of a sampled multi that are counted.
+/// The maximum number of operations to count in a sampled multi.
 pub const MULTI_PATHS_MAX: usize = 16;
-/// Learners whose acknowledgements and queues are measured; one more empties the table.
+/// The maximum number of learners to keep metrics for. Exceeding it clears the table.
 const LEARNERS_MAX: usize = 64;
-/// Bytes of a path that are kept for operators.
+/// Paths that are recorded for operators are truncated to this length.
 const PATH_BYTES_MAX: usize = 512;
 
-/// Counters since the start.
+/// Event counts since startup.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
-    /// Writes of this server's clients.
+    /// Writes from this server's clients.
     pub writes: u64,
-    /// Connect requests.
+    /// Connect requests from clients.
     pub connects: u64,
-    /// Those that return to a session.
+    /// Connect requests that resume an existing session.
     pub resumes: u64,
-    /// Those that came while the server did not serve.
+    /// Connect requests that arrived while the server was not serving clients.
     pub connects_unserved: u64,
-    /// Sessions that learners have asked this leader about.
+    /// Session revalidation requests from learners.
     pub revalidations: u64,
-    /// Learners that were brought up by txns.
+    /// Learners that were synchronized by sending their missing transactions.
     pub diffs: u64,
-    /// Learners that were sent the database.
+    /// Learners that were synchronized by sending the whole database.
     pub databases: u64,
-    /// Txns after which the tree was not the leader's.
+    /// Transactions after which the tree digest differed from the leader's.
     pub mismatches: u64,
-    /// Auth packets of the scheme `ensemble` with the right name.
+    /// Authentication requests for the `ensemble` scheme that had a correct name.
     pub ensemble_right: u64,
-    /// Those with a wrong one.
+    /// Authentication requests for the `ensemble` scheme that had an incorrect name.
     pub ensemble_wrong: u64,
-    /// Requests that have waited in the throttle.
+    /// Requests that were throttled.
     pub throttled: u64,
-    /// Those that were refused because they had waited too long.
+    /// Throttled requests that were rejected because they had waited too long.
     pub throttled_refused: u64,
-    /// Those that were dropped because they had waited longer than their session's timeout.
+    /// Throttled requests that were dropped after waiting longer than the session timeout.
     pub throttled_dropped: u64,
-    /// Held connections that were served again.
+    /// Held connections that returned to normal service.
     pub held_released: u64,
-    /// Those that were closed.
+    /// Held connections that were closed.
     pub held_closed: u64,
-    /// Writes of held connections that went to the next leader.
+    /// Writes from held connections that were resent to the next leader.
     pub writes_sent_again: u64,
-    /// Bytes of watch events.
+    /// The total size of all watch events.
     pub watch_bytes: u64,
     /// TTL znodes that were created.
     pub ttl_created: u64,
@@ -61,14 +62,11 @@ pub struct Counts {
     pub ttl_deleted: u64,
 }
 
-/// The last, the smallest and the largest of some sizes in bytes; -1 before the first.
+/// The latest, smallest and largest of a series of sizes. All are -1 until a size is recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sizes {
-    /// The newest size.
     pub last: i64,
-    /// The smallest size.
     pub min: i64,
-    /// The largest size.
     pub max: i64,
 }
 
@@ -79,41 +77,37 @@ impl Default for Sizes {
 }
 
 impl Sizes {
-    /// Counts a size.
     #[inline]
     pub fn add(&mut self, bytes: usize) {
         if self.last != bytes as i64 {
             self.last = bytes as i64;
-            // As an unsigned number -1 is the largest.
+            // Compare as unsigned numbers, so that any size replaces the initial -1.
             self.min = (self.min as u64).min(bytes as u64) as i64;
             self.max = self.max.max(self.last);
         }
     }
 }
 
-/// A write that was answered late.
+/// A write whose latency reached the slow request threshold.
 #[derive(Clone, Copy, Debug)]
 pub struct SlowWrite {
-    /// Its client.
     pub conn: ConnId,
-    /// Its operation.
     pub op: Op,
-    /// Its txn.
     pub zxid: Zxid,
-    /// When it arrived, on the monotonic clock.
+    /// The monotonic time at which the request arrived.
     pub arrived_ms: i64,
 }
 
-/// The proposals, commits and pings for a learner that the network has not taken yet.
+/// The proposals, commits and pings that are waiting to be sent to a learner.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Queued {
     packets: u64,
-    /// When the first of them was queued, on the monotonic clock.
+    /// The monotonic time at which the oldest packet was queued.
     since_ms: i64,
 }
 
 impl Queued {
-    /// Counts packets that are queued now.
+    /// Records newly queued packets.
     #[inline]
     pub fn add(&mut self, packets: u64, now_ms: i64) {
         if self.packets == 0 {
@@ -123,25 +117,25 @@ impl Queued {
     }
 }
 
-/// A learner's queue, measured each time that the network has emptied it.
+/// The metrics for a learner's send queue, which are updated whenever the queue drains.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// The packets that it held.
+    /// The number of packets that had been queued.
     pub packets: Histogram,
-    /// How long the first of them waited, in ms.
+    /// How long the oldest packet waited.
     pub wait_ms: Histogram,
 }
 
-/// Samples of the writes of this server's clients that have changed the tree.
+/// Takes random samples of the successful writes from this server's clients.
 #[derive(Debug)]
 pub struct Written {
-    /// The mean distance of samples, in txns; 0 takes none.
+    /// The mean number of transactions between samples, or 0 if sampling is disabled.
     interval: u64,
-    /// Txns until the next sample.
+    /// The number of transactions until the next sample.
     countdown: u64,
     rng: Rng,
-    /// Each has a path, the bytes of path and data, and the writes that it stands for. Whoever sets
-    /// a distance takes them after each turn.
+    /// The path of each sample, its path and data size, and the number of writes it represents. If
+    /// sampling is enabled, the shell must drain this after every turn.
     pub samples: Vec<(String, usize, u64)>,
 }
 
@@ -152,7 +146,7 @@ impl Default for Written {
 }
 
 impl Written {
-    /// Sets the mean distance of samples, at least 1.
+    /// Sets the mean number of transactions between samples, which must be at least 1.
     #[inline]
     pub fn set_distance(&mut self, interval: u64) {
         if interval != self.interval {
@@ -161,7 +155,7 @@ impl Written {
         }
     }
 
-    /// Counts a txn, and returns whether it is a sample.
+    /// Counts a transaction and returns whether to sample it.
     #[inline]
     pub fn is_due(&mut self) -> bool {
         let is_due = self.countdown == 1;
@@ -172,55 +166,55 @@ impl Written {
         is_due
     }
 
-    /// Keeps one change of a sample.
+    /// Records one change from a sampled transaction.
     pub fn add(&mut self, path: &str, data_bytes: usize) {
         self.samples.push((shortened(path).to_owned(), path.len() + data_bytes, self.interval));
     }
 
-    /// A fixed distance could always meet the same write of a client's cycle.
+    /// Chooses the next sample randomly. With a fixed interval, a client that repeats a sequence of
+    /// writes could always have the same write sampled.
     fn restart_countdown(&mut self) {
         self.countdown = 1 + self.rng.below(2 * self.interval - 1);
     }
 }
 
-/// Everything that the core counts.
+/// All metrics that the core collects.
 #[derive(Debug, Default)]
 pub struct Measures {
-    /// Plain counters.
     pub counts: Counts,
-    /// Sizes of replies, without their length.
+    /// The sizes of replies, excluding the length prefix.
     pub replies: Sizes,
-    /// From the arrival of a write to its reply, in ms.
+    /// The time from receiving a write to replying to it.
     pub write_ms: Histogram,
-    /// From the time in a txn to its application here, in ms of the wall clocks.
+    /// The wall-clock time from creating a transaction to applying it on this server.
     pub propagation_ms: Histogram,
-    /// How long clients were held, in µs.
+    /// How long clients were held.
     pub hold_us: Histogram,
-    /// From a proposal to its acknowledgement, by follower, in ms. One proposal at a time is timed.
+    /// The time that each follower takes to acknowledge a proposal. Only one is timed at once.
     pub ack_ms: BTreeMap<Sid, Histogram>,
-    /// On a leader: the queue of each learner.
+    /// The send queue metrics for each learner, if this server is the leader.
     pub queues: BTreeMap<Sid, Queue>,
-    /// Watchers of each event that had any: created, deleted, data changed, children changed.
+    /// The number of watchers per event, for created, deleted, data changed and children changed
+    /// events, in that order. Events without watchers are not counted.
     pub watchers: [Histogram; 4],
-    /// Writes that a hard quota has refused, by namespace.
+    /// The number of writes rejected by a hard quota, by namespace.
     pub quota_refusals: BTreeMap<String, u64>,
-    /// For the bytes written by namespace.
+    /// The samples that are used to estimate the bytes written to each namespace.
     pub written: Written,
-    /// The number of slow writes.
     pub slow_writes: u64,
-    /// The slowest write since the shell has last taken it.
+    /// The slowest write since the shell last cleared this field.
     pub slowest: Option<SlowWrite>,
-    /// Its path; empty if its txn has none.
+    /// The path of the slowest write, or an empty string if its transaction has no path.
     pub slowest_path: String,
 }
 
 impl Measures {
-    /// Times an acknowledgement.
+    /// Records how long a follower took to acknowledge a proposal.
     pub fn add_ack(&mut self, sid: Sid, took_ms: i64) {
         by_learner(&mut self.ack_ms, sid).add(took_ms);
     }
 
-    /// The network has taken all that was queued for a learner.
+    /// Records that a learner's send queue has drained.
     pub fn add_drained(&mut self, sid: Sid, queued: Queued, now_ms: i64) {
         if queued.packets > 0 {
             let queue = by_learner(&mut self.queues, sid);
@@ -247,13 +241,13 @@ fn by_learner<T: Default>(map: &mut BTreeMap<Sid, T>, sid: Sid) -> &mut T {
     map.entry(sid).or_default()
 }
 
-/// The beginning of a long path, or all of a usual one.
+/// Truncates a path to at most `PATH_BYTES_MAX` bytes, at a character boundary.
 pub fn shortened(path: &str) -> &str {
     let end = (0..=path.len().min(PATH_BYTES_MAX)).rfind(|end| path.is_char_boundary(*end));
     &path[..end.unwrap_or(0)]
 }
 
-/// The entry of a path's namespace, which is its first component. The root has none.
+/// Returns the map entry for a path's namespace (its first component), or `None` for the root.
 pub fn by_namespace<'m, T: Default>(
     map: &'m mut BTreeMap<String, T>,
     path: &str,

@@ -1,4 +1,4 @@
-//! The members of the ensemble, and which sets of them are a quorum.
+//! The ensemble's membership, including the joint quorums that apply during a reconfig.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server, is_wildc
 use crate::bugs::{self, Bug};
 use crate::ids::Port;
 
-/// A server's id (`myid`).
+/// A server's ID (`myid`).
 pub type Sid = i64;
 
 /// A placeholder for a member whose address this server has forgotten. It is never dialed.
@@ -19,16 +19,16 @@ const UNKNOWN_HOST: &str = "unknown.invalid";
 /// One server of the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Hosts and ports for proposals.
+    /// The hosts and ports for replication.
     pub quorum: Vec<(String, u16)>,
-    /// Hosts and ports for votes.
+    /// The hosts and ports for leader election.
     pub election: Vec<(String, u16)>,
-    /// It is an observer: it gets committed txns and has no vote.
+    /// Whether the server is an observer, which receives committed transactions but does not vote.
     pub observer: bool,
 }
 
 impl Member {
-    /// Whether its address was forgotten: see [`Members::with_addresses_only_of`].
+    /// Returns whether [`Members::with_addresses_only_of`] removed this member's address.
     pub fn lacks_address(&self) -> bool {
         self.quorum.iter().any(|(host, _)| host == UNKNOWN_HOST)
     }
@@ -40,7 +40,7 @@ impl Member {
         }
     }
 
-    /// Whether its line has an address such as 0.0.0.0, which names no host for other servers.
+    /// Returns whether the member has an address such as 0.0.0.0, which peers cannot connect to.
     pub fn has_wildcard(&self) -> bool {
         self.quorum.iter().any(|(host, _)| is_wildcard(host))
     }
@@ -75,7 +75,7 @@ impl fmt::Debug for Members {
     }
 }
 
-/// The rules for configurations of other servers, whose settings may allow more than ours.
+/// The parsing rules for memberships from other servers, whose settings may allow more than ours.
 pub const LENIENT: Rules =
     Rules { standalone: false, several_addresses: true, secure_clients: true };
 
@@ -131,35 +131,35 @@ impl Members {
         Ensemble::parse(text, &LENIENT).map(Members::new)
     }
 
-    /// The same servers under another version.
+    /// Returns a copy with a different version.
     pub fn with_version(&self, version: i64) -> Members {
         Members::new(Ensemble { version, ..self.ensemble.clone() })
     }
 
-    /// Whether servers, addresses, roles and weights are the same, whatever the version.
+    /// Returns whether the servers, addresses, roles and weights are equal, ignoring the version.
     pub fn same_servers(&self, other: &Members) -> bool {
         self.servers == other.servers && self.clients == other.clients && self.same_quorums(other)
     }
 
-    /// Whether the same sets of servers are a quorum.
+    /// Returns whether both memberships have the same voters, groups and weights.
     pub fn same_quorums(&self, other: &Members) -> bool {
         self.voters().eq(other.voters())
             && self.ensemble.groups == other.ensemble.groups
             && self.ensemble.weights == other.ensemble.weights
     }
 
-    /// Whether the observers are the same too.
+    /// Returns whether both memberships have the same quorums and the same observers.
     pub fn same_roles(&self, other: &Members) -> bool {
         self.same_quorums(other) && self.servers.keys().eq(other.servers.keys())
     }
 
-    /// A server's line.
+    /// Returns a server's `server.N` line.
     pub fn line(&self, sid: Sid) -> Option<&str> {
         let key = format!("server.{sid}=");
         self.text.lines().find(|line| line.starts_with(&key))
     }
 
-    /// The same list, in which the `chosen` servers have their addresses in `other`.
+    /// Returns a copy in which the `chosen` servers use their addresses from `other`.
     pub fn with_addresses(&self, other: &Members, chosen: impl Fn(Sid) -> bool) -> Members {
         let mut ensemble = self.to_ensemble();
         for (sid, source) in other.to_ensemble().servers {
@@ -172,7 +172,7 @@ impl Members {
         Members::new(ensemble)
     }
 
-    /// The same membership with the addresses of `file`. Servers that `file` lacks have no address.
+    /// Returns a copy that uses only addresses from `file`. Other servers get a placeholder host.
     pub fn with_addresses_only_of(&self, file: &Members) -> Members {
         let mut ensemble = self.to_ensemble();
         for server in ensemble.servers.values_mut() {
@@ -185,7 +185,7 @@ impl Members {
         Members::new(ensemble).with_addresses(file, |_| true)
     }
 
-    /// Whether both memberships have server `sid`, with an election address in common.
+    /// Returns whether server `sid` has an election address that appears in both memberships.
     pub fn shares_address(&self, other: &Members, sid: Sid) -> bool {
         let both = self.servers.get(&sid).zip(other.servers.get(&sid));
         both.is_some_and(|(own, other)| {
@@ -193,14 +193,14 @@ impl Members {
         })
     }
 
-    /// The zxid of the reconfig that created it; zero if it comes from a file, even if a leader or a
-    /// recovery has given it a version.
+    /// Returns the zxid of the reconfig that created this membership. Returns zero for a membership
+    /// from a file, even if a leader or a recovery has assigned it a version.
     pub fn reconfig_zxid(&self) -> Zxid {
         if Zxid(self.version).counter() == 0 { Zxid::ZERO } else { Zxid(self.version) }
     }
 
-    /// The same list, in which a wildcard of another server than `me` is replaced by that server's first
-    /// proper host in `known`.
+    /// Replaces the wildcard hosts of all servers except `me`. Each server gets the first
+    /// non-wildcard host that `known` lists for it.
     pub fn without_wildcards(self, me: Sid, known: &[&Members]) -> Members {
         if !self.servers.iter().any(|(sid, member)| *sid != me && member.has_wildcard()) {
             return self;
@@ -223,17 +223,16 @@ impl Members {
         Members::new(ensemble)
     }
 
-    /// A voter's quorum addresses.
+    /// Returns a server's quorum addresses, or `None` if it is not a voter.
     pub fn voter_place(&self, sid: Sid) -> Option<&[(String, u16)]> {
         self.servers.get(&sid).filter(|member| !member.observer).map(|member| &member.quorum[..])
     }
 
-    /// Whether a server has a vote.
     pub fn is_voter(&self, sid: Sid) -> bool {
         self.servers.get(&sid).is_some_and(|member| !member.observer)
     }
 
-    /// Whether a server observes. One that is not in this list has the role that `file` gives it.
+    /// Returns whether a server is an observer. For a non-member, the role comes from `file`.
     pub fn makes_observer(&self, sid: Sid, file: Option<&Members>) -> bool {
         self.servers
             .get(&sid)
@@ -241,12 +240,11 @@ impl Members {
             .is_some_and(|member| member.observer)
     }
 
-    /// The voters.
     pub fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
         self.servers.iter().filter(|(_, member)| !member.observer).map(|(sid, _)| *sid)
     }
 
-    /// The voters while no other configuration is proposed.
+    /// Returns the electorate that applies while no reconfig is pending.
     pub fn electorate(&self) -> Electorate<'_> {
         Electorate { committed: self, proposed: None }
     }
@@ -255,7 +253,7 @@ impl Members {
         self.is_voter(sid) || bugs::on(Bug::Zk2959)
     }
 
-    /// Whether these servers, as far as they have a vote, are a quorum.
+    /// Returns whether the voters among `sids` form a quorum.
     pub fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
         self.has_quorum(|sid| sids.contains(&sid))
     }
@@ -270,42 +268,42 @@ impl Members {
     }
 }
 
-/// What a server knows of configurations.
+/// All memberships that a server currently knows about.
 #[derive(Clone, Debug, Default)]
 pub struct Known {
-    /// The one in force.
+    /// The active membership.
     pub committed: Members,
-    /// One that was proposed and is newer.
+    /// A newer membership that has been proposed but not committed.
     pub proposed: Option<Members>,
-    /// The list of this server's file, if that was edited and is not in force yet. It decides nothing, but
-    /// its servers are admitted, and asked for the leader.
+    /// An edited membership from the configuration file that has not taken effect. It does not
+    /// affect quorums, but its servers may connect and are asked who the leader is.
     pub edited: Option<Members>,
-    /// The servers of the file. Behind NAT, only these addresses may lead to the members.
+    /// The servers in the configuration file. Behind NAT, these may be the only usable addresses.
     pub configured: BTreeMap<Sid, Member>,
 }
 
 impl Known {
-    /// The voters of both configurations.
+    /// Returns the joint electorate of the active and proposed memberships.
     pub fn electorate(&self) -> Electorate<'_> {
         Electorate { committed: &self.committed, proposed: self.proposed.as_ref() }
     }
 
-    /// The configuration in force, then the proposed one.
+    /// Iterates over the active membership and then the proposed membership, if any.
     pub fn both(&self) -> impl Iterator<Item = &Members> {
         std::iter::once(&self.committed).chain(&self.proposed)
     }
 
-    /// The newest one.
+    /// Returns the proposed membership if there is one, or else the active membership.
     pub fn newest(&self) -> &Members {
         self.proposed.as_ref().unwrap_or(&self.committed)
     }
 
-    /// Everyone with a vote in either.
+    /// Returns the servers that vote in the active or the proposed membership.
     pub fn voters(&self) -> BTreeSet<Sid> {
         self.both().flat_map(Members::voters).collect()
     }
 
-    /// The hosts of a server, or of all servers, in any of the lists.
+    /// Returns a server's hosts from every known membership, or all hosts if `sid` is `None`.
     pub fn hosts(&self, sid: Option<Sid>) -> BTreeSet<&str> {
         let members = self.both().chain(&self.edited).flat_map(|members| &members.servers);
         let members = members.filter(|(member_sid, _)| sid.is_none_or(|sid| sid == **member_sid));
@@ -314,7 +312,7 @@ impl Known {
         addresses.map(|(host, _)| host.as_str()).collect()
     }
 
-    /// Whether a server is in the active or the proposed membership.
+    /// Returns whether a server is in the active or the proposed membership.
     pub fn has_member(&self, sid: Sid) -> bool {
         self.both().any(|members| members.servers.contains_key(&sid))
     }
@@ -344,51 +342,51 @@ impl Known {
     }
 }
 
-/// The configurations whose quorums count: the one in force, and a proposed one.
+/// The memberships that must each provide a quorum. There are two while a reconfig is pending.
 #[derive(Clone, Copy, Debug)]
 pub struct Electorate<'a> {
-    /// The committed configuration.
+    /// The active membership.
     pub committed: &'a Members,
-    /// One that was proposed and is not committed.
+    /// A membership that has been proposed but not committed.
     pub proposed: Option<&'a Members>,
 }
 
 impl Electorate<'_> {
-    /// Whether a server has a vote in either configuration.
+    /// Returns whether a server votes in either membership.
     pub fn is_voter(&self, sid: Sid) -> bool {
         self.committed.is_voter(sid) || self.proposed.is_some_and(|next| next.is_voter(sid))
     }
 
-    /// Whether a server's promise counts towards a quorum.
+    /// Returns whether a server's acknowledgment counts toward a quorum.
     pub fn counts(&self, sid: Sid) -> bool {
         self.committed.counts(sid) || self.is_voter(sid)
     }
 
-    /// Everyone who has a vote in either configuration.
+    /// Iterates over the servers that vote in either membership, without duplicates.
     pub fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
         let next = self.proposed.into_iter().flat_map(Members::voters);
         let joining = next.filter(|sid| !self.committed.is_voter(*sid));
         self.committed.voters().chain(joining)
     }
 
-    /// A server with weight 0 cannot lead.
+    /// Returns a server's weight in the active membership. A server with weight 0 cannot lead.
     pub fn weight(&self, sid: Sid) -> i64 {
         self.committed.ensemble.weight(sid)
     }
 
-    /// Whether these servers are a quorum of each configuration.
+    /// Returns whether `sids` form a quorum in each membership.
     pub fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
         self.has_quorum(|sid| sids.contains(&sid))
     }
 
-    /// The same for the servers that agree.
+    /// Returns whether the servers for which `agrees` is true form a quorum in each membership.
     pub fn has_quorum(&self, agrees: impl Fn(Sid) -> bool) -> bool {
         self.committed.has_quorum(&agrees)
             && self.proposed.is_none_or(|next| next.has_quorum(&agrees))
     }
 }
 
-/// Whether a name in a certificate is this host of the list. `*` stands for one whole label.
+/// Returns whether a `name` from a certificate matches `host`. A leading `*` matches one label.
 pub fn is_named(host: &str, name: &str) -> bool {
     if let Ok(address) = host.parse::<IpAddr>() {
         let named = name.parse::<IpAddr>();
@@ -456,7 +454,7 @@ mod tests {
         assert!(!nine.is_quorum(&set(&[7, 8, 9, 1, 2])));
     }
 
-    /// Goal: while a configuration is on its way, both decide, and each one counts its own voters.
+    /// Goal: while a reconfig is pending, a decision needs a separate quorum in each membership.
     #[test]
     fn two_configurations_want_two_quorums() {
         let known = Known {

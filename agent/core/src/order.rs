@@ -1,22 +1,23 @@
-//! What an operator asks of the leader, through any member.
+//! Administrative commands for the leader, which an operator can send through any member.
 
 use crate::members::Sid;
 
-/// An order.
+/// An operator's command for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Change nothing.
+    /// Report which servers are up to date, without changing anything.
     Status,
     /// Begin a reconfig.
     Members {
-        /// The whole new list.
+        /// The complete new membership.
         text: String,
-        /// The version of the list that it replaces; -1 for any.
+        /// The expected version of the active membership, or -1 to accept any version.
         version: i64,
     },
-    /// Hand over to this voter.
+    /// Transfer leadership to this voter.
     Leader(Sid),
 }
 
-/// The servers that are up to date, if the leader has taken the order; or else cause and remedy.
+/// The leader's response to a command: the up-to-date servers on success, or otherwise a message
+/// that explains the problem and how to fix it.
 pub type Answer = Result<Vec<Sid>, String>;

@@ -1,4 +1,4 @@
-//! Txns that are logged and not yet applied, oldest first, with the bytes that will be applied.
+//! The queue of transactions that have been logged but not yet applied.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -12,15 +12,16 @@ use crate::time::Now;
 use crate::tree::Warmer;
 use crate::txn::TxnHeader;
 
-/// Entries whose memory an empty queue keeps.
+/// The capacity that the queue keeps when it becomes empty.
 pub(crate) const ENTRIES_KEPT: usize = 4096;
 
-/// Bytes of txns whose znodes are prefetched together. Many more would push the first out of the cache.
+/// The total size of the transactions whose znodes are prefetched together. A much larger batch
+/// would evict its own first znodes from the CPU cache.
 const PREFETCH_BYTES: usize = 6 << 10;
-/// Txns up to this size do not count as large.
+/// Transactions up to this size are ignored when tracking the largest pending transaction.
 const SMALL_BYTES_MAX: usize = 1024;
 
-/// A write whose txn is not applied yet.
+/// A write request whose transaction has not been applied yet.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// The client to answer, if it is connected to this server.
@@ -29,68 +30,65 @@ pub struct Request {
     pub xid: i32,
     /// The operation that was requested.
     pub op: Op,
-    /// When it arrived, on the monotonic clock.
+    /// The monotonic time at which the request arrived.
     pub arrived_ms: i64,
-    /// Its record for the audit log.
+    /// The request's details for the audit log.
     pub audited: Option<Box<Audited>>,
-    /// The error to return in place of the txn's, if that is an error txn.
+    /// The error code to return instead of the logged code if the transaction is an error.
     pub refused: Option<Code>,
 }
 
 impl Request {
-    /// A request that arrives now.
     pub fn new(client: Option<Client>, header: RequestHeader, now: Now) -> Request {
         let RequestHeader { xid, op } = header;
         Request { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
     }
 }
 
-/// A txn that is not applied yet.
+/// A transaction that has not been applied yet.
 #[derive(Clone, Debug)]
 pub struct Pending {
-    /// Its zxid.
     pub zxid: Zxid,
-    /// The write that it comes from.
+    /// The request that produced the transaction.
     pub request: Request,
-    /// Its place among the queue's bytes.
+    /// The transaction's location in the queue's byte buffer.
     pub bytes: Range<usize>,
 }
 
-/// The queue.
+/// The pending transactions in zxid order.
 #[derive(Debug, Default)]
 pub struct PendingQueue {
     entries: VecDeque<Pending>,
-    /// Bytes of all entries, in order; those before `head` are of entries that are gone.
+    /// The encoded transactions. The bytes before `head` belong to entries that have been removed.
     bytes: Vec<u8>,
     head: usize,
     /// The entries that open or close a session, by session and zxid.
     session_ops: BTreeMap<(i64, Zxid), Op>,
-    /// Their sessions, by zxid.
+    /// The session of each entry in `session_ops`, by zxid.
     session_of: BTreeMap<Zxid, i64>,
-    /// Zxid and size of each large txn that no larger one follows. The first ones may have been applied.
+    /// The zxid and size of each large transaction that is larger than all later ones. Entries at
+    /// the front may already have been applied.
     large: VecDeque<(Zxid, usize)>,
 }
 
 impl PendingQueue {
-    /// The number of txns.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// The bytes of the txns.
+    /// Returns the total size of the pending transactions.
     pub fn bytes(&self) -> usize {
         let ends = self.entries.front().zip(self.entries.back());
         ends.map_or(0, |(first, last)| last.bytes.end - first.bytes.start)
     }
 
-    /// True when everything is applied.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Adds a txn at the end.
     pub fn push(&mut self, zxid: Zxid, request: Request, txn: &[u8]) {
-        // Dropping the front when it is the larger half keeps the cost at one move a byte.
+        // Compact only when over half of the buffer is unused, so that the amortized cost is at
+        // most one move per byte.
         if self.head > 64 << 10 && self.head * 2 > self.bytes.len() {
             self.bytes.drain(..self.head);
             for entry in &mut self.entries {
@@ -126,49 +124,48 @@ impl PendingQueue {
         self.large.partition_point(|(zxid, _)| oldest.is_none_or(|oldest| *zxid < oldest.zxid))
     }
 
-    /// The bytes of the largest txn; 0 if all are small.
+    /// Returns the size of the largest transaction, or 0 if none exceeds `SMALL_BYTES_MAX`.
     pub fn largest_bytes(&self) -> usize {
         self.large.get(self.first_large()).map_or(0, |(_, size)| *size)
     }
 
-    /// The zxids, oldest first.
+    /// Iterates over the pending zxids, oldest first.
     pub fn zxids(&self) -> impl Iterator<Item = Zxid> + Clone + '_ {
         self.entries.iter().map(|entry| entry.zxid)
     }
 
-    /// The txns, oldest first.
+    /// Iterates over the encoded transactions, oldest first.
     pub fn txns(&self) -> impl Iterator<Item = (Zxid, &[u8])> + Clone {
         self.entries.iter().map(|entry| (entry.zxid, &self.bytes[entry.bytes.clone()]))
     }
 
-    /// The txns after this zxid, oldest first. The earlier ones are not walked over.
+    /// Iterates over the encoded transactions after `zxid`, without scanning the earlier ones.
     pub fn txns_after(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, &[u8])> + Clone {
         self.entries_after(zxid).map(|entry| (entry.zxid, &self.bytes[entry.bytes.clone()]))
     }
 
-    /// The queue entries after this zxid, oldest first.
+    /// Iterates over the entries after `zxid`, oldest first.
     pub fn entries_after(&self, zxid: Zxid) -> impl Iterator<Item = &Pending> + Clone {
         self.entries.range(self.entries.partition_point(|entry| entry.zxid <= zxid)..)
     }
 
-    /// Whether a pending txn creates the session, and no later one closes it.
+    /// Returns whether a pending transaction creates the session and no later one closes it.
     pub fn opens_session(&self, session: i64) -> bool {
         self.session_ops_of(session).next() == Some(Op::CREATE_SESSION)
     }
 
-    /// Whether pending txns create the session and then close it.
+    /// Returns whether pending transactions create the session and then close it.
     pub fn opens_and_closes_session(&self, session: i64) -> bool {
         let mut ops = self.session_ops_of(session);
         ops.next() == Some(Op::CLOSE_SESSION) && ops.any(|op| op == Op::CREATE_SESSION)
     }
 
-    /// The txns that open or close a session, newest first.
+    /// Iterates over the pending operations that create or close a session, newest first.
     fn session_ops_of(&self, session: i64) -> impl Iterator<Item = Op> {
         let all = (session, Zxid(i64::MIN))..=(session, Zxid(i64::MAX));
         self.session_ops.range(all).rev().map(|(_, op)| *op)
     }
 
-    /// An entry has left the queue.
     #[inline]
     fn remove_from_session_index(&mut self, entry: &Pending) {
         if is_session_op(entry.request.op) {
@@ -177,14 +174,14 @@ impl PendingQueue {
         }
     }
 
-    /// No client waits for these txns any more.
+    /// Detaches all requests from their clients, so that no replies are sent.
     pub fn forget_clients(&mut self) {
         for entry in &mut self.entries {
             entry.request.client = None;
         }
     }
 
-    /// Drops the txns above this one: they were never logged.
+    /// Removes the transactions after `zxid`, which never reached the log.
     pub fn truncate(&mut self, zxid: Zxid) {
         while self.entries.back().is_some_and(|entry| entry.zxid > zxid) {
             let entry = self.entries.pop_back().expect("there is one");
@@ -193,7 +190,7 @@ impl PendingQueue {
         }
     }
 
-    /// Takes the oldest txn if its zxid is at most this.
+    /// Removes and returns the oldest transaction, unless it is newer than `zxid`.
     pub fn pop_through(&mut self, zxid: Zxid) -> Option<Pending> {
         if self.entries.front()?.zxid > zxid {
             return None;
@@ -204,8 +201,8 @@ impl PendingQueue {
         Some(entry)
     }
 
-    /// Prefetches the znodes of the oldest txns, at most through this zxid, and returns the number of those
-    /// txns. `bytes` are those of [`PendingQueue::take_bytes`].
+    /// Prefetches the znodes for the next batch of transactions up to `zxid`, and returns the
+    /// number of transactions in the batch. `bytes` must come from [`PendingQueue::take_bytes`].
     pub fn warm(&self, zxid: Zxid, bytes: &[u8], prefetcher: &mut Warmer<'_>) -> usize {
         let is_next = |entry: &&Pending| {
             entry.zxid <= zxid && entry.bytes.start <= self.head + PREFETCH_BYTES
@@ -227,19 +224,19 @@ impl PendingQueue {
         count
     }
 
-    /// Takes the bytes out while entries are applied; `put_bytes` returns them.
+    /// Takes the byte buffer so that entries can be applied. Return it with `put_bytes`.
     pub fn take_bytes(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }
 
-    /// Takes the bytes back.
+    /// Restores the buffer that `take_bytes` removed.
     pub fn put_bytes(&mut self, bytes: Vec<u8>) {
         assert!(self.bytes.is_empty(), "txns were queued while others were applied");
         self.bytes = bytes;
         if self.entries.is_empty() {
             self.bytes.clear();
             self.head = 0;
-            // One large txn must not hold its memory for ever.
+            // Do not let one large transaction keep the buffer large forever.
             self.bytes.shrink_to(1 << 20);
             self.entries.shrink_to(ENTRIES_KEPT);
         }
@@ -250,7 +247,8 @@ fn is_session_op(op: Op) -> bool {
     matches!(op, Op::CREATE_SESSION | Op::CLOSE_SESSION)
 }
 
-/// An error txn has no path; looking up what is read instead does no harm.
+/// Prefetches the znode whose path starts `body`. An error transaction has no path, but looking up
+/// arbitrary bytes is harmless.
 fn prefetch_path(body: &[u8], prefetcher: &mut Warmer<'_>) {
     if let Ok(Some(path)) = Reader::new(body).buffer("path") {
         prefetcher.add(path);
@@ -273,7 +271,7 @@ fn prefetch_multi(body: &[u8], prefetcher: &mut Warmer<'_>) {
 mod tests {
     use super::*;
 
-    /// Txns of these sessions, with zxids from 1.
+    /// Creates a queue with the given sessions and operations, numbering the zxids from 1.
     fn queue(txns: impl IntoIterator<Item = (i64, Op)>) -> PendingQueue {
         let mut queue = PendingQueue::default();
         for (zxid, (session, op)) in (1..).zip(txns) {

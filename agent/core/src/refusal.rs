@@ -1,34 +1,33 @@
-//! Why a client is refused. The core and the shell both name a cause; the shell logs and counts it.
+//! The reasons for refusing a client, which the shell uses in log messages and metrics.
 
-/// A kind of refusal.
+/// The reason why the core or the shell refused a client or a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// A limit on connections, handshakes or new sessions.
+    /// A limit on connections, handshakes or new sessions was reached.
     Connections,
-    /// Its TLS handshake or its certificate.
+    /// The TLS handshake failed, or the client's certificate was rejected.
     Tls,
-    /// Its login by SASL.
+    /// SASL authentication failed.
     Sasl,
-    /// Its `addauth`, or the password of its session.
+    /// An `addauth` request failed, or the session password was wrong.
     Auth,
-    /// It has no identity of a scheme that is enforced.
+    /// The client has not authenticated with any of the required schemes.
     LoginRequired,
-    /// A request above `jute.maxbuffer`, or beyond the memory for large ones.
+    /// A request exceeded `jute.maxbuffer` or the memory available for large requests.
     TooLarge,
-    /// It does not follow the protocol.
+    /// The client violated the protocol.
     Malformed,
-    /// It is too late with its handshake, or its request has waited too long.
+    /// The handshake timed out, or a request waited too long.
     Late,
-    /// It does not read its replies.
+    /// The client is not reading its replies.
     Overflow,
-    /// It has seen a newer txn than this server has.
+    /// The client has seen a newer transaction than this server has.
     Ahead,
-    /// This server cannot serve it now; another one may.
+    /// This server cannot serve the client at the moment, but another server may be able to.
     Unavailable,
 }
 
 impl Cause {
-    /// All of them.
     pub const ALL: [Cause; 11] = [
         Cause::Connections,
         Cause::Tls,
@@ -43,7 +42,7 @@ impl Cause {
         Cause::Unavailable,
     ];
 
-    /// Its name in the log and in metrics.
+    /// Returns the label that is used in log messages and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Cause::Connections => "connections",

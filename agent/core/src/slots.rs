@@ -1,21 +1,21 @@
-//! Values under small numbers, in a table that shrinks again.
+//! A table that assigns small integer keys to values and releases memory as it empties.
 //!
-//! A new value gets the lowest free number. So the end of the table empties when many have left,
-//! and the order in which values were removed has no influence on later numbers.
+//! A new value always gets the lowest free number. This lets the end of the table drain after many
+//! removals, and makes the numbers independent of the order in which values were removed.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::{Index, IndexMut};
 
-/// Memory for this many slots is never given back.
+/// The table never shrinks below this capacity.
 const CAPACITY_MIN: usize = 256;
 
-/// The table. Indexing is for a number that is known to be in use.
+/// A table of values that are identified by slot number. Indexing a free slot panics.
 #[derive(Debug)]
 pub struct Slots<T> {
-    /// The last one is in use.
+    /// The values. The last slot is always occupied.
     slots: Vec<Option<T>>,
-    /// Every free number below the end of `slots`, and perhaps some beyond it.
+    /// All free slot numbers. This may include stale numbers past the end of `slots`.
     free: BinaryHeap<Reverse<u32>>,
     used: usize,
 }
@@ -27,12 +27,12 @@ impl<T> Default for Slots<T> {
 }
 
 impl<T> Slots<T> {
-    /// The number of values.
+    /// Returns the number of values.
     pub fn used(&self) -> usize {
         self.used
     }
 
-    /// All numbers in use are below this one.
+    /// Returns an exclusive upper bound for the slot numbers in use.
     pub fn end(&self) -> usize {
         self.slots.len()
     }
@@ -53,7 +53,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// Takes a value out; its number must be in use.
+    /// Removes and returns a value. Panics if the slot is free.
     pub fn remove(&mut self, number: u32) -> T {
         let value = self.slots[number as usize].take().expect("a value is removed once");
         self.used -= 1;
@@ -71,19 +71,17 @@ impl<T> Slots<T> {
         value
     }
 
-    /// The value under a number, if there is one.
     #[inline]
     pub fn get(&self, number: u32) -> Option<&T> {
         self.slots.get(number as usize)?.as_ref()
     }
 
-    /// The same, to change it.
     #[inline]
     pub fn get_mut(&mut self, number: u32) -> Option<&mut T> {
         self.slots.get_mut(number as usize)?.as_mut()
     }
 
-    /// All values with their numbers, ascending.
+    /// Iterates over the slot numbers and values in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
         (0..).zip(&self.slots).filter_map(|(number, slot)| Some((number, slot.as_ref()?)))
     }

@@ -1,4 +1,5 @@
-//! Decides whether a server may start on what it has found, and completes the provenance of that data.
+//! Decides whether a server can start with the data on its disk, and updates that data's
+//! provenance.
 
 use zk_wire::Zxid;
 
@@ -15,30 +16,31 @@ use crate::zab::epoch::first_zxid;
 /// The root, `/zookeeper` and its two children.
 const RESERVED_ZNODES: usize = 4;
 
-/// What a directory holds beside txns and epochs.
+/// The provenance and membership that are stored in a data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// `None` if the directory is new, Apache's, or of an earlier release.
+    /// The provenance, or `None` if the directory is new or comes from ZooKeeper or an earlier
+    /// release.
     pub provenance: Option<Provenance>,
-    /// `None` until the server has led or followed.
+    /// The membership, or `None` if the server has never been a leader or a learner.
     pub list: Option<StoredList>,
 }
 
-/// How a start goes on.
+/// The decision on how to continue starting the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// With the state that was loaded.
+    /// Start with the loaded state.
     Loaded,
-    /// The files are a standalone server's without znodes. They are set aside, and the member is empty.
+    /// Set the files aside and start empty. They come from a standalone server with no client data.
     Empty,
-    /// The files are damaged, for this cause: see [`Stored::on_damage`].
+    /// The files are damaged, as the message describes. See [`StoredMetadata::on_damage`].
     Damaged(String),
-    /// It does not: the cause and the remedy.
+    /// Refuse to start. The message explains the problem and how to fix it.
     Refused(String),
 }
 
 impl Stored {
-    /// The directory was made by `zk-agent recover`, with this epoch and this random id.
+    /// Starts the lineage of a directory that `zk-agent recover` created. `id` must be random.
     pub fn on_recovered(&mut self, epoch: i64, id: u64) {
         self.provenance.get_or_insert_with(|| {
             let mut provenance = Provenance::default();
@@ -53,7 +55,8 @@ impl Stored {
         });
     }
 
-    /// The provenance of a directory that has none. If it has never followed, it is a standalone server's.
+    /// Infers the provenance of a directory that has none. Data that has never been part of an
+    /// ensemble is assumed to come from a standalone server.
     pub fn assumed(&self, epochs: Epochs) -> Provenance {
         let is_standalone = epochs.current == 0 && self.list.is_none();
         Provenance {
@@ -62,7 +65,7 @@ impl Stored {
         }
     }
 
-    /// Verifies a state that was loaded without an error. `owner`: the server id that the directory had.
+    /// Checks a successfully loaded state. `owner` is the server ID recorded in the directory.
     pub fn on_loaded(&mut self, config: &Config, owner: Sid, state: &Recovered) -> Start {
         let last = state.tree.last_zxid();
         let epochs = state.epochs;
@@ -89,18 +92,19 @@ impl Stored {
 
         let Some(after) = provenance.standalone_after.take() else { return Start::Loaded };
         if let Some(list) = &mut self.list {
-            // The file listed no other voter meanwhile, so a return to the old list is an edit.
+            // While the server was standalone, its configuration file listed no other voters.
+            // Restoring the old membership in the file must therefore count as an edit.
             list.file = list.committed.clone();
         }
 
-        // In a later epoch an earlier release has been a member here.
+        // If the epoch has advanced, an earlier release has run as a member with this data.
         if last > after && last.epoch() == after.epoch() {
             let has_others = member.members.voters().any(|sid| sid != member.me);
             let is_unused = self.list.is_none() && clients_znodes(&state.tree) == 0;
             if last.epoch() == 0 && has_others && is_unused {
                 return Start::Empty;
             }
-            // Copies of one directory get the same id, so they may form an ensemble.
+            // Copies of the same directory get the same ID, so that they can form an ensemble.
             let id = (state.tree.digest() ^ (last.0 as u64).rotate_left(40)).max(1);
             let first = Zxid(after.0 + 1);
             let parent_epoch = last.epoch().max(epochs.current);
@@ -162,9 +166,10 @@ impl Stored {
         Ok(())
     }
 
-    /// The files that record what a member has promised or acknowledged are gone. Makes it abstain until
-    /// it has caught up, and returns the provenance to save. Returns `None` if no leader could exist
-    /// without its vote.
+    /// Handles the loss of the files that record what this member has promised or acknowledged.
+    ///
+    /// Prevents the member from voting until it has caught up, and returns the provenance to save.
+    /// Returns `None` if no leader could be elected without this member's vote.
     pub fn on_records_lost(&mut self, config: &Config) -> Option<&Provenance> {
         let is_standalone = self
             .provenance
@@ -185,7 +190,7 @@ impl Stored {
         members.is_quorum(&members.voters().filter(|sid| *sid != member.me).collect())
     }
 
-    /// Hands these facts to a member's replica.
+    /// Copies the stored metadata into the ensemble configuration, if there is one.
     pub fn configure(&self, config: &mut Config) {
         if let Some(member) = &mut config.ensemble {
             member.provenance = self.provenance.clone().unwrap_or_default();
@@ -194,7 +199,8 @@ impl Stored {
     }
 }
 
-/// An earlier release may have followed leaders on this directory, without a change of the provenance.
+/// Drops the branches after the commit floor if the server has entered a newer epoch. An earlier
+/// release may have followed other leaders without updating the provenance.
 fn drop_outdated_branches(provenance: &mut Provenance, epochs: Epochs) {
     let newest = provenance.lineage.branches().last();
     if newest.is_some_and(|branch| branch.first.epoch() < epochs.current) {
@@ -204,8 +210,8 @@ fn drop_outdated_branches(provenance: &mut Provenance, epochs: Epochs) {
     }
 }
 
-/// The znodes that clients have made, with ephemerals and quotas, and the root if they have changed it.
-/// A standalone server without any joins an ensemble as an empty one.
+/// Counts the znodes that clients have created, including ephemeral and quota znodes. The root
+/// counts if it was modified. A standalone server with a count of 0 joins an ensemble as empty.
 pub fn clients_znodes(tree: &DataTree) -> usize {
     let root = &tree.node(ROOT).stat;
     let is_root_modified = root.version != 0 || root.aversion != 0;

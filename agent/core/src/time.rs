@@ -1,10 +1,10 @@
-//! Time as the core sees it: two readings that the shell takes once a turn.
+//! The core's view of time, which the shell supplies once per turn.
 
-/// The clocks at the start of this turn.
+/// The clock readings at the start of the current turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Now {
-    /// `CLOCK_BOOTTIME` in ms, for sessions and timeouts. It never goes back.
+    /// The monotonic time (`CLOCK_BOOTTIME`), which is used for sessions and timeouts.
     pub mono_ms: i64,
-    /// Wall clock in ms since 1970, for ctime, mtime and TTL. May jump in both directions.
+    /// The Unix time, which is used for ctime, mtime and TTLs. It can jump in either direction.
     pub wall_ms: i64,
 }

@@ -1,7 +1,7 @@
-//! Transactions as bytes: a header, a body, and the digest of the tree after the txn.
+//! Encodes and decodes transactions in ZooKeeper's binary format.
 //!
-//! The bytes are Apache's. They are the same in the log, in a proposal and in an exported file, and
-//! are never encoded again.
+//! A transaction consists of a header, a body and the tree digest after it has been applied. It is
+//! encoded once, and the same bytes are used in the log, in proposals and in exported files.
 //!
 //! ```text
 //! header: clientId i64, cxid i32, zxid i64, time i64, type i32     32 bytes
@@ -16,36 +16,34 @@ use zk_wire::jute::{DecodeError, Reader, Result};
 use zk_wire::request::AclList;
 use zk_wire::{Code, Op, Writer, Zxid};
 
-/// The xid of the error txn by which a leader logs that a client has returned to its session. Clients use
-/// only small negative xids.
+/// The xid of the error transaction that a leader logs when a client resumes its session. It cannot
+/// collide with a client's xid, because the negative xids that clients use are close to 0.
 pub const RESUME_XID: i32 = -1000;
 
-/// Version of the digest that we write and compare.
+/// The tree digest version that we write and verify.
 pub const DIGEST_VERSION: i32 = 2;
 
-/// What the author of a txn begins with.
+/// The magic bytes that precede a transaction's author.
 pub const AUTHOR_MARK: [u8; 4] = *b"zkby";
 
-/// The header of a txn.
+/// The fixed-size header of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnHeader {
-    /// The session; 0 for what the server does by itself.
+    /// The session ID, or 0 if the server initiated the transaction.
     pub session: i64,
-    /// The client's xid; 0 for sessions and for what the server does by itself.
+    /// The client's xid, or 0 for session transactions and those that the server initiated.
     pub cxid: i32,
-    /// The zxid.
     pub zxid: Zxid,
-    /// Wall clock of the server that prepared it, in ms since 1970.
+    /// The Unix time on the server that prepared the transaction.
     pub time_ms: i64,
-    /// Which body follows.
+    /// The transaction type, which determines the format of the body.
     pub op: Op,
 }
 
 impl TxnHeader {
-    /// Bytes of a header.
+    /// The size of an encoded header.
     pub const BYTES: usize = 32;
 
-    /// Writes the 32 bytes.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_long(self.session);
         out.put_int(self.cxid);
@@ -54,18 +52,17 @@ impl TxnHeader {
         out.put_int(self.op.0);
     }
 
-    /// Changes the type in the header that was written last, before its body.
+    /// Overwrites the type in the header at the end of `out`, before the body is appended.
     pub fn set_op(out: &mut [u8], op: Op) {
         *out.last_chunk_mut().expect("a header was written") = op.0.to_be_bytes();
     }
 
-    /// The type of an encoded txn; `None` if it is shorter than a header.
+    /// Returns the type of an encoded transaction, or `None` if its header is incomplete.
     pub fn op_of(txn: &[u8]) -> Option<Op> {
         let bytes = txn.get(TxnHeader::BYTES - 4..)?.first_chunk()?;
         Some(Op(i32::from_be_bytes(*bytes)))
     }
 
-    /// Reads the 32 bytes.
     #[inline(always)]
     pub fn decode(reader: &mut Reader<'_>) -> Result<TxnHeader> {
         Ok(TxnHeader {
@@ -78,78 +75,77 @@ impl TxnHeader {
     }
 }
 
-/// Ends a create in a multi that was a create2, so that the client's server adds the stat to its reply.
-/// Apache's servers up to 3.7.1 and 3.8.1 drop a multi with a create2; all ignore these bytes.
+/// A suffix that marks a create inside a multi as a create2, so that the reply includes the stat.
+///
+/// ZooKeeper up to 3.7.1 and 3.8.1 drops a multi that contains a real create2, whereas all versions
+/// ignore this suffix.
 pub const WAS_CREATE2: [u8; 4] = Op::CREATE2.0.to_be_bytes();
 
-/// A create of any kind.
+/// The body of a transaction that creates a znode of any kind.
 #[derive(Clone, Debug)]
 pub struct CreateTxn<'a> {
-    /// create, create2, createContainer or createTTL.
+    /// The operation: create, create2, createContainer or createTTL.
     pub op: Op,
-    /// The final path.
+    /// The path, including any sequence number.
     pub path: Cow<'a, str>,
-    /// The data.
     pub data: Option<&'a [u8]>,
-    /// The ACL after expansion.
+    /// The ACL, with any `auth` entries expanded.
     pub acl: AclList<'a>,
-    /// Whether the session of the header owns it.
+    /// Whether the znode is owned by the session in the transaction header.
     pub ephemeral: bool,
-    /// The parent's count of creations after this one; -1 means "one more".
+    /// The parent's new cversion, or -1 to increment the current value.
     pub parent_cversion: i32,
-    /// TTL in ms for createTTL, else 0.
+    /// The TTL for createTTL, or 0 for other operations.
     pub ttl_ms: i64,
 }
 
-/// What a txn does. Versions are the resulting ones.
+/// The change that a transaction makes. All versions are the values after the change.
 #[derive(Clone, Debug)]
 pub enum Body<'a> {
-    /// A session begins, with its timeout in ms.
+    /// Creates a session with this timeout in milliseconds.
     CreateSession(i32),
-    /// A session ends; the list names its ephemerals when the writer knew them.
+    /// Closes a session, optionally listing the paths of its ephemeral znodes.
     CloseSession(Option<Vec<Cow<'a, str>>>),
-    /// A request failed; only the zxid advances.
+    /// Records a failed request, which only advances the zxid.
     Error(Code),
-    /// A znode is created.
+    /// Creates a znode.
     Create(CreateTxn<'a>),
-    /// A znode is deleted; delete and deleteContainer.
+    /// Deletes a znode, for both delete and deleteContainer.
     Delete(Cow<'a, str>),
-    /// Data changes; setData and reconfig.
+    /// Sets a znode's data and version, for both setData and reconfig.
     SetData(Cow<'a, str>, Option<&'a [u8]>, i32),
-    /// The ACL changes.
+    /// Sets a znode's ACL and ACL version.
     SetAcl(Cow<'a, str>, AclList<'a>, i32),
-    /// Inside a multi only: a version was checked.
+    /// Records a version check. This occurs only inside a multi.
     Check(Cow<'a, str>),
-    /// Several at once; the failed ones are `Body::Error`.
+    /// Applies several operations atomically. Failed operations appear as `Error`.
     Multi(Vec<(Op, Body<'a>)>),
 }
 
-/// A decoded txn.
+/// A decoded transaction that borrows from its encoding.
 #[derive(Clone, Debug)]
 pub struct Txn<'a> {
-    /// Its header.
     pub header: TxnHeader,
-    /// What it does.
     pub body: Body<'a>,
-    /// The digest of the tree after it, if the writer gave one of a version that we know.
+    /// The tree digest after this transaction, if it is present and has a supported version.
     pub digest: Option<u64>,
     /// The bytes after the digest.
     rest: &'a [u8],
 }
 
 impl<'a> Txn<'a> {
-    /// Whether it records that a client has returned to its session. It changes nothing.
+    /// Returns whether this transaction only records that a client resumed its session.
     pub fn is_resume(&self) -> bool {
         self.header.cxid == RESUME_XID && matches!(self.body, Body::Error(Code::SESSION_MOVED))
     }
 
-    /// The names and the address of the client that asked for it, if the leader has added them.
+    /// Returns the user names and address of the requesting client, if the leader recorded them.
     pub fn author(&self) -> Option<&'a str> {
         let (length, text) = self.rest.strip_prefix(&AUTHOR_MARK)?.split_first_chunk()?;
         str::from_utf8(text.get(..u16::from_be_bytes(*length).into())?).ok()
     }
 
-    /// Reads a txn. Other bytes than a digest after the body are ignored, as by Apache's server.
+    /// Decodes a transaction. Like ZooKeeper, this ignores unrecognized bytes after the body.
     pub fn decode(bytes: &'a [u8]) -> Result<Txn<'a>> {
         let mut reader = Reader::new(bytes);
         let header = TxnHeader::decode(&mut reader)?;
@@ -209,8 +205,10 @@ fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, is_top_level: bool) -> Resul
     })
 }
 
-/// The list may be missing (before 3.6). With `closeSessionTxn.enabled=false` the digest is in its
-/// place, so bytes that do not decode as a list mean that there is no list.
+/// Decodes the optional list of ephemeral paths in a closeSession transaction.
+///
+/// The list is absent before ZooKeeper 3.6. With `closeSessionTxn.enabled=false`, the digest
+/// appears in its place, so a decoding failure also means that there is no list.
 fn decode_close<'a>(reader: &mut Reader<'a>) -> Option<Vec<Cow<'a, str>>> {
     let mut attempt = reader.clone();
     let paths = attempt.strings("CloseSessionTxn.paths2Delete").ok().flatten()?;
@@ -231,7 +229,7 @@ fn decode_create<'a>(op: Op, reader: &mut Reader<'a>) -> Result<CreateTxn<'a>> {
     if matches!(op, Op::CREATE | Op::CREATE2) {
         txn.ephemeral = reader.boolean("CreateTxn.ephemeral")?;
     }
-    // Writers before 3.4 end here (CreateTxnV0).
+    // Before ZooKeeper 3.4, the record ended here (`CreateTxnV0`).
     if op != Op::CREATE || !reader.is_empty() {
         txn.parent_cversion = reader.int("CreateTxn.parentCVersion")?;
     }
@@ -241,7 +239,7 @@ fn decode_create<'a>(op: Op, reader: &mut Reader<'a>) -> Result<CreateTxn<'a>> {
     Ok(txn)
 }
 
-/// Writes the body of a create.
+/// Encodes the body of a create transaction.
 #[expect(clippy::too_many_arguments, reason = "each argument is a field of the record")]
 pub fn encode_create(
     out: &mut Vec<u8>,
@@ -265,7 +263,7 @@ pub fn encode_create(
     }
 }
 
-/// Writes the digest after a body.
+/// Encodes the tree digest, which must directly follow the body.
 pub fn encode_digest(out: &mut Vec<u8>, tree_digest: u64) {
     out.put_int(DIGEST_VERSION);
     out.put_long(tree_digest as i64);

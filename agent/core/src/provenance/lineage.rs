@@ -1,115 +1,119 @@
-//! Who wrote which txns, and whether a learner's history is a part of its leader's.
+//! Records which leader wrote which transactions, so that diverged learners can be detected.
 //!
-//! A lineage has a branch for each epoch, standalone period and recovery. An epoch without a branch is
-//! unknown: it was led by Apache's server or an earlier release, or is too long ago.
+//! A lineage has one branch for each epoch, standalone period and recovery. An epoch has no branch
+//! if it is too old, or if its leader ran ZooKeeper or an earlier release of zk-agent.
 
 use zk_wire::{Reader, Writer, Zxid};
 
 use crate::bugs::{self, Bug};
 use crate::ids::Epochs;
 
-/// Branches of a lineage. Beyond that the oldest is dropped.
+/// The maximum number of branches in a lineage. Adding another drops the oldest.
 pub const BRANCHES_MAX: usize = 256;
 
-/// The txns of one writer: from `first` to the next branch, within one epoch.
+/// The transactions that one leader or standalone server wrote. A branch extends from `first` to
+/// the next branch or to the end of the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Branch {
-    /// The first zxid of the epoch, or the first txn of a standalone period.
+    /// The first zxid of the epoch, or the first transaction of a standalone period.
     pub first: Zxid,
-    /// The history has no txn between this zxid and `first`.
+    /// The zxid that this branch continues from. No transaction lies between it and `first`.
     pub after: Zxid,
-    /// The last epoch that the writer had entered; none between it and the branch's had a quorum. That of
-    /// a standalone period may be above the branch's. -1 for a recovery, which continues no epoch.
+    /// The last epoch that the writer had entered, or -1 for a recovery. No epoch between this one
+    /// and the branch's epoch had a quorum. For a standalone period, it may exceed the branch's
+    /// epoch.
     pub parent_epoch: i64,
-    /// Not 0. It equals `first` in an epoch that was skipped.
+    /// A nonzero ID. For a skipped epoch, it equals `first`.
     pub id: u64,
 }
 
-/// A zxid with the id of its branch; 0 if that is unknown.
+/// A zxid together with the branch that it belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The zxid.
     pub zxid: Zxid,
-    /// The id.
+    /// The branch ID, or 0 if the branch is unknown.
     pub branch: u64,
 }
 
-/// How another server's position relates to a history.
+/// The result of looking up another server's position in a lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// It is a part of it.
+    /// The transaction is part of the lineage.
     Within,
-    /// It may be a part of it.
+    /// The transaction may be part of the lineage, but its branch cannot be verified.
     Unknown,
-    /// Its writer belongs to the history, which has left out this txn.
+    /// The branch is part of the lineage, but ends before this transaction.
     Tail,
-    /// The same, and a standalone server has since written txns with this zxid or lower ones.
+    /// The transaction was discarded, and a standalone server has since written other transactions
+    /// with the same or lower zxids.
     Reused,
-    /// Its writer is unknown, and the history has left out this txn. Those before it may differ too.
+    /// The branch is unknown and the transaction was discarded. Earlier ones may differ too.
     UnknownTail,
-    /// Its writer does not belong to the history.
+    /// The branch is not part of the lineage.
     Apart,
 }
 
-/// Tells a running server from another one that was started on a copy of its disk.
+/// Distinguishes a running server from another that was started from a copy of its disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ServerProcess {
-    /// Drawn at each startup; 0 from a release that sends none.
+    /// A random ID chosen at startup, or 0 if the server's release does not send one.
     pub id: u64,
-    /// Its configuration file names none of the members that it dials.
+    /// Whether the server's configuration file lists none of the members that it connects to.
     pub may_be_copy: bool,
 }
 
 impl ServerProcess {
-    /// Appends it to a record. Earlier releases ignore these bytes.
+    /// Appends the fields to a record. Earlier releases ignore these bytes.
     pub fn encode(self, out: &mut Vec<u8>) {
         out.put_long(self.id as i64);
         out.put_boolean(self.may_be_copy);
     }
 
-    /// Reads it from the end of a record, where it may be missing.
+    /// Reads the fields from the end of a record, using defaults if they are absent.
     pub fn decode(reader: &mut Reader<'_>) -> ServerProcess {
         let id = reader.long("process").unwrap_or(0) as u64;
         ServerProcess { id, may_be_copy: reader.boolean("copy").unwrap_or(false) }
     }
 }
 
-/// What a learner states about its history.
+/// A learner's description of its data, which the leader verifies before synchronizing it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Claim {
-    /// Its commit floor.
+    /// The learner's commit floor.
     pub floor: Position,
-    /// Its last txn.
+    /// The learner's last transaction.
     pub last: Position,
-    /// The zxid that it will report: that of `last`, or the first of a later epoch.
+    /// The zxid that the learner will report. This is either `last` or the start of a later epoch.
     pub end: Position,
-    /// A zxid, and the digest of its tree there.
+    /// A zxid and the learner's tree digest at that zxid.
     pub tree: (Zxid, u64),
-    /// It wrote its last txn as a standalone server, and has followed no leader since.
+    /// Whether the learner wrote its last transaction while standalone and has had no leader since.
     pub was_standalone: bool,
     /// The process that makes the claim.
     pub process: ServerProcess,
 }
 
-/// What a leader does with a learner.
+/// The leader's decision on how to synchronize a learner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Equal zxids mean equal txns, so DIFF and TRUNC are possible.
+    /// Equal zxids refer to the same transactions, so the leader can use DIFF or TRUNC.
     Continues,
-    /// It is sent the database, and loses nothing that was committed.
+    /// The learner needs the whole database, but loses no committed transactions.
     Database,
-    /// It is sent the database, and sets its files aside: they may hold another history.
+    /// The learner needs the whole database, and sets its files aside because they may contain
+    /// different transactions.
     SetsAside,
-    /// It has txns that must not be discarded, and is refused.
+    /// The learner is refused, because it has transactions that must not be discarded.
     Diverged,
 }
 
-/// The branches of a history, oldest first.
+/// The branches that make up a server's data, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage(Vec<Branch>);
 
 impl Lineage {
-    /// From a file or a packet; `None` unless the branches are valid and in order.
+    /// Validates branches from a file or packet. Returns `None` if they are invalid or out of
+    /// order.
     pub fn of(branches: Vec<Branch>) -> Option<Lineage> {
         let is_valid = |branch: &Branch| {
             Zxid::ZERO <= branch.after && branch.after < branch.first && branch.id != 0
@@ -121,12 +125,11 @@ impl Lineage {
         Some(Lineage(branches))
     }
 
-    /// The branches.
     pub fn branches(&self) -> &[Branch] {
         &self.0
     }
 
-    /// The first zxid of the recovery with which this history begins; 0 if there is none.
+    /// Returns the first zxid of the recovery that started this lineage, or zero if there was none.
     pub fn recovery(&self) -> Zxid {
         match self.0.first() {
             Some(branch) if branch.parent_epoch < 0 => branch.first,
@@ -134,25 +137,25 @@ impl Lineage {
         }
     }
 
-    /// The epoch of the newest branch; 0 if there is none.
+    /// Returns the epoch of the newest branch, or 0 if the lineage is empty.
     pub fn last_epoch(&self) -> i64 {
         self.0.last().map_or(0, |branch| branch.first.epoch())
     }
 
-    /// Makes a branch the newest one.
+    /// Appends a branch, removing any branches that do not start before it.
     pub fn push(&mut self, branch: Branch) {
         self.0.retain(|older| older.first < branch.first);
         self.0.drain(..self.0.len().saturating_sub(BRANCHES_MAX - 1));
         self.0.push(branch);
     }
 
-    /// Drops the branches that begin after a zxid. They may never have had a quorum, and then another
-    /// leader's history can contradict them.
+    /// Removes the branches that start after `zxid`. They may never have had a quorum, in which
+    /// case they could conflict with another leader's lineage.
     pub fn keep_through(&mut self, zxid: Zxid) {
         self.0.retain(|branch| branch.first <= zxid);
     }
 
-    /// The branch that holds a zxid.
+    /// Returns the branch that contains `zxid`.
     pub fn branch_of(&self, zxid: Zxid) -> Option<&Branch> {
         self.0
             .iter()
@@ -160,10 +163,13 @@ impl Lineage {
             .filter(|branch| branch.first.epoch() == zxid.epoch())
     }
 
-    /// A member has run standalone, and has logged no resumes then. Its next epoch gets a branch, and is never
-    /// led. So a learner that still holds clients finds that it has missed a leader, and closes them.
+    /// Adds a branch for an epoch that will never have a leader.
+    ///
+    /// This is needed after a member has run standalone, because it did not log session resumes
+    /// during that time. A learner that is still holding clients sees the skipped epoch, concludes
+    /// that it missed a leader, and disconnects them.
     pub fn skip_epoch(&mut self, epochs: Epochs, last: Zxid) {
-        // An epoch must be left for the leader.
+        // The epoch after the skipped one must still be valid, because the next leader uses it.
         let leader_epoch = i32::try_from(epochs.accepted.max(last.epoch()).saturating_add(2));
         let Ok(first) = leader_epoch.map(|epoch| Zxid::new(epoch - 1, 0)) else { return };
         let after = self.txn_through(last);
@@ -171,7 +177,7 @@ impl Lineage {
         self.push(Branch { first, after, parent_epoch, id: first.0 as u64 });
     }
 
-    /// The newest epoch that was skipped.
+    /// Returns the most recently skipped epoch.
     pub fn skipped_epoch(&self) -> Option<i64> {
         self.0
             .iter()
@@ -179,8 +185,8 @@ impl Lineage {
             .map(|branch| branch.first.epoch())
     }
 
-    /// The last epoch before `epoch` that has had a quorum or was skipped. `None` unless the newest branch
-    /// begins `epoch`.
+    /// Returns the last epoch before `epoch` that had a quorum or was skipped. Returns `None`
+    /// unless the newest branch starts at the beginning of `epoch`.
     pub fn epoch_before(&self, epoch: i64) -> Option<i64> {
         let newest = self
             .0
@@ -189,12 +195,13 @@ impl Lineage {
         self.skipped_epoch().max(Some(newest.parent_epoch))
     }
 
-    /// A zxid of this history with its branch.
+    /// Pairs a local zxid with the ID of its branch.
     pub fn position(&self, zxid: Zxid) -> Position {
         Position { zxid, branch: self.branch_of(zxid).map_or(0, |branch| branch.id) }
     }
 
-    /// The last txn through `zxid`, as far as it is known: an epoch's first zxid has no txn.
+    /// Returns the last known transaction at or before `zxid`. The first zxid of an epoch does not
+    /// belong to a transaction.
     pub fn txn_through(&self, mut zxid: Zxid) -> Zxid {
         while zxid.counter() == 0
             && let Some(branch) = self.branch_of(zxid).filter(|branch| branch.parent_epoch >= 0)
@@ -204,7 +211,7 @@ impl Lineage {
         zxid
     }
 
-    /// Looks for a position in this history, which has entered `epoch` and ends at `last`.
+    /// Looks up another server's position, given this server's current `epoch` and `last` zxid.
     pub fn find(&self, Position { zxid, branch }: Position, (epoch, last): (i64, Zxid)) -> Found {
         if zxid <= Zxid::ZERO {
             return Found::Within;
@@ -222,7 +229,8 @@ impl Lineage {
             };
         }
 
-        // A standalone server continues its last txn, also if it had entered later epochs without txns.
+        // A standalone server continues from its last transaction, even if it had entered later
+        // epochs that have no transactions.
         let is_overwritten = |known: &Branch| {
             known.first.epoch() < zxid.epoch() && zxid.epoch() <= known.parent_epoch
         };
@@ -241,8 +249,8 @@ impl Lineage {
         }
     }
 
-    /// Verifies a learner by this history, whose `end` is as in [`Lineage::find`]. `by_digest` decides
-    /// where the lineage cannot.
+    /// Checks a learner's claim against this lineage. `end` is this server's current epoch and last
+    /// zxid. If the lineage is inconclusive, the result comes from `by_digest`.
     pub fn verify(
         &self,
         claim: &Claim,
@@ -273,8 +281,8 @@ impl Lineage {
 mod tests {
     use super::*;
 
-    /// Epoch 1 is unknown and ends at 9. Epoch 2 has 5 txns, and 3 more of a standalone server. Epoch 3
-    /// had no quorum.
+    /// Returns a lineage in which epoch 1 has no branch and ends at counter 9. Epoch 2 has five
+    /// transactions, followed by three from a standalone server. Epoch 3 had no quorum.
     fn lineage() -> Lineage {
         let branch = |first, after, parent_epoch, id| Branch { first, after, parent_epoch, id };
         let branches = vec![
@@ -316,7 +324,7 @@ mod tests {
         }
     }
 
-    /// A restored quorum may lead an epoch again, and a backup does not say who wrote its txns.
+    /// A restored ensemble may reuse an epoch, and a backup does not record its lineage.
     #[test]
     fn a_tail_of_an_unknown_writer_is_verified_by_the_digest() {
         let last = Position { zxid: Zxid::new(4, 9), branch: 0 };
@@ -337,7 +345,7 @@ mod tests {
         lineage.push(branch(Zxid::new(4, 8), last.zxid, 5, 41));
         let own = (5, Zxid::new(4, 9));
         assert_eq!(lineage.verify(&claim, own, || unreachable!()), Verdict::Database);
-        // Apache's servers name no branch.
+        // ZooKeeper servers do not report a branch.
         assert_eq!(lineage.find(Position { branch: 0, ..end }, own), Found::Reused);
     }
 

@@ -1,5 +1,8 @@
-//! What a server stores about its data, so that equal zxids are not taken for equal histories: who
-//! wrote the txns, which of them are committed, and which members decide. `agent/core/README.md` has the rules.
+//! The metadata that a server stores about the origin of its data.
+//!
+//! Two servers can have different transactions with the same zxid. To detect this, each server
+//! records who wrote its transactions, which of them are committed, and which membership applies.
+//! See the design notes in `agent/core` for the rules.
 
 mod lineage;
 
@@ -11,39 +14,39 @@ use crate::members::{Members, Sid};
 
 pub use lineage::{BRANCHES_MAX, Branch, Claim, Found, Lineage, Position, ServerProcess, Verdict};
 
-/// A server repairs itself once in this time, in ms. A second cause needs a look at the machine.
+/// The minimum interval between automatic repairs. Repeated damage suggests a problem with the
+/// machine, which an operator should investigate.
 pub const REPAIR_PAUSE_MS: i64 = 24 * 3_600_000;
 
-/// Where a server's txns come from.
+/// The origin, commit state and repair state of a server's transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Provenance {
-    /// Who wrote them.
     pub lineage: Lineage,
-    /// The newest epoch that the lineage has had, while it ends before that epoch.
+    /// The newest epoch that the lineage once included, if it has since been truncated.
     pub dropped_epoch: Option<i64>,
-    /// The commit floor: the newest txn that was applied while clients were served.
+    /// The commit floor, which is the newest transaction that was applied while serving clients.
     pub floor: Zxid,
-    /// The txns after this one were written by a standalone server, and are in no branch yet.
+    /// The transactions after this zxid were written in standalone mode and have no branch yet.
     pub standalone_after: Option<Zxid>,
-    /// The step of a running repair. Meanwhile the server does not vote.
+    /// The phase of the repair in progress, if any. The server does not vote during a repair.
     pub repair: Option<Repair>,
-    /// When the last repair began, on the wall clock.
+    /// The wall-clock time at which the last repair began.
     pub repaired_ms: Option<i64>,
 }
 
-/// The steps of a repair.
+/// The phase of an automatic repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// The files do not load, and are unchanged. If they load again, no repair is needed.
+    /// The files failed to load but have not been modified. If they load later, the repair ends.
     Waiting,
-    /// The data is of no use until a leader's database has replaced it.
+    /// The local data is unusable until the leader's database has replaced it.
     Fetching,
-    /// It has the database, and may still lack txns that it acknowledged before.
+    /// The server has the database, but may still lack transactions that it once acknowledged.
     CatchingUp,
 }
 
 impl Provenance {
-    /// Replaces the lineage, and remembers how far the old one went.
+    /// Replaces the lineage, remembering the old lineage's last epoch if that was newer.
     pub fn set_lineage(&mut self, lineage: Lineage) {
         let newest = self.newest_epoch();
         self.dropped_epoch = (newest > lineage.last_epoch()).then_some(newest);
@@ -54,42 +57,42 @@ impl Provenance {
         self.lineage.last_epoch().max(self.dropped_epoch.unwrap_or(0))
     }
 
-    /// Whether the last repair is less than [`REPAIR_PAUSE_MS`] ago.
+    /// Returns whether the last repair began less than [`REPAIR_PAUSE_MS`] ago.
     pub fn was_repaired_lately(&self, wall_ms: i64) -> bool {
         self.repaired_ms.is_some_and(|at_ms| wall_ms.abs_diff(at_ms) < REPAIR_PAUSE_MS as u64)
     }
 
-    /// Notes the beginning of a repair.
     pub fn begin_repair(&mut self, step: Repair, wall_ms: i64) {
         self.repair = Some(step);
         self.repaired_ms = Some(wall_ms);
     }
 }
 
-/// The list of members that belongs to a server's data. It decides instead of the file of settings.
+/// The membership stored with a server's data. It takes precedence over the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredList {
-    /// The list in force.
+    /// The active membership.
     pub committed: Members,
-    /// A newer one that a leader has proposed.
+    /// A newer membership that a leader has proposed.
     pub proposed: Option<Members>,
-    /// The list of the file, as it was last read.
+    /// The membership that was last read from the configuration file.
     pub file: Members,
-    /// With `reconfigEnabled`, the last file without a version. Configuration management may restore
-    /// it after reconfigs have changed every address, which must not look like a move to other hosts.
+    /// With `reconfigEnabled`, the last configured membership that had no version. Configuration
+    /// management may restore that file after reconfigs have changed every address, and this must
+    /// not be mistaken for a move to other hosts.
     pub template: Option<Members>,
-    /// The file was edited, and its list is not in force yet.
+    /// Whether the configuration file has a membership change that has not taken effect yet.
     pub edited: bool,
-    /// The voters that store no list: Apache's servers and our earlier releases.
+    /// The voters that do not store a membership, because they run ZooKeeper or an earlier release.
     pub without_list: BTreeSet<Sid>,
-    /// The newest reconfig that this server has heard of from another one. It leads only with a
-    /// history that reaches this zxid.
+    /// The newest reconfig that another server has reported. This server may lead only if its
+    /// transactions reach this zxid.
     pub required: Zxid,
 }
 
 impl StoredList {
-    /// Whether an earlier release has entered `current_epoch` on this data. It maintains neither
-    /// this record nor the provenance, and may have changed the voters.
+    /// Returns whether an earlier release entered `current_epoch` with this data. Such a release
+    /// updates neither this record nor the provenance, so the voters may have changed.
     pub fn is_outrun(&self, provenance: &Provenance, current_epoch: i64) -> bool {
         let recorded = provenance.newest_epoch().max(provenance.floor.epoch());
         // A leader that stores no membership sends no lineage either.

@@ -1,7 +1,7 @@
-//! Access control lists, each kept once and named by a number.
+//! Interns ACLs, so that each distinct ACL is stored once and znodes refer to it by number.
 //!
-//! A list is found by its jute bytes, so a create with a known list decodes nothing. The open list
-//! (world:anyone, all permissions) is number 0, and always exists.
+//! ACLs are looked up by their jute encoding, so creating a znode with a known ACL requires no
+//! decoding. The open ACL (`world:anyone` with all permissions) always exists.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use zk_wire::jute::Reader;
 
 use super::grants::Grants;
 
-/// Lists of up to this many entries get no index.
+/// ACLs with at most this many entries are searched linearly instead of being indexed.
 pub const FEW: usize = 8;
-/// Number of the open list.
+/// The table position of the open ACL.
 pub const OPEN: u32 = 0;
 
 #[derive(Debug)]
@@ -20,25 +20,25 @@ struct Entry {
     bytes: Box<[u8]>,
     list: Vec<Acl>,
     grants: Option<Box<Grants>>,
-    /// Znodes that have it.
+    /// The number of znodes that use this ACL.
     uses: u64,
 }
 
 impl Entry {
-    /// Its memory: the bytes twice, and the decoded list.
+    /// Estimates the memory used by the decoded ACL and the two copies of its encoding.
     fn weight(&self) -> u64 {
         (3 * self.bytes.len() + 128 * (self.list.len() + 1)) as u64
     }
 }
 
-/// The table.
+/// A reference-counted table of distinct ACLs.
 #[derive(Debug)]
 pub struct AclTable {
     entries: Vec<Option<Entry>>,
     by_bytes: BTreeMap<Box<[u8]>, u32>,
     free: Vec<u32>,
     open_bytes: Vec<u8>,
-    /// Of the lists that znodes have.
+    /// The estimated memory usage of the ACLs that are in use, in bytes.
     weight: u64,
 }
 
@@ -60,7 +60,7 @@ impl Default for AclTable {
 }
 
 impl AclTable {
-    /// The number of a list given as jute bytes of the whole vector.
+    /// Returns the number assigned to a jute-encoded ACL, adding the ACL if it is new.
     pub fn intern(&mut self, bytes: &[u8]) -> u32 {
         if bytes == self.open_bytes {
             return OPEN;
@@ -94,22 +94,22 @@ impl AclTable {
         self.entries[number as usize].as_ref().expect("the number of a list that is in use")
     }
 
-    /// The entries of a list.
+    /// Returns the decoded entries of an ACL.
     pub fn list(&self, number: u32) -> &[Acl] {
         &self.entry(number).list
     }
 
-    /// The index of a long list.
+    /// Returns the permission index of an ACL, or `None` if the ACL is too short to need one.
     pub fn grants(&self, number: u32) -> Option<&Grants> {
         self.entry(number).grants.as_deref()
     }
 
-    /// The jute bytes of a list.
+    /// Returns the jute encoding of an ACL.
     pub fn bytes(&self, number: u32) -> &[u8] {
         &self.entry(number).bytes
     }
 
-    /// Counts one more znode with this list.
+    /// Increments the reference count of an ACL.
     pub fn hold(&mut self, number: u32) {
         let entry = self.entries[number as usize].as_mut().expect("a list in use");
         if entry.uses == 0 {
@@ -118,7 +118,8 @@ impl AclTable {
         entry.uses += 1;
     }
 
-    /// Counts one less. Only `sweep` drops unused lists, because a pending txn may hold the number.
+    /// Decrements the reference count of an ACL. An unused ACL is kept until `sweep` runs, because
+    /// a pending transaction may still refer to it.
     pub fn release(&mut self, number: u32) {
         let entry = self.entries[number as usize].as_mut().expect("a list in use");
         assert!(entry.uses > 0, "ACL list {number} is released more often than held");
@@ -128,28 +129,28 @@ impl AclTable {
         }
     }
 
-    /// Bytes of memory for the lists that znodes have.
+    /// Returns the estimated memory usage of the ACLs that are in use, in bytes.
     pub fn weight(&self) -> u64 {
         self.weight
     }
 
-    /// What that grows by when one more znode has this list.
+    /// Returns how much the table's weight would grow if one more znode used this ACL.
     pub fn added_weight(&self, number: u32) -> u64 {
         let entry = self.entry(number);
         if entry.uses == 0 { entry.weight() } else { 0 }
     }
 
-    /// Number of lists that are kept.
+    /// Returns the number of stored ACLs, including unused ACLs that have not been swept yet.
     pub fn len(&self) -> usize {
         self.by_bytes.len()
     }
 
-    /// Never: the open list is always there.
+    /// Returns `false`, because the table always contains the open ACL.
     pub fn is_empty(&self) -> bool {
         false
     }
 
-    /// Drops the lists that no znode has. No txn may be pending.
+    /// Removes the ACLs that no znode uses. Must not be called while a transaction is pending.
     pub fn sweep(&mut self) {
         for number in 1..self.entries.len() {
             if let Some(entry) = self.entries[number].take_if(|entry| entry.uses == 0) {
@@ -159,13 +160,14 @@ impl AclTable {
         }
     }
 
-    /// A list that znodes have, or an empty one for a number that is free; `None` above all numbers.
+    /// Returns the entries of an ACL, or an empty slice if no znode uses it. Returns `None` if
+    /// `number` is past the end of the table.
     pub fn in_use(&self, number: usize) -> Option<&[Acl]> {
         let entry = self.entries.get(number)?.as_ref().filter(|entry| entry.uses > 0);
         Some(entry.map_or(&[], |entry| &entry.list))
     }
 
-    /// The lists that znodes have, with their numbers.
+    /// Iterates over the number and encoding of each ACL that is in use.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &[u8])> + '_ {
         self.entries.iter().enumerate().filter_map(|(number, entry)| {
             let entry = entry.as_ref().filter(|entry| entry.uses > 0)?;

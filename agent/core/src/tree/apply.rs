@@ -12,7 +12,7 @@ use super::znode::{CONTAINER_OWNER, Kind, NIL, NULL_DATA, ROOT, Znode};
 use crate::txn::CreateTxn;
 
 impl DataTree {
-    /// The tree of a fresh database: the root and the three reserved znodes.
+    /// Creates the tree of a new database, with the root and the three reserved znodes.
     pub fn fresh(seed: u64, emulate_353: bool) -> DataTree {
         let mut tree = DataTree::bare(seed, emulate_353);
         let zero = StatPersisted::default();
@@ -32,7 +32,7 @@ impl DataTree {
         tree
     }
 
-    /// Inserts a znode of an Apache snapshot. Parents come first.
+    /// Inserts a znode from a ZooKeeper snapshot. Its parent must already exist.
     pub fn load(
         &mut self,
         path: &str,
@@ -89,7 +89,7 @@ impl DataTree {
         number
     }
 
-    /// Adds a znode to the digest and to the tables beside the tree.
+    /// Adds a znode to the tree digest, the size totals and the auxiliary tables.
     #[inline]
     pub(super) fn enroll(&mut self, number: u32, node: &Znode, path: &[u8]) {
         if digested(path) {
@@ -111,8 +111,8 @@ impl DataTree {
         self.shared_path_bytes += self.shared_path_bytes_of(node, path);
     }
 
-    /// Applies a create. If on replay the znode exists, only its parent's stat and its ACL are
-    /// corrected.
+    /// Applies a create transaction. If the znode already exists, which can happen during replay,
+    /// only its ACL and its parent's stat are updated.
     pub fn create(
         &mut self,
         txn: &CreateTxn<'_>,
@@ -169,8 +169,8 @@ impl DataTree {
         Ok(number)
     }
 
-    /// Applies a delete, and returns the znode's ACL number. The parent changes also if the znode
-    /// is missing.
+    /// Applies a delete transaction and returns the deleted znode's ACL number. The parent's stat
+    /// is updated even if the znode does not exist.
     pub fn delete(&mut self, path: &str, zxid: Zxid) -> Result<u32, Code> {
         let parent_path = path::parent(path).ok_or(Code::NO_NODE)?;
         let parent = self.find(parent_path).ok_or(Code::NO_NODE)?;
@@ -180,12 +180,12 @@ impl DataTree {
 
         let number = self.find(path).ok_or(Code::NO_NODE)?;
         if number == ROOT {
-            // No server makes such a txn, but a log file may hold anything.
+            // No server generates this transaction, but a log file is untrusted input.
             return Err(Code::BAD_ARGUMENTS);
         }
         let children = self.nodes.get(number).children;
         if children > 0 {
-            // A snapshot of Apache's may hold children that later txns create again.
+            // A fuzzy ZooKeeper snapshot may contain children that later transactions create.
             assert!(self.replaying, "a txn deletes a znode with {children} children");
             self.delete_descendants(number, path, zxid);
         }
@@ -216,7 +216,7 @@ impl DataTree {
         Ok(node.acl)
     }
 
-    /// Deletes what is below a znode, deepest first.
+    /// Deletes all descendants of a znode, deepest first.
     fn delete_descendants(&mut self, number: u32, path: &str, zxid: Zxid) {
         let mut descendants: Vec<u32> = self.children(number).collect();
         let mut index = 0;
@@ -241,7 +241,7 @@ impl DataTree {
         self.ephemeral_count -= 1;
     }
 
-    /// Applies a setData with the resulting version.
+    /// Applies a setData transaction. `version` is the znode's version after the change.
     pub fn set_data(
         &mut self,
         path: &str,
@@ -262,7 +262,7 @@ impl DataTree {
         Ok(number)
     }
 
-    /// Applies a setACL with the resulting version.
+    /// Applies a setACL transaction. `version` is the ACL version after the change.
     pub fn set_acl(&mut self, path: &str, acl: &[u8], version: i32) -> Result<u32, Code> {
         let number = self.find(path).ok_or(Code::NO_NODE)?;
         let acl = self.acls.intern(acl);

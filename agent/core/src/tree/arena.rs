@@ -1,24 +1,24 @@
-//! Stores the names and data of znodes in blocks of fixed sizes, without an allocator's headers.
+//! Stores znode names and data in fixed-size blocks, avoiding the allocator's per-block overhead.
 //!
-//! A chunk of 64 KiB holds blocks of one size class (steps of 8 bytes, later of an eighth), and a
-//! block is named by a 32-bit number. A block above 16 KiB has its own allocation. A chunk whose
-//! last block is freed returns to the pool, and may serve another class.
+//! Each 64 KiB chunk contains blocks of one size class. Classes are 8 bytes apart up to 1 KiB, and
+//! above that there are eight classes for each doubling. Blocks larger than 16 KiB are allocated
+//! individually. An empty chunk returns to a pool and can be reused for any class.
 
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 const UNIT: usize = 8;
 const CHUNK_UNITS: u32 = (CHUNK_BYTES / UNIT) as u32;
 const SMALL_MAX: usize = 16 << 10;
 const LARGE_BIT: u32 = 1 << 31;
-/// Empty chunks that are kept; further ones are freed.
+/// The maximum number of empty chunks that keep their memory for reuse.
 const SPARE_CHUNKS_MAX: usize = 16;
 const NO_BLOCK: u32 = u32::MAX;
 
-/// Names a block. `Block::NONE` is the empty value and needs no memory.
+/// A handle to a block in the arena.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block(u32);
 
 impl Block {
-    /// The block of no bytes.
+    /// The zero-length block, which uses no memory.
     pub const NONE: Block = Block(NO_BLOCK);
 }
 
@@ -26,37 +26,37 @@ impl Block {
 struct Chunk {
     bytes: Box<[u8]>,
     class: u16,
-    /// Blocks in use.
+    /// The number of blocks in use.
     live: u32,
-    /// First free block of the chain through freed blocks, as an offset in units.
+    /// The head of the free list, as an offset in multiples of `UNIT` bytes.
     free: u32,
-    /// Blocks below this number have been handed out at least once.
+    /// The index of the first block that has never been allocated.
     first_unused: u32,
     /// Whether the chunk is in its class's list of chunks with free blocks.
     is_available: bool,
 }
 
-/// All blocks.
+/// An allocator that groups blocks by size class.
 #[derive(Debug, Default)]
 pub struct Arena {
     chunks: Vec<Chunk>,
-    /// Per class: chunks that may have free blocks.
+    /// For each size class, the chunks that may have free blocks.
     available: Vec<Vec<u32>>,
-    /// Numbers of chunks that hold nothing.
+    /// The indexes of the empty chunks.
     spare: Vec<u32>,
     large: Vec<Box<[u8]>>,
     large_free: Vec<u32>,
-    /// Bytes of all chunks and large blocks.
+    /// The total size of all chunks and large blocks.
     bytes: usize,
 }
 
-/// The class of a length of 1..=SMALL_MAX bytes, and the block size of that class.
+/// Returns the size class and block size for a length in `1..=SMALL_MAX`.
 fn class_of(length: usize) -> (usize, usize) {
     if length <= 1024 {
         let class = length.div_ceil(UNIT);
         return (class, class * UNIT);
     }
-    // Eight steps per doubling above 1 KiB.
+    // Above 1 KiB, each doubling is divided into eight classes.
     let doubling = (length - 1).ilog2() - 10;
     let step = 128usize << doubling;
     let steps = (length - (1024 << doubling)).div_ceil(step);
@@ -64,12 +64,12 @@ fn class_of(length: usize) -> (usize, usize) {
 }
 
 impl Arena {
-    /// Bytes of memory.
+    /// Returns the arena's memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Takes a block of at least `length` bytes. Its bytes are whatever was there before.
+    /// Allocates a block of at least `length` bytes. The block may contain stale data.
     pub fn alloc(&mut self, length: usize) -> Block {
         if length == 0 {
             return Block::NONE;
@@ -170,7 +170,7 @@ impl Arena {
         Block(number | LARGE_BIT)
     }
 
-    /// Frees a block. `length` is the one that it was allocated with.
+    /// Frees a block. `length` must be in the size class that the block was allocated with.
     pub fn free(&mut self, block: Block, length: usize) {
         if block == Block::NONE {
             return;
@@ -201,7 +201,7 @@ impl Arena {
         }
     }
 
-    /// An empty chunk leaves its class, unless it is the only one there with free blocks.
+    /// Returns an empty chunk to the pool, unless no other chunk in its class has free blocks.
     fn retire(&mut self, number: u32, class: usize) {
         let list = &mut self.available[class];
         if list.len() == 1 {
@@ -218,7 +218,7 @@ impl Arena {
         self.spare.push(number);
     }
 
-    /// The first `length` bytes of a block.
+    /// Returns the first `length` bytes of a block.
     #[inline(always)]
     pub fn get(&self, block: Block, length: usize) -> &[u8] {
         if block.0 & LARGE_BIT != 0 {
@@ -231,7 +231,7 @@ impl Arena {
         &self.chunks[(block.0 / CHUNK_UNITS) as usize].bytes[start..start + length]
     }
 
-    /// The first `length` bytes of a block, to be written.
+    /// Returns the first `length` bytes of a block for writing.
     #[inline]
     pub fn get_mut(&mut self, block: Block, length: usize) -> &mut [u8] {
         if block == Block::NONE {
@@ -244,7 +244,7 @@ impl Arena {
         &mut self.chunks[(block.0 / CHUNK_UNITS) as usize].bytes[start..start + length]
     }
 
-    /// Whether blocks of both lengths are of one size, so that a block can be written over.
+    /// Returns whether both lengths need the same block size, so that a block can be reused.
     #[inline]
     pub fn same_size(&self, a: usize, b: usize) -> bool {
         if a > SMALL_MAX || b > SMALL_MAX {
@@ -271,7 +271,7 @@ mod tests {
         }
     }
 
-    /// Goal: blocks never overlap, whatever the order of taking and giving back.
+    /// Goal: blocks never overlap, regardless of the order in which they are allocated and freed.
     #[test]
     fn random_use_keeps_every_byte() {
         let mut arena = Arena::default();

@@ -11,40 +11,40 @@ use super::snapshot::{FIXED_BYTES, FORMAT};
 use super::znode::{NIL, NULL_DATA, ROOT, Znode};
 use crate::hash::hash;
 
-/// The head of a snapshot.
+/// The contents of a snapshot's first piece.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Head {
-    /// Its zxid.
+    /// The last transaction that the snapshot includes.
     pub zxid: Zxid,
     digest: u64,
     slots: u32,
     znodes: u32,
 }
 
-/// Puts the pieces of a snapshot together again.
+/// The state that is needed to rebuild a tree while a snapshot is being read.
 #[derive(Debug, Default)]
 pub struct Assembly {
     head: Option<Head>,
-    /// Sessions and their timeouts in ms.
+    /// The ID and timeout of each session, with timeouts in milliseconds.
     pub sessions: Vec<(i64, i32)>,
     acls: std::collections::BTreeMap<u32, u32>,
     ended: bool,
-    /// A bit for each znode that is connected to the root.
+    /// A bitmap of the znodes that are known to be reachable from the root.
     attached: Vec<u64>,
     attached_count: u32,
-    /// Paths of parents, by the lower bits of their numbers.
+    /// A cache of parent paths, indexed by the low bits of the znode number.
     paths: Vec<(u32, String)>,
     path: Vec<u8>,
-    /// The znodes that are connected to the root, parents first, until [`Assembly::enter`] takes them.
+    /// The reachable znodes that `link_batch` has not processed yet, with parents first.
     batch: Vec<u32>,
-    /// The hashes of their paths.
+    /// The path hashes of the znodes in `batch`.
     hashes: Vec<u64>,
     index: IndexBuilder,
 }
 
-/// Parents whose paths are kept while a snapshot is read.
+/// The number of parent paths that are cached while a snapshot is being read.
 const CACHED_PATHS: usize = 4096;
-/// Znodes that are entered together. They are still in the processor's cache then.
+/// The number of znodes that are linked at once. A batch of this size stays in the CPU cache.
 const BATCH_ZNODES_MAX: usize = 128;
 
 /// The reason why a snapshot's pieces do not form a valid tree.
@@ -116,12 +116,12 @@ impl From<DecodeError> for AssemblyError {
 }
 
 impl Assembly {
-    /// The head, after the first piece.
+    /// Returns the snapshot's header, or `None` if no piece has been read yet.
     pub fn head(&self) -> Option<Head> {
         self.head
     }
 
-    /// Adds the next piece to a bare tree. After an error the tree is unusable.
+    /// Adds the next piece to `tree`, which must start out empty. An error leaves it unusable.
     pub fn piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Result<(), AssemblyError> {
         let (tag, rest) = bytes.split_first().ok_or(AssemblyError::EmptyPiece)?;
         let mut reader = Reader::new(rest);
@@ -157,7 +157,7 @@ impl Assembly {
         }
     }
 
-    /// Whether the last piece has arrived, and the snapshot is consistent.
+    /// Returns whether the last piece has been read.
     pub fn is_complete(&self) -> bool {
         self.ended
     }
@@ -216,7 +216,7 @@ impl Assembly {
             if !tree.nodes.insert_at(number, &node) {
                 return Err(AssemblyError::DuplicateZnode(number));
             }
-            // As a rule parents come first.
+            // Parents usually precede their children. `attach_rest` handles the exceptions.
             if is_root || self.is_attached(parent) {
                 self.attach(tree, number);
             }
@@ -229,7 +229,7 @@ impl Assembly {
         word >> (number % 64) & 1 != 0
     }
 
-    /// Notes that a znode is connected to the root.
+    /// Records that a znode is reachable from the root.
     #[inline]
     fn attach(&mut self, tree: &mut DataTree, number: u32) {
         let word = number as usize / 64;
@@ -248,10 +248,11 @@ impl Assembly {
         }
     }
 
-    /// Links the znodes that have arrived to their parents, and adds them to all tables.
+    /// Links the batched znodes to their parents and adds them to the tree's tables.
     ///
-    /// Hashes and digests read what was written just before, and the processor then waits for all
-    /// earlier writes. So they have a loop of their own, without writes to distant memory.
+    /// Computing hashes and digests reads bytes that were just written, which stalls the CPU until
+    /// all earlier writes finish. That work therefore runs in a separate loop, which avoids writes
+    /// that would miss the cache.
     fn link_batch(&mut self, tree: &mut DataTree) {
         for number in &self.batch {
             let node = tree.node(*number);
@@ -304,7 +305,8 @@ impl Assembly {
         Ok(())
     }
 
-    /// Links the znodes that came before their parents, from the first ancestor that is connected.
+    /// Attaches the znodes that preceded their parents in the snapshot, working down from the
+    /// nearest attached ancestor.
     fn attach_rest(&mut self, tree: &mut DataTree) -> Result<(), AssemblyError> {
         let mut unattached = Vec::new();
         for start in 0..tree.nodes.slots() {

@@ -1,32 +1,35 @@
-//! A set of 32-bit values for sets that are mostly tiny and sometimes huge.
+//! A memory-efficient hash set for collections that are usually tiny but occasionally huge.
 //!
-//! A value is a key in the upper bits and marks in the lower ones. One value costs no allocation;
-//! a large set costs 4 to 7 bytes for each value (open addressing, growth by half at seven eighths).
+//! Each 32-bit slot stores a key in its upper bits and flags, called marks, in its lower bits. The
+//! table uses open addressing and grows by 50% when it is 7/8 full, so a large set needs 4 to 7
+//! bytes per key. An empty set does not allocate.
 //!
-//! The hash of a large set depends on its size. With one for all sizes, keys in the order of [`CompactSet::iter`]
-//! would fill one run of slots while a set grows or shrinks, and each step would walk all of it.
+//! The hash function of a large set depends on the table size. Otherwise, adding or removing keys
+//! in the order of [`CompactSet::iter`] would cluster them as the table is resized, and every
+//! operation would have to probe the whole cluster.
 
-/// Bits of a value that hold marks; the bits above them are the key.
+/// The number of low bits in a slot that store the marks.
 pub const MARK_BITS: u32 = 4;
 const MARK_MASK: u32 = (1 << MARK_BITS) - 1;
-/// A key may not need more bits than this.
+/// The largest key that fits in a slot.
 pub const KEY_MAX: u32 = (u32::MAX >> MARK_BITS) - 1;
 const SLOTS_MIN: usize = 4;
 
-/// A map from keys up to `KEY_MAX` to marks of `MARK_BITS` bits that are not all 0.
+/// A set of keys, each of which has at least one mark.
 #[derive(Debug, Default)]
 pub struct CompactSet {
-    /// Values plus `1 << MARK_BITS`, so that 0 is an empty slot. An empty set has no slots.
+    /// The hash table. Keys are stored incremented by one, so that 0 means an empty slot.
     slots: Box<[u32]>,
     used: u32,
 }
 
-/// Below this many slots runs are short in any order.
+/// Tables smaller than this have short probe sequences regardless of the insertion order.
 const LARGE_SLOTS_MIN: usize = 2048;
-/// 2^32 divided by the golden ratio, which spreads neighbouring keys best.
+/// 2^32 divided by the golden ratio. This multiplier spreads consecutive keys most evenly.
 const GOLDEN: u32 = 0x9e37_79b1;
 
-/// Factors that spread them nearly as well: their continued fractions hold only 1 and 2, in mixed order.
+/// Alternative multipliers that spread keys almost as well as `GOLDEN`, because their continued
+/// fractions contain only the terms 1 and 2.
 const FACTORS: [u32; 256] = {
     let mut factors = [0; 256];
     let mut index = 0;
@@ -43,6 +46,7 @@ const FACTORS: [u32; 256] = {
     factors
 };
 
+/// Returns the first slot to probe for `key` in a table with `count` slots.
 fn home(key: u32, count: usize) -> usize {
     let factor = match count {
         ..LARGE_SLOTS_MIN => GOLDEN,
@@ -56,12 +60,10 @@ fn key_of(slot: u32) -> u32 {
 }
 
 impl CompactSet {
-    /// Number of keys.
     pub fn len(&self) -> usize {
         self.used as usize
     }
 
-    /// True when there is no key.
     pub fn is_empty(&self) -> bool {
         self.used == 0
     }
@@ -82,12 +84,12 @@ impl CompactSet {
         None
     }
 
-    /// The marks of a key, 0 when it is not there.
+    /// Returns the marks of a key, or 0 if the key is absent.
     pub fn get(&self, key: u32) -> u32 {
         self.find(key).map_or(0, |index| self.slots[index] & MARK_MASK)
     }
 
-    /// Adds marks to a key; returns those that it had before.
+    /// Adds marks to a key and returns its previous marks.
     pub fn add(&mut self, key: u32, marks: u32) -> u32 {
         assert!(key <= KEY_MAX, "key {key} is too large for a compact set");
         assert!(marks != 0 && marks <= MARK_MASK, "marks {marks} are no marks");
@@ -127,7 +129,7 @@ impl CompactSet {
         }
     }
 
-    /// Takes marks from a key, and the key itself when none are left; returns those it had before.
+    /// Removes marks from a key and returns its previous marks. A key without marks is removed.
     pub fn remove(&mut self, key: u32, marks: u32) -> u32 {
         let Some(index) = self.find(key) else { return 0 };
         let before = self.slots[index] & MARK_MASK;
@@ -146,8 +148,8 @@ impl CompactSet {
         before
     }
 
-    /// Takes marks from every key in one pass. `taken` gets each key that had any of them, with
-    /// all marks that it had.
+    /// Removes marks from every key in one pass. Calls `on_removed` with each affected key and all
+    /// of its previous marks.
     pub fn remove_from_all(&mut self, marks: u32, mut on_removed: impl FnMut(u32, u32)) {
         let before = self.used;
         for slot in self.slots.iter_mut().filter(|slot| **slot & marks != 0) {
@@ -158,7 +160,7 @@ impl CompactSet {
                 self.used -= 1;
             }
         }
-        // The emptied slots would end searches too early.
+        // Rehash, because the emptied slots would cut probe sequences short.
         if self.used < before {
             self.resize(self.len() * 3 / 2);
         }
@@ -182,7 +184,7 @@ impl CompactSet {
         self.slots[hole] = 0;
     }
 
-    /// The longest distance of a key from the slot where its search begins.
+    /// Returns the largest distance between any key and its home slot.
     #[cfg(test)]
     pub fn longest_search(&self) -> usize {
         let count = self.slots.len();
@@ -192,7 +194,7 @@ impl CompactSet {
         used.filter(|(_, slot)| **slot != 0).map(distance).max().unwrap_or(0)
     }
 
-    /// Every key with its marks, in no particular order.
+    /// Iterates over the keys and their marks in arbitrary order.
     pub fn iter(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
         self.slots.iter().filter(|slot| **slot != 0).map(|slot| (key_of(*slot), slot & MARK_MASK))
     }
@@ -204,7 +206,7 @@ mod tests {
     use crate::hash::Rng;
     use std::collections::BTreeMap;
 
-    /// Goal: the set agrees with a plain map, tiny and huge.
+    /// Goal: the set behaves like an ordinary map at both small and large sizes.
     #[test]
     fn agrees_with_a_map() {
         for bound in [3u64, 40, 5000] {
@@ -229,7 +231,7 @@ mod tests {
         }
     }
 
-    /// Goal: a large set costs at most 8 bytes for each key, at every size on the way.
+    /// Goal: a large set never needs more than 8 bytes per key as it grows.
     #[test]
     fn a_key_costs_at_most_eight_bytes() {
         let mut set = CompactSet::default();
@@ -239,7 +241,7 @@ mod tests {
         }
     }
 
-    /// Goal: the order of one set makes no long runs in it or in another.
+    /// Goal: moving keys to another set in iteration order causes no clustering in either set.
     #[test]
     fn its_own_order_does_no_harm() {
         let mut set = CompactSet::default();

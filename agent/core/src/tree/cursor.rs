@@ -1,31 +1,32 @@
 //! Tracks the progress of a snapshot or of a database transfer to a learner.
 
-/// Slots that one slice passes at most. They may be free, and then add no bytes to it.
+/// The maximum number of slots to scan for one slice. A byte limit alone is not enough, because
+/// free slots produce no output.
 pub(super) const SLICE_SLOTS_MAX: u32 = 1 << 16;
 
-/// Where a running snapshot is.
+/// The progress of the running snapshot or database transfer.
 #[derive(Debug, Default)]
 pub struct Cursor {
     pub(super) generation: u8,
-    /// A generation since which every znode has got its mark. It is never the next one.
+    /// The oldest generation that any znode can have. The next generation must not equal it.
     pub(super) oldest: u8,
     pub(super) active: bool,
-    /// For a learner, in Apache's form.
+    /// Whether the output is a database transfer in ZooKeeper's format.
     pub(super) wire: bool,
     pub(super) at: u32,
     pub(super) end: u32,
     pub(super) taken: u32,
-    /// Znodes that changed before the cursor came to them.
+    /// The encoded previous states of znodes that changed before the cursor reached them.
     pub(super) images: Vec<u8>,
 }
 
 impl Cursor {
-    /// The mark of znodes that the running snapshot has written, or need not write.
+    /// Returns the generation of znodes that the running snapshot has written or must skip.
     pub fn generation(&self) -> u8 {
         self.generation
     }
 
-    /// The snapshot is complete, so every znode has its mark.
+    /// Deactivates the cursor. Every znode must have the current generation by now.
     pub(super) fn finish(&mut self) {
         self.active = false;
         self.oldest = self.generation;

@@ -17,24 +17,22 @@ use super::slab::Slab;
 use super::znode::{NIL, NULL_DATA, ROOT, Znode};
 use crate::hash::hash;
 
-/// The tree.
+/// The in-memory tree of znodes, with its indexes and derived totals.
 #[derive(Debug)]
 pub struct DataTree {
     pub(super) seed: u64,
     pub(super) nodes: Slab,
     pub(super) index: PathIndex,
     pub(super) arena: Arena,
-    /// The lists that znodes name by number.
     pub acls: AclTable,
     pub(super) ephemerals: BTreeMap<i64, CompactSet>,
     pub(super) ephemeral_count: usize,
-    /// Containers and TTL znodes.
+    /// The container and TTL znodes, which the server may delete automatically.
     pub(super) reapable: BTreeSet<u32>,
-    /// While a snapshot is loaded: the parents whose children are not in order.
+    /// The parents whose children must be sorted after a snapshot has been loaded.
     pub(super) unordered: BTreeSet<u32>,
-    /// TTL znodes that it has ever held.
+    /// The number of TTL znodes that this tree has ever contained.
     pub(super) ttls_seen: u64,
-    /// The quotas.
     pub quotas: Quotas,
     pub(super) digest: u64,
     pub(super) content_bytes: u64,
@@ -43,12 +41,12 @@ pub struct DataTree {
     pub(super) emulate_353: bool,
     pub(super) cursor: Cursor,
     pub(super) last_zxid: Zxid,
-    /// True while txns are applied that a fuzzy snapshot may hold already.
+    /// Whether the transactions being applied may already be part of a fuzzy snapshot.
     pub replaying: bool,
 }
 
 impl DataTree {
-    /// An empty tree without a root, for a loader.
+    /// Creates a tree without any znodes, not even the root, for loading a snapshot.
     pub fn bare(seed: u64, emulate_353: bool) -> DataTree {
         DataTree {
             seed,
@@ -72,78 +70,76 @@ impl DataTree {
         }
     }
 
-    /// The zxid of the last txn applied.
+    /// Returns the zxid of the last applied transaction.
     pub fn last_zxid(&self) -> Zxid {
         self.last_zxid
     }
 
-    /// Records that a txn was applied completely.
+    /// Records that a transaction has been fully applied.
     pub fn applied(&mut self, zxid: Zxid) {
         self.last_zxid = self.last_zxid.max(zxid);
     }
 
-    /// The digest of the tree (version 2).
+    /// Returns the tree digest, as defined by ZooKeeper's digest version 2.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Znodes, the root once.
+    /// Returns the number of znodes. Unlike ZooKeeper, this counts the root only once.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Never: there is a root.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// Bytes of paths and data, as Apache counts `approximate_data_size`.
+    /// Returns the total size of all paths and data, matching ZooKeeper's `approximate_data_size`.
     pub fn content_bytes(&self) -> u64 {
         self.content_bytes
     }
 
-    /// Frees memory that deleted ephemerals have needed.
+    /// Releases memory that was used by deleted ephemeral znodes.
     pub fn shrink(&mut self) {
         self.nodes.shrink();
     }
 
-    /// Number of ephemeral znodes.
     pub fn ephemeral_count(&self) -> usize {
         self.ephemeral_count
     }
 
-    /// The sessions that own ephemerals, ascending, with the numbers of those.
+    /// Iterates over the ephemeral znodes, grouped by session in ascending order of session ID.
     pub fn owners(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = u32> + '_)> + '_ {
         self.ephemerals
             .iter()
             .map(|(session, set)| (*session, set.iter().map(|(number, _)| number)))
     }
 
-    /// Containers and TTL znodes.
+    /// Iterates over the container and TTL znodes.
     pub fn reapable(&self) -> impl Iterator<Item = u32> + '_ {
         self.reapable.iter().copied()
     }
 
-    /// A copy of a znode.
+    /// Returns a copy of a znode's metadata.
     #[inline(always)]
     pub fn node(&self, number: u32) -> Znode {
         self.nodes.get(number)
     }
 
-    /// The name of a znode within its parent; the root has none.
+    /// Returns the last component of a znode's path. The root's name is empty.
     #[inline]
     pub fn name(&self, number: u32) -> &str {
         std::str::from_utf8(self.name_bytes(number)).expect("names are UTF-8")
     }
 
-    /// The name as bytes, which saves the check that it is UTF-8.
+    /// Returns a znode's name as bytes, which avoids UTF-8 validation.
     #[inline(always)]
     pub fn name_bytes(&self, number: u32) -> &[u8] {
         let (block, length) = self.nodes.name(number);
         self.arena.get(block, length)
     }
 
-    /// The data of a znode.
+    /// Returns a znode's data, or `None` if the data is null.
     #[inline]
     pub fn data(&self, number: u32) -> Option<&[u8]> {
         let node = self.nodes.get(number);
@@ -153,13 +149,13 @@ impl DataTree {
         Some(&self.arena.get(node.block, node.block_bytes())[node.name_length as usize..])
     }
 
-    /// Name and data, which are adjacent in memory.
+    /// Returns a znode's name followed by its data.
     pub(super) fn content(&self, number: u32) -> &[u8] {
         let node = self.nodes.get(number);
         self.arena.get(node.block, node.block_bytes())
     }
 
-    /// The children of a znode, oldest first.
+    /// Iterates over a znode's children, oldest first.
     pub fn children(&self, number: u32) -> impl Iterator<Item = u32> + '_ {
         let first = self.nodes.get(number).first_child;
         std::iter::successors(Some(first).filter(|child| *child != NIL), |child| {
@@ -167,7 +163,7 @@ impl DataTree {
         })
     }
 
-    /// The path of a znode; the root is "/".
+    /// Builds the full path of a znode. The root's path is `/`.
     pub fn path(&self, number: u32) -> String {
         if number == ROOT {
             return "/".to_owned();
@@ -186,19 +182,19 @@ impl DataTree {
         path
     }
 
-    /// A path's hash in the tables of this crate.
+    /// Hashes a path with this tree's seed.
     #[inline]
     pub fn hash(&self, path: &str) -> u64 {
         hash(self.seed, path.as_bytes())
     }
 
-    /// Finds a znode. "" and "/" are the root.
+    /// Looks up a znode by path. Both `/` and the empty path refer to the root.
     #[inline]
     pub fn find(&self, path: &str) -> Option<u32> {
         self.find_hashed(path, self.hash(path))
     }
 
-    /// Finds a znode by path and the hash of it.
+    /// Looks up a znode using a path hash that the caller has already computed.
     #[inline]
     pub fn find_hashed(&self, path: &str, hash: u64) -> Option<u32> {
         if path.len() <= 1 {
@@ -207,7 +203,8 @@ impl DataTree {
         self.index.find(hash, |number| self.has_path(number, path.as_bytes()))
     }
 
-    /// Compares from the last component up: the ancestors are few and mostly in the cache.
+    /// Returns whether a znode has this path, comparing components from last to first. This is
+    /// cheap because a znode has few ancestors, and they are usually in the CPU cache.
     #[inline]
     fn has_path(&self, mut number: u32, path: &[u8]) -> bool {
         let mut rest = path;
@@ -225,7 +222,8 @@ impl DataTree {
     }
 }
 
-/// Compares two names of one length. Most are so short that a call of `memcmp` would cost more.
+/// Compares two names of equal length. Most names are short enough for an inline comparison to be
+/// faster than calling `memcmp`.
 #[inline(always)]
 fn names_equal(a: &[u8], b: &[u8]) -> bool {
     fn ends<const N: usize>(a: &[u8], b: &[u8]) -> bool {
@@ -245,7 +243,7 @@ mod tests {
 
     use super::*;
 
-    /// Goal: a znode is not taken for one whose path has the same hash.
+    /// Goal: a hash collision cannot make a lookup return the wrong znode.
     #[test]
     fn every_byte_of_a_path_is_compared() {
         let mut tree = DataTree::fresh(1, false);

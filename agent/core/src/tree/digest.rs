@@ -1,23 +1,24 @@
-//! The digest of a znode, from which that of the tree is summed up (version 2 of Apache's servers).
+//! Computes znode digests, whose sum is the tree digest (ZooKeeper's digest version 2).
 //!
-//! CRC-32 (IEEE) over path, data and stat. It runs in two steps, so that a change of the stat alone
-//! needs neither path nor data again.
+//! A znode's digest is the CRC-32 (IEEE) of its path, data and stat. It is computed in two steps,
+//! so that a change to the stat does not require hashing the path and data again.
 
 use std::sync::LazyLock;
 
 use crc32fast::Hasher;
 use zk_wire::StatPersisted;
 
-/// A copy of this saves asking for the CPU's features again.
+/// Cloning this hasher avoids repeating the CPU feature detection.
 static FRESH: LazyLock<Hasher> = LazyLock::new(Hasher::new);
 
-/// Whether the digest covers this path.
+/// Returns whether the znode at `path` is included in the tree digest.
 #[inline]
 pub fn digested(path: impl AsRef<[u8]>) -> bool {
     !path.as_ref().starts_with(b"/zookeeper/")
 }
 
-/// CRC-32 of path and data, where every digest of a znode begins. The root is the empty path.
+/// Computes the first step of a digest: the CRC-32 of the path and data. The root is hashed as the
+/// empty path.
 #[inline]
 pub fn crc_of(path: &str, data: Option<&[u8]>) -> u32 {
     let mut hasher = FRESH.clone();
@@ -26,12 +27,13 @@ pub fn crc_of(path: &str, data: Option<&[u8]>) -> u32 {
     hasher.finalize()
 }
 
-/// The digest of a znode: CRC-32 of path, data and stat. The order of the stat is the digest's own.
+/// Completes a digest by extending `crc` with the stat. Note that the field order differs from the
+/// stat's wire format.
 #[inline]
 pub fn node_digest(crc: u32, stat: &StatPersisted) -> u64 {
-    // A fresh CRC register holds all ones, and the first four bytes clear it. A register is combined
-    // with the next four bytes by exclusive or, so `crc` can enter there. That leaves whole blocks of
-    // 16 bytes, which are the fastest.
+    // A new CRC register contains all ones, so four leading 0xff bytes reset it to zero. The
+    // register is XORed with the next four input bytes, which lets us inject `crc` there. The input
+    // is then a multiple of 16 bytes, which is the fastest case.
     let mut bytes = [0xff; 64];
     let register = i64::from((!crc).swap_bytes()) << 32;
     bytes[4..12].copy_from_slice(&(stat.czxid ^ register).to_be_bytes());

@@ -1,4 +1,4 @@
-//! An index of a long ACL list, so that a check of permissions need not walk over it.
+//! Indexes long ACLs, so that a permission check does not have to scan every entry.
 
 use std::collections::BTreeSet;
 
@@ -6,15 +6,16 @@ use zk_wire::Acl;
 
 use crate::ip::{self, Network};
 
-/// The permissions of each id and each network in a list. Both tables are sorted, and have each key once.
+/// The permissions that an ACL grants to each identity and network. Both tables are sorted and have
+/// unique keys.
 #[derive(Debug)]
 pub struct Grants {
-    /// The place of an entry with this scheme and id, and the permissions of all such entries.
+    /// For each identity, the index of one of its ACL entries and its combined permissions.
     ids: Vec<(u32, i32)>,
     networks: Vec<(Network, i32)>,
-    /// The numbers of bits that the networks have, each once.
+    /// The distinct prefix lengths of the networks.
     bits: Vec<u8>,
-    /// The permissions of all entries of the scheme `sasl`.
+    /// The combined permissions of all `sasl` entries.
     pub any_sasl: i32,
 }
 
@@ -37,7 +38,6 @@ fn merged<T, K: Ord>(mut table: Vec<(T, i32)>, key: impl Fn(&T) -> K) -> Vec<(T,
 }
 
 impl Grants {
-    /// Indexes a list.
     pub fn of(list: &[Acl]) -> Grants {
         let of_scheme = |scheme| list.iter().filter(move |acl| acl.id.scheme() == scheme);
         let ids = (0..).zip(list).map(|(index, acl)| (index, acl.perms));
@@ -53,14 +53,14 @@ impl Grants {
         }
     }
 
-    /// The permissions of exactly this id. `list` is the one that was indexed.
+    /// Returns the permissions granted to an identity. `list` must be the ACL that was indexed.
     pub fn of_id(&self, list: &[Acl], scheme: &str, id: &str) -> i32 {
         let position =
             self.ids.binary_search_by_key(&(scheme, id), |(index, _)| identity_at(list, *index));
         position.map_or(0, |index| self.ids[index].1)
     }
 
-    /// The permissions of all networks that an address is in.
+    /// Returns the combined permissions of all networks that contain `address`.
     pub fn of_address(&self, address: &str) -> i32 {
         let find = |network| self.networks.binary_search_by_key(&network, |entry| entry.0).ok();
         ip::networks_of_peer(address, &self.bits)

@@ -1,13 +1,13 @@
-//! Finds a number by the hash of a path: open addressing in shards that grow one at a time.
+//! A sharded hash table that maps path hashes to entry numbers.
 //!
-//! A slot is 8 bytes: 32 bits of the hash, and the number. The caller compares the paths. Shards
-//! grow by half at seven eighths, so a slot costs 8 to 14 bytes and no insertion moves more than a
-//! 256th of the table.
+//! Each 8-byte slot stores 32 bits of the hash and the number. Paths are not stored, so the caller
+//! has to compare them. A shard uses open addressing and grows by 50% when it is 7/8 full. An entry
+//! therefore needs 8 to 14 bytes, and an insertion rehashes at most 1/256 of the table.
 
 const SHARD_BITS: u32 = 8;
 const SLOTS_MIN: usize = 8;
 
-/// A table from hash to number.
+/// A map from path hashes to the numbers of znodes or watched paths.
 #[derive(Debug)]
 pub struct PathIndex {
     shards: Vec<Shard>,
@@ -15,7 +15,7 @@ pub struct PathIndex {
 
 #[derive(Debug, Default)]
 struct Shard {
-    /// `hash << 32 | number + 1`; 0 is an empty slot.
+    /// Each slot contains `hash << 32 | (number + 1)`, or 0 if it is empty.
     slots: Vec<u64>,
     used: usize,
 }
@@ -53,7 +53,7 @@ impl Shard {
         }
     }
 
-    /// Empties a slot and moves the following ones up, so that no search ends too early.
+    /// Removes an entry and shifts later entries back, so that no probe sequence is cut short.
     fn remove_at(&mut self, mut hole: usize) {
         let count = self.slots.len();
         let mut position = hole;
@@ -85,7 +85,7 @@ impl Default for PathIndex {
 }
 
 impl PathIndex {
-    /// Bytes of memory.
+    /// Returns the index's memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.shards.iter().map(|shard| size_of_val(&shard.slots[..])).sum()
     }
@@ -94,12 +94,12 @@ impl PathIndex {
         (hash >> (64 - SHARD_BITS)) as usize
     }
 
-    /// Adds an entry. The caller knows that it is not there.
+    /// Adds an entry, which must not be in the index yet.
     pub fn insert(&mut self, hash: u64, number: u32) {
         self.shards[PathIndex::shard(hash)].insert(slot_of(hash, number));
     }
 
-    /// The number under this hash for which `same` returns true.
+    /// Returns the first number with this hash for which `is_match` returns true.
     #[inline]
     pub fn find(&self, hash: u64, mut is_match: impl FnMut(u32) -> bool) -> Option<u32> {
         let shard = &self.shards[PathIndex::shard(hash)];
@@ -124,22 +124,22 @@ impl PathIndex {
         }
     }
 
-    /// Touches the slots where a search for this hash begins, so that they are in the cache.
+    /// Loads the first slots to probe for `hash` into the CPU cache.
     #[inline]
     pub fn touch(&self, hash: u64) -> u64 {
         let slots = &self.shards[PathIndex::shard(hash)].slots;
         let position = home(hash << 32, slots.len());
-        // A search often goes on into the next cache line.
+        // A probe sequence often continues into the next cache line.
         slots.get(position).unwrap_or(&0) ^ slots.get(position + 4).unwrap_or(&0)
     }
 
-    /// The first number under this hash, which need not be the right one.
+    /// Returns the first number with this hash. It may belong to a different path.
     #[inline]
     pub fn guess(&self, hash: u64) -> Option<u32> {
         self.find(hash, |_| true)
     }
 
-    /// Removes an entry, which must be there.
+    /// Removes an entry. Panics if the entry is not in the index.
     pub fn remove(&mut self, hash: u64, number: u32) {
         let shard = &mut self.shards[PathIndex::shard(hash)];
         let slot = slot_of(hash, number);
@@ -154,32 +154,31 @@ impl PathIndex {
     }
 }
 
-/// Collects the entries of a whole index, and then fills one shard after the other. A shard fits into the
-/// processor's cache, whereas each insertion into a large index would wait for the memory.
+/// Builds an index in bulk, one shard at a time. A single shard fits in the CPU cache, whereas
+/// inserting into a large index directly would cause a cache miss for every entry.
 #[derive(Debug, Default)]
 pub struct IndexBuilder {
-    /// The entries of each shard, in the memory that its table will have.
+    /// The entries of each shard. Each allocation is later reused for that shard's table.
     lists: Vec<Vec<u64>>,
     slots: usize,
 }
 
 impl IndexBuilder {
-    /// Reserves slots for this many entries, spread evenly.
+    /// Creates a builder with capacity for `entries` evenly distributed entries.
     pub fn new(entries: usize) -> IndexBuilder {
-        // A little above the mean, for the spread of the hash.
+        // Leave some headroom, because hashes are not distributed perfectly evenly.
         let mean = entries >> SHARD_BITS;
         let slots = (mean + mean / 16 + 8) * 8 / 7;
         let lists = (0..1 << SHARD_BITS).map(|_| Vec::with_capacity(slots)).collect();
         IndexBuilder { lists, slots }
     }
 
-    /// Adds an entry. The caller knows that it is not there.
+    /// Adds an entry, which must not have been added before.
     #[inline]
     pub fn push(&mut self, hash: u64, number: u32) {
         self.lists[PathIndex::shard(hash)].push(slot_of(hash, number));
     }
 
-    /// The index of all entries.
     pub fn finish(self) -> PathIndex {
         let mut entries = Vec::new();
         let fill = |mut slots: Vec<u64>| {
@@ -226,7 +225,7 @@ mod tests {
         let mut rng = Rng::new(3);
         for _ in 0..200_000 {
             let number = rng.below(20_000) as u32;
-            // Few distinct low bits, so that chains are long.
+            // Mask most of the hash to force long probe sequences.
             let h = hash(9, &number.to_le_bytes()) & 0xff00_0000_0fff_0000;
             if model.remove(&number).is_some() {
                 index.remove(h, number);

@@ -1,4 +1,6 @@
-//! The kind of each znode. Its owner decides, unless that is a session whose id looks like a TTL.
+//! Determines whether a znode is persistent, ephemeral, a container or a TTL znode.
+//!
+//! The kind is encoded in the znode's owner field, but some session IDs look like an encoded TTL.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +8,23 @@ use super::data_tree::DataTree;
 use super::znode::Kind;
 
 impl DataTree {
-    /// Kind of a znode.
     pub fn kind(&self, number: u32) -> Kind {
         self.kind_by(number, self.nodes.get(number).stat.ephemeral_owner)
     }
 
-    /// A stat as a client sees it.
+    /// Returns a znode's stat in the form that is sent to clients.
     #[inline]
     pub fn stat(&self, number: u32) -> zk_wire::Stat {
         let node = self.nodes.get(number);
         node.stat(self.kind_by(number, node.stat.ephemeral_owner))
     }
 
-    /// Whether a number, which may be free by now, is that of an ephemeral of this session.
+    /// Returns whether `number` is an ephemeral znode of `session`. The slot may have been freed.
     pub fn is_ephemeral_of(&self, number: u32, session: i64) -> bool {
         self.node(number).live && self.kind(number) == Kind::Ephemeral(session)
     }
 
-    /// Whether it has held a TTL znode since it was loaded.
+    /// Returns whether the tree has contained a TTL znode at any time since it was loaded.
     pub fn has_had_ttl(&self) -> bool {
         self.ttls_seen > 0
     }
@@ -36,8 +37,8 @@ impl DataTree {
         }
     }
 
-    /// Gives the sessions of a snapshot their ephemerals where the owner looks like a TTL, as the session
-    /// ids of Apache's server 255 can.
+    /// Reclassifies apparent TTL znodes as ephemeral if their owner is one of `sessions`. Session
+    /// IDs issued by a ZooKeeper server with ID 255 can look like an encoded TTL.
     pub fn claim(&mut self, sessions: &BTreeMap<i64, i32>) {
         let owners = self.reapable().map(|number| (number, self.node(number).stat.ephemeral_owner));
         let owned: Vec<_> = owners.filter(|(_, owner)| sessions.contains_key(owner)).collect();

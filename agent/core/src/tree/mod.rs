@@ -1,4 +1,6 @@
-//! The tree of znodes, with its snapshots, quotas and watches. It knows txns, but no requests.
+//! The tree of znodes, with its snapshots, quotas and watches.
+//!
+//! This layer applies transactions. Client requests are handled by the layers above it.
 
 pub mod arena;
 pub mod index;

@@ -1,8 +1,8 @@
-//! Quotas: limits and usage of subtrees, kept as text in znodes below `/zookeeper/quota`.
+//! Tracks and checks quotas, which are stored as text in znodes under `/zookeeper/quota`.
 //!
-//! A quota on `/a` is `/zookeeper/quota/a/zookeeper_limits`, and its usage is `zookeeper_stats`
-//! beside that. Writing the usage changes no stat, because each server counts for itself. Malformed
-//! text means "not set"; Apache's server fails on it.
+//! The limits for `/a` are in `/zookeeper/quota/a/zookeeper_limits`, and its usage is in the
+//! sibling `zookeeper_stats`. Each server tracks usage locally, so updating it does not change any
+//! stat. Malformed text is treated as unset, whereas ZooKeeper fails on it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -15,14 +15,14 @@ const QUOTA_ROOT: &str = "/zookeeper/quota";
 const LIMITS: &str = "zookeeper_limits";
 const STATS: &str = "zookeeper_stats";
 
-/// The numbers in a limits or stats znode. -1 is "not set".
+/// The values in a quota's limits or stats znode. A value of -1 means unset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Track {
     values: BTreeMap<String, i64>,
 }
 
 impl Track {
-    /// Reads `count=5,bytes=-1=;byteHardLimit=100` and its simpler forms.
+    /// Parses text such as `count=5,bytes=-1=;byteHardLimit=100`. Any key may be omitted.
     pub fn parse(text: &[u8]) -> Track {
         let text = String::from_utf8_lossy(text);
         let mut values = BTreeMap::new();
@@ -35,12 +35,12 @@ impl Track {
         Track { values }
     }
 
-    /// A usage.
+    /// Creates the contents of a stats znode.
     pub fn usage(count: i64, bytes: i64) -> Track {
         Track { values: [("count".to_owned(), count), ("bytes".to_owned(), bytes)].into() }
     }
 
-    /// A number by its key.
+    /// Returns the value for `key`, or -1 if it is unset.
     pub fn get(&self, key: &str) -> i64 {
         self.values.get(key).copied().unwrap_or(-1)
     }
@@ -50,7 +50,7 @@ impl Track {
         self.values.insert(key.to_owned(), value);
     }
 
-    /// The text as Apache's server writes it.
+    /// Formats the values exactly as ZooKeeper does.
     pub fn text(&self) -> String {
         let mut text = format!("count={},bytes={}", self.get("count"), self.get("bytes"));
         let more = self.values.iter().filter(|(key, _)| *key != "count" && *key != "bytes");
@@ -62,8 +62,10 @@ impl Track {
     }
 }
 
-/// Whether such a znode makes Apache's servers exit: limits outside any subtree do so at once and
-/// at each start, and malformed text at the next write below the quota.
+/// Returns whether this znode would crash a ZooKeeper server.
+///
+/// A limits znode directly under the quota root causes a crash immediately and at every startup.
+/// Malformed text causes a crash on the next write to the quota's subtree.
 pub fn breaks_apache(path: &str, data: Option<&[u8]>) -> bool {
     let Some(rest) = path.strip_prefix(QUOTA_ROOT) else { return false };
     match split_quota_path(path) {
@@ -85,11 +87,11 @@ fn zookeeper_can_parse(text: &[u8]) -> bool {
 /// The result of a quota check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Go on.
+    /// The change is within all limits.
     Within,
-    /// A soft limit is exceeded: go on, warn.
+    /// The change exceeds a soft limit, so it is allowed with a warning.
     Soft,
-    /// A hard limit is exceeded: refuse.
+    /// The change exceeds a hard limit and must be rejected.
     Hard,
 }
 
@@ -100,7 +102,7 @@ impl DataTree {
         Some((path, number))
     }
 
-    /// The subtrees with limits that sort after `after`, each with its limits and its usage.
+    /// Iterates over the path, limits and usage of each quota whose path sorts after `after`.
     pub fn quotas_after(&self, after: &str) -> impl Iterator<Item = (&str, Track, Track)> {
         let later = self.quotas.prefixes.range::<str, _>((Excluded(after), Unbounded));
         later.map(|prefix| {
@@ -113,7 +115,7 @@ impl DataTree {
         })
     }
 
-    /// Adds a change of znodes and bytes to the usage of the path's quota.
+    /// Adjusts the usage of the quota that covers `path` by `count` znodes and `bytes` bytes.
     pub(super) fn account(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(prefix) = self.quotas.prefix(path) else { return };
         let Some((stats, number)) = self.find_quota_znode(prefix, STATS) else { return };
@@ -124,7 +126,7 @@ impl DataTree {
         self.replace_data(number, &stats, Some(text.as_bytes()), |_| {});
     }
 
-    /// A znode was created: it may switch a quota on or ask for a recount.
+    /// Enables a quota if the new znode is a limits znode, or recounts it for a stats znode.
     pub(super) fn quota_created(&mut self, path: &str) {
         let Some((subtree, name)) = split_quota_path(path) else { return };
         match name {
@@ -136,14 +138,14 @@ impl DataTree {
         }
     }
 
-    /// A znode was deleted: it may switch a quota off.
+    /// Disables a quota if the deleted znode was its limits znode.
     pub(super) fn quota_deleted(&mut self, path: &str) {
         if let Some((subtree, LIMITS)) = split_quota_path(path) {
             self.quotas.prefixes.remove(subtree);
         }
     }
 
-    /// Counts a subtree and writes the result into its stats znode.
+    /// Recomputes the usage of a subtree and writes it to the stats znode.
     fn recount(&mut self, subtree: &str) {
         let Some((stats, stats_number)) = self.find_quota_znode(subtree, STATS) else { return };
         let mut count = 0i64;
@@ -158,7 +160,7 @@ impl DataTree {
         self.replace_data(stats_number, &stats, Some(text.as_bytes()), |_| {});
     }
 
-    /// After a load: enables every quota and counts its usage again.
+    /// Enables every quota and recomputes its usage after the tree has been loaded.
     pub fn restore_quotas(&mut self) {
         let Some(root) = self.find(QUOTA_ROOT) else { return };
         let mut stack = vec![root];
@@ -177,7 +179,7 @@ impl DataTree {
         }
     }
 
-    /// The limits that make Apache's servers exit.
+    /// Returns the paths of the limits znodes that would crash a ZooKeeper server.
     pub fn limits_that_break_apache(&self) -> Vec<String> {
         let prefixes = std::iter::once("").chain(self.quotas.prefixes());
         let paths = prefixes.map(|prefix| format!("{QUOTA_ROOT}{prefix}/{LIMITS}"));
@@ -187,7 +189,7 @@ impl DataTree {
         paths.filter(breaks).collect()
     }
 
-    /// Whether a change would exceed a limit. Looks at applied usage only, as Apache does.
+    /// Checks whether a change would exceed a quota. Like ZooKeeper, this ignores pending changes.
     pub fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Verdict {
         let Some(prefix) = self.quotas.prefix(path) else { return Verdict::Within };
         let Some((_, limits)) = self.find_quota_znode(prefix, LIMITS) else {
@@ -215,7 +217,8 @@ impl DataTree {
     }
 }
 
-/// Takes `/zookeeper/quota/a/b/zookeeper_limits` apart: the subtree `/a/b` and the last name.
+/// Splits a path such as `/zookeeper/quota/a/b/zookeeper_limits` into the subtree (`/a/b`) and the
+/// znode name.
 fn split_quota_path(path: &str) -> Option<(&str, &str)> {
     let rest = path.strip_prefix(QUOTA_ROOT)?;
     let subtree = path::parent(rest)?;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// Which subtrees have limits.
+/// The root paths of all subtrees that have a quota.
 #[derive(Debug, Default)]
 pub struct Quotas {
     pub(super) prefixes: BTreeSet<String>,
 }
 
 impl Quotas {
-    /// The deepest subtree with limits that this path is in. "/" never counts.
+    /// Returns the deepest subtree with a quota that contains `path`. A quota on `/` is ignored.
     pub(super) fn prefix<'a>(&self, path: &'a str) -> Option<&'a str> {
         if self.prefixes.is_empty() {
             return None;
@@ -24,7 +24,8 @@ impl Quotas {
             if predecessor == ancestor {
                 return Some(ancestor);
             }
-            // An ancestor with limits sorts no later than `before`, so that begins with it too.
+            // Any higher ancestor that has a quota sorts at or before `predecessor`, so it must be
+            // a prefix of both paths.
             let common_bytes =
                 predecessor.bytes().zip(ancestor.bytes()).take_while(|(a, b)| a == b).count();
             let slash = ancestor.bytes().take(common_bytes + 1).rposition(|byte| byte == b'/')?;
@@ -33,7 +34,7 @@ impl Quotas {
         None
     }
 
-    /// The subtrees with limits.
+    /// Iterates over the paths that have a quota, in sorted order.
     pub fn prefixes(&self) -> impl Iterator<Item = &str> {
         self.prefixes.iter().map(String::as_str)
     }

@@ -1,7 +1,8 @@
-//! The database for a learner, in Apache's form, by the same cursor that writes snapshots.
+//! Encodes the database in ZooKeeper's snapshot format, for learners, backups and exports.
 //!
-//! In that form parents come before their children, so a znode's unsent ancestors are sent first.
-//! They have not changed since the cursor began, or they would have been sent.
+//! A transfer runs incrementally, using the same cursor as snapshots. The format requires parents
+//! to precede their children, so any unsent ancestors of a znode are written first. Those ancestors
+//! are unchanged since the transfer began, because a change would have sent them.
 
 use zk_wire::Writer;
 
@@ -10,11 +11,11 @@ use super::cursor::SLICE_SLOTS_MAX;
 use super::data_tree::DataTree;
 use super::znode::{NIL, ROOT};
 
-/// The mark after the last znode.
+/// The signature that ZooKeeper expects at the end of a database transfer.
 pub const SIGNATURE: &[u8] = b"BenWasHere";
-/// Bytes at the end of the last slice: the path "/" and the signature, each after its length.
+/// The size of the end marker, which consists of the length-prefixed path `/` and signature.
 pub const END_BYTES: usize = 5 + 4 + SIGNATURE.len();
-/// Number of the open ACL in Apache's form.
+/// The ID that ZooKeeper uses for the open ACL.
 const OPEN_ACL: i64 = -1;
 const NULL_ACL: [u8; 4] = [0xff; 4];
 const EMPTY_ACL: [u8; 4] = [0; 4];
@@ -43,7 +44,7 @@ impl DataTree {
         Ok(())
     }
 
-    /// Begins to send the current state: writes sessions and ACLs.
+    /// Starts a transfer of the current state by writing the sessions and ACLs.
     pub fn wire_begin(&mut self, sessions: &[(i64, i32)], out: &mut Vec<u8>) {
         self.cursor.begin(self.nodes.slots(), true);
         self.put_tables(sessions, out);
@@ -64,15 +65,16 @@ impl DataTree {
         }
     }
 
-    /// Writes about `bytes_max` more bytes, with at least one znode. Returns true after the end
-    /// mark.
+    /// Writes roughly `bytes_max` more bytes, including at least one znode if any remain. Returns
+    /// `true` once the end marker has been written.
     pub fn wire_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         assert!(self.cursor.active && self.cursor.wire, "nothing is being sent");
         let start = out.len();
         out.append(&mut self.cursor.images);
         let scan_limit = self.cursor.at.saturating_add(SLICE_SLOTS_MAX);
         while self.cursor.at < self.cursor.end && out.len() - start < bytes_max {
-            // An empty slice would never be reported as sent, so the next would not be asked for.
+            // Never return an empty slice. The shell would not report it as sent, so the transfer
+            // would stall.
             if self.cursor.at >= scan_limit && out.len() > start {
                 break;
             }
@@ -92,7 +94,7 @@ impl DataTree {
         true
     }
 
-    /// Writes a znode and its ancestors, as far as they were not sent.
+    /// Writes a znode and its ancestors, skipping any that have already been sent.
     pub(super) fn put_with_parents(&mut self, number: u32, out: &mut Vec<u8>) {
         let generation = self.cursor.generation();
         let is_sent = |tree: &DataTree, current| {
@@ -102,7 +104,7 @@ impl DataTree {
             return;
         }
 
-        // As a rule the parent was sent, and this list needs no memory.
+        // The parent has usually been sent already, in which case this does not allocate.
         let mut unsent_ancestors = Vec::new();
         let mut current = self.nodes.slot(number).parent;
         while !is_sent(self, current) {
@@ -124,7 +126,7 @@ impl DataTree {
         node.stat.encode(out);
     }
 
-    /// Writes a znode's path as a string, from its last name to its first. The root's is empty.
+    /// Writes a znode's path, filling in the components backwards. The root's path is empty.
     fn put_path(&self, number: u32, out: &mut Vec<u8>) {
         let ancestors =
             std::iter::successors(Some(number), |current| Some(self.nodes.slot(*current).parent));
@@ -141,7 +143,7 @@ impl DataTree {
             end -= name.len() + 1;
         }
         if !out[end..].is_ascii() {
-            // Java encodes some other characters in its own way.
+            // Java's encoding of some non-ASCII characters differs from UTF-8.
             out.truncate(start);
             out.put_string(&self.path(number));
         }
@@ -178,7 +180,8 @@ mod tests {
         }
     }
 
-    /// Goal: whatever happens meanwhile, every znode of the beginning is sent once, parents first.
+    /// Goal: despite concurrent changes, every znode that existed when the transfer began is sent
+    /// exactly once, after its parent.
     #[test]
     fn parents_come_first_and_changes_meanwhile_do_not_show() {
         let mut rng = Rng::new(5);

@@ -1,6 +1,7 @@
-//! The chain of a znode's children, oldest first. No order is promised, but programs lean on this one.
+//! Maintains each znode's children as a doubly linked list, oldest first.
 //!
-//! The last child has no `next`. The `prev` of the first child is the last one.
+//! The API guarantees no order, but some applications rely on this one. The first child's `prev`
+//! points to the last child, while the last child's `next` is `NIL`.
 
 use super::data_tree::DataTree;
 use super::slab::Slot;
@@ -37,8 +38,8 @@ impl DataTree {
         self.nodes.slot_mut(if next == NIL { first } else { next }).prev = prev;
     }
 
-    /// A snapshot holds znodes in any order. Notes the parent for [`DataTree::order_children`] if a
-    /// younger sibling has come before this one.
+    /// Marks the parent for [`DataTree::order_children`] if `child` was loaded after a younger
+    /// sibling. Snapshots can contain znodes in any order.
     pub(super) fn note_order(&mut self, child: u32) {
         let slot = self.nodes.slot(child);
         if self.nodes.slot(slot.prev).czxid >= slot.czxid && self.age(slot.prev) > self.age(child) {
@@ -46,14 +47,15 @@ impl DataTree {
         }
     }
 
-    /// Sorts older znodes first. Those of one multi are equally old, unless they have sequence numbers.
+    /// Returns a key that sorts older znodes first. Znodes created by the same multi compare equal
+    /// unless their names have sequence numbers.
     fn age(&self, child: u32) -> (i64, Option<[u8; 10]>) {
         let suffix = self.name_bytes(child).last_chunk::<10>().copied();
         let sequence = suffix.filter(|suffix| suffix.iter().all(u8::is_ascii_digit));
         (self.nodes.slot(child).czxid, sequence)
     }
 
-    /// Puts the children of a loaded snapshot into the order of their creation.
+    /// Sorts children into creation order after a snapshot has been loaded.
     pub fn order_children(&mut self) {
         let mut children = Vec::new();
         for parent in std::mem::take(&mut self.unordered) {
@@ -82,7 +84,7 @@ mod tests {
         tree.children(tree.find("/p").unwrap()).map(|child| tree.path(child)).collect()
     }
 
-    /// Goal: the order is that of creation, also where slots were used again and after a snapshot.
+    /// Goal: children stay in creation order when slots are reused and when a snapshot is loaded.
     #[test]
     fn children_come_oldest_first() {
         let mut tree = DataTree::fresh(1, false);
@@ -94,7 +96,7 @@ mod tests {
                 let path: String = model.remove(rng.below(model.len() as u64) as usize);
                 tree.delete(&path, Zxid(czxid)).unwrap();
             } else {
-                // Up to four are of one multi.
+                // Up to four znodes share a zxid, as if one multi had created them.
                 model.push(format!("/p/{}-{czxid:010}", rng.below(1 << 40)));
                 let stat = StatPersisted { czxid: czxid / 4, ..StatPersisted::default() };
                 tree.load(&model[model.len() - 1], None, OPEN, &stat).unwrap();

@@ -1,32 +1,33 @@
-//! The slab that holds all znodes, each in a slot of 56 bytes with a number.
+//! Stores the metadata of all znodes in numbered 56-byte slots.
 //!
-//! A slot has room for a persistent znode that never had children or a setACL, and whose lengths and
-//! times are usual ones. Any other znode is *wide*: it also has an entry of 56 bytes in a second
-//! table, which it keeps until it is deleted. Both forms return every value exactly as it was put.
+//! A slot is large enough for a persistent znode with typical lengths and timestamps that has never
+//! had children or an ACL change. Any other znode is *wide*: it also gets a 56-byte entry in a
+//! second table, which it keeps until it is deleted. Both representations are lossless.
 
 use zk_wire::StatPersisted;
 
 use super::arena::Block;
 use super::znode::{NIL, NULL_DATA, Znode};
 
-/// Entries of a chunk: 56 KiB.
+/// The number of entries in a chunk, which makes a chunk 56 KiB.
 pub(super) const CHUNK: usize = 1024;
 
 // These values of `ZnodeSlot::form` are markers rather than data lengths.
 const FORM_NULL_DATA: u16 = u16::MAX - 2;
 const FORM_WIDE: u16 = u16::MAX - 1;
 const FORM_FREE: u16 = u16::MAX;
-/// `Wide::acl` of a free entry.
+/// The value of `WideEntry::acl` that marks an entry as free.
 const FREE_WIDE: u32 = u32::MAX;
-/// `Slot::name_length` of a name with this many bytes or more.
+/// Names of at least this length store their actual length in the wide entry.
 const LONG_NAME: u8 = u8::MAX;
-/// Bits that a slot has for the upper half of a time: enough from 1970 to 2109.
+/// The number of timestamp bits that a slot stores above the low 32. This covers 1970 to 2109.
 const TIME_BITS: u32 = 10;
 const TIME_MASK: u32 = (1 << TIME_BITS) - 1;
-/// Bits that a slot has for the number of an ACL.
+/// The number of bits that a slot has for the ACL number.
 const ACL_BITS: u32 = 32 - 2 * TIME_BITS;
 
-/// What every znode has. The public fields mean what those of [`Znode`] do, in both forms.
+/// The packed fields of a znode. The public fields have the same meaning as in [`Znode`], whether
+/// or not the znode is wide.
 #[derive(Clone, Copy, Debug)]
 pub struct Slot {
     pub czxid: i64,
@@ -34,21 +35,22 @@ pub struct Slot {
     /// The lower halves of ctime and mtime.
     times: [u32; 2],
     version: i32,
-    /// The ACL and the upper halves of mtime and ctime; of a wide znode, the number of its entry.
+    /// The ACL number and the upper bits of mtime and ctime. For a wide znode, this is the index of
+    /// its wide entry instead.
     rest: u32,
     crc: u32,
     block: Block,
     pub parent: u32,
-    /// In a free slot, the next free one.
+    /// The next sibling, or the next free slot if this slot is free.
     pub next: u32,
     pub prev: u32,
-    /// Bytes of data, or one of `FORM_*`.
+    /// The data length, or one of the `FORM_*` markers.
     form: u16,
     name_length: u8,
     pub generation: u8,
 }
 
-/// What a wide znode has beside its slot.
+/// The additional fields of a znode that does not fit in a slot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wide {
     pzxid: i64,
@@ -60,7 +62,7 @@ pub struct Wide {
     acl: u32,
     name_length: u32,
     data_length: u32,
-    /// In a free entry, the next free one.
+    /// The oldest child, or the next free entry if this entry is free.
     pub first_child: u32,
     pub children: u32,
 }
@@ -84,19 +86,19 @@ impl Slot {
         generation: 0,
     };
 
-    /// Whether it holds a znode.
+    /// Returns whether the slot contains a znode.
     #[inline]
     pub fn is_live(&self) -> bool {
         self.form != FORM_FREE
     }
 
-    /// Reads the first and the last bytes, so that both are in the cache.
+    /// Loads the slot into the CPU cache by reading its first and last bytes.
     #[inline]
     pub fn touch(&self) -> u64 {
         self.czxid as u64 ^ u64::from(self.generation)
     }
 
-    /// The entry that the znode would have if it were wide.
+    /// Unpacks a znode that is not wide into an equivalent wide entry.
     #[inline(always)]
     fn widened(&self) -> Wide {
         Wide {
@@ -114,7 +116,7 @@ impl Slot {
     }
 }
 
-/// `form` and `rest` of a znode that fits into a slot.
+/// Packs a znode into a slot's `form` and `rest` fields. Returns `None` if it does not fit.
 #[inline(always)]
 fn narrow(node: &Znode) -> Option<(u16, u32)> {
     let stat = &node.stat;
@@ -138,7 +140,7 @@ fn upper(time_ms: i64) -> u32 {
     (time_ms >> 32) as u32
 }
 
-/// A table that grows a chunk at a time, so that nothing moves.
+/// A vector that grows one chunk at a time, so that existing entries are never copied.
 #[derive(Debug)]
 struct Chunks<T> {
     chunks: Vec<Box<[T; CHUNK]>>,
@@ -156,7 +158,7 @@ impl<T: Copy> Chunks<T> {
         &mut self.chunks[number as usize / CHUNK][number as usize % CHUNK]
     }
 
-    /// Adds an entry, which is `blank` if all earlier calls gave the same, and returns its number.
+    /// Appends an entry and returns its index. Newly allocated chunks are filled with `blank`.
     #[inline]
     fn grow(&mut self, blank: T) -> u32 {
         if self.len as usize == self.chunks.len() * CHUNK {
@@ -167,7 +169,7 @@ impl<T: Copy> Chunks<T> {
     }
 }
 
-/// All znodes by number.
+/// The metadata of all znodes, indexed by znode number.
 #[derive(Debug)]
 pub struct Slab {
     slots: Chunks<Slot>,
@@ -186,51 +188,50 @@ impl Default for Slab {
 }
 
 impl Slab {
-    /// Live znodes.
+    /// Returns the number of znodes.
     pub fn len(&self) -> usize {
         self.live as usize
     }
 
-    /// True when the slab holds no znode.
     pub fn is_empty(&self) -> bool {
         self.live == 0
     }
 
-    /// Slots, live and free: every number is below.
+    /// Returns the number of slots, including free slots. All znode numbers are less than this.
     pub fn slots(&self) -> u32 {
         self.slots.len
     }
 
-    /// Wide entries, live and free.
+    /// Returns the number of wide entries, including free entries.
     pub fn wide_count(&self) -> u32 {
         self.wides.len
     }
 
-    /// The znodes that have children, and how many. Only a znode without any is deleted, so a free entry has none.
+    /// Iterates over the number and child count of each znode that has children. Free entries are
+    /// skipped because their child count is 0.
     pub fn parents(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
         let wides =
             (0..self.wides.len).map(|index| self.wides.get(index)).filter(|wide| wide.children > 0);
         wides.map(|wide| (self.slot(wide.first_child).parent, wide.children))
     }
 
-    /// Bytes of all slots and wide entries, live and free.
+    /// Returns the memory usage of all slots and wide entries, including free ones.
     pub fn bytes(&self) -> usize {
         self.slots.len as usize * size_of::<Slot>() + self.wides.len as usize * size_of::<Wide>()
     }
 
-    /// The slot of a number, live or not.
+    /// Returns a slot, which may be free.
     #[inline(always)]
     pub fn slot(&self, number: u32) -> &Slot {
         self.slots.get(number)
     }
 
-    /// The slot of a number, to be changed.
     #[inline(always)]
     pub fn slot_mut(&mut self, number: u32) -> &mut Slot {
         self.slots.get_mut(number)
     }
 
-    /// The block of a znode, and the bytes of the name at its beginning.
+    /// Returns a znode's block and the length of the name at the start of that block.
     #[inline(always)]
     pub fn name(&self, number: u32) -> (Block, usize) {
         let slot = self.slot(number);
@@ -240,8 +241,8 @@ impl Slab {
         }
     }
 
-    /// The znode of a number, live or not. It is always inlined, so that a caller pays only for the
-    /// fields that it reads.
+    /// Unpacks the znode in a slot, which may be free. This is always inlined, so that callers pay
+    /// only for the fields that they read.
     #[inline(always)]
     pub fn get(&self, number: u32) -> Znode {
         let slot = self.slot(number);
@@ -274,7 +275,7 @@ impl Slab {
         }
     }
 
-    /// Replaces the znode of a number.
+    /// Stores a znode in a slot, allocating a wide entry if necessary.
     #[inline(always)]
     pub fn put(&mut self, number: u32, node: &Znode) {
         let Slot { form, rest, .. } = *self.slot(number);
@@ -314,7 +315,7 @@ impl Slab {
         };
     }
 
-    /// The entry of a live znode, which becomes wide, for a change of its children.
+    /// Returns a znode's wide entry, making the znode wide if necessary. The znode must exist.
     #[inline]
     pub fn wide_mut(&mut self, number: u32) -> &mut Wide {
         if self.slot(number).form != FORM_WIDE {
@@ -336,7 +337,7 @@ impl Slab {
         std::mem::replace(&mut self.free_wide, next)
     }
 
-    /// Puts a znode into a free slot.
+    /// Stores a znode in a free slot and returns its number.
     #[inline]
     pub fn insert(&mut self, node: &Znode) -> u32 {
         let number = match self.free {
@@ -348,8 +349,8 @@ impl Slab {
         number
     }
 
-    /// Puts a znode into this slot; false if that is in use. [`Slab::link_free`] frees the skipped
-    /// slots.
+    /// Stores a znode in the given slot, or returns `false` if that slot is occupied. Call
+    /// `link_free` afterwards to make any skipped slots available.
     #[inline]
     pub fn insert_at(&mut self, number: u32, node: &Znode) -> bool {
         while self.slots() <= number {
@@ -377,7 +378,7 @@ impl Slab {
         (self.slots.len as usize).div_ceil(CHUNK)
     }
 
-    /// Chains all slots that are not live.
+    /// Rebuilds the list of free slots.
     pub fn link_free(&mut self) {
         self.free = NIL;
         let mut missing = self.slots() - self.live;
@@ -392,8 +393,8 @@ impl Slab {
         }
     }
 
-    /// Frees the memory of the unused wide entries at the end, if they are most of the table. The slots stay,
-    /// because other tables may hold their numbers.
+    /// Releases the free wide entries at the end of the table if they make up more than half of it.
+    /// Slots are never released, because other tables may still refer to them.
     pub fn shrink(&mut self) {
         let last = (0..self.wides.len).rfind(|index| self.wides.get(*index).acl != FREE_WIDE);
         let end = last.map_or(0, |last| last + 1);
@@ -411,7 +412,6 @@ impl Slab {
         }
     }
 
-    /// Frees a slot.
     pub fn remove(&mut self, number: u32) {
         let slot = self.slots.get_mut(number);
         assert!(slot.is_live(), "znode {number} is freed twice");

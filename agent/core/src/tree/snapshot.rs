@@ -1,9 +1,9 @@
-//! A consistent snapshot at one zxid, taken while the tree goes on changing.
+//! Takes a consistent snapshot at one zxid while the tree continues to change.
 //!
-//! A cursor walks over the tree's slots, a slice at a time. A znode that is about to change before
-//! the cursor has reached it is written first, and a new one is skipped. So every znode is written
-//! once, in its state at the beginning. That costs one byte in each znode: the generation of its
-//! last snapshot.
+//! A cursor scans the tree's slots one slice at a time. If a znode is about to change before the
+//! cursor reaches it, its old state is written immediately. New znodes are skipped. Each znode is
+//! therefore written exactly once, as it was when the snapshot began. To track this, every znode
+//! stores the one-byte generation of the last snapshot that covered it.
 //!
 //! ```text
 //! piece  = tag u8, records to the end of the piece
@@ -22,11 +22,11 @@ use super::data_tree::DataTree;
 use super::znode::Znode;
 
 pub(super) const FORMAT: i32 = 1;
-/// Bytes of a znode's record before its name.
+/// The size of the fixed part of a znode record, which precedes the name.
 pub(super) const FIXED_BYTES: usize = 24 + StatPersisted::BYTES;
 
 impl DataTree {
-    /// Begins a snapshot of the current state. `emit` gets each piece that comes before the znodes.
+    /// Starts a snapshot of the current state, passing the header, sessions and ACLs to `emit`.
     pub fn snapshot_begin(
         &mut self,
         sessions: impl Iterator<Item = (i64, i32)>,
@@ -60,17 +60,18 @@ impl DataTree {
         self.last_zxid
     }
 
-    /// Whether a snapshot runs.
+    /// Returns whether a snapshot or a database transfer is in progress.
     pub fn snapshot_runs(&self) -> bool {
         self.cursor.active
     }
 
-    /// Gives the snapshot up.
+    /// Cancels the running snapshot or database transfer.
     pub fn snapshot_abort(&mut self) {
         self.cursor.active = false;
         self.cursor.images = Vec::new();
-        // Znodes beyond the cursor keep older marks. Only when the next snapshot would take one of
-        // those for its own, after 255 in a row were given up, is the whole slab visited.
+        // Znodes that the cursor did not reach keep their older generations. After 255 consecutive
+        // aborts, the counter would wrap around to one of those generations, so only then do we
+        // have to update every slot.
         if self.cursor.generation.wrapping_add(1) == self.cursor.oldest {
             for number in 0..self.nodes.slots() {
                 self.nodes.slot_mut(number).generation = self.cursor.generation;
@@ -79,7 +80,7 @@ impl DataTree {
         }
     }
 
-    /// Writes about `bytes_max` more bytes to `out`, or fewer where slots are free; true at the end.
+    /// Writes up to roughly `bytes_max` more bytes to `out`. Returns `true` for the last slice.
     pub fn snapshot_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         assert!(self.cursor.active && !self.cursor.wire, "a slice is asked for and none runs");
         let start = out.len();
@@ -101,7 +102,7 @@ impl DataTree {
         self.cursor.at == self.cursor.end
     }
 
-    /// Writes the last piece, after the last slice.
+    /// Writes the end piece. Must be called immediately after the last slice.
     pub fn snapshot_end(&mut self, out: &mut Vec<u8>) {
         assert!(
             self.cursor.active && self.cursor.images.is_empty(),
@@ -112,7 +113,7 @@ impl DataTree {
         out.put_int(self.cursor.taken as i32);
     }
 
-    /// Must be called before a znode changes: a running snapshot writes its old state.
+    /// Saves a znode's state for the running snapshot. Must be called before the znode changes.
     #[inline]
     pub(super) fn take_image(&mut self, number: u32) {
         if self.cursor.active && self.nodes.slot(number).generation != self.cursor.generation {
@@ -151,7 +152,7 @@ mod tests {
         tree
     }
 
-    /// Takes a snapshot and loads it, which fails if a znode is missing. Returns the number of slices.
+    /// Takes a snapshot, verifies it by loading it, and returns the number of slices.
     fn round_trip(tree: &mut DataTree) -> usize {
         let mut copy = DataTree::bare(2, false);
         let mut assembly = Assembly::default();
@@ -170,8 +171,8 @@ mod tests {
         slices
     }
 
-    /// Goal: giving a snapshot up does not visit the znodes, and the next one is complete however many
-    /// were given up before it.
+    /// Goal: aborting a snapshot does not scan the znodes, and a snapshot is complete no matter how
+    /// many were aborted before it.
     #[test]
     fn snapshots_that_were_given_up_leave_no_gap() {
         let mut tree = tree_of(20);
@@ -187,7 +188,7 @@ mod tests {
         }
     }
 
-    /// Goal: after many deletions a slice does not walk over the whole slab.
+    /// Goal: a single slice does not scan the whole slab, even if most slots are free.
     #[test]
     fn free_slots_end_a_slice() {
         let mut tree = tree_of(SLICE_SLOTS_MAX);

@@ -1,17 +1,17 @@
-//! Memory for a tree that is being loaded.
+//! Preallocates memory for a tree that is being loaded.
 //!
-//! The first write to a page makes the kernel provide it, which takes a third of the time of a load. So
-//! the loader only reserves its next chunks, and the shell writes to them on another thread.
+//! Page faults account for a third of the time needed to load a snapshot. The loader therefore only
+//! reserves its next chunks, and the shell faults them in on another thread.
 
 use super::arena::CHUNK_BYTES;
 use super::data_tree::DataTree;
 use super::slab::{CHUNK, Slot};
 
-/// Chunks of each kind in one stock at most. A single znode with a high number grows the slab to its full
-/// size, and later pieces then need none.
+/// The maximum number of chunks of each kind to preallocate at once. One znode with a high number
+/// can grow the slab to its final size, after which no more slab chunks are needed.
 const CHUNKS_MAX: usize = 16;
 
-/// Chunks for the arena and for the slab. They are either all reserved or all filled.
+/// Memory chunks for the arena and the slab, which are either all reserved or all initialized.
 #[derive(Debug, Default)]
 pub struct Stock {
     values: Vec<Vec<u8>>,
@@ -19,7 +19,7 @@ pub struct Stock {
 }
 
 impl Stock {
-    /// Writes to all chunks.
+    /// Initializes every chunk, which makes the kernel allocate its pages.
     pub fn fill(&mut self) {
         for chunk in &mut self.values {
             chunk.resize(CHUNK_BYTES, 0);
@@ -31,8 +31,8 @@ impl Stock {
 }
 
 impl DataTree {
-    /// Takes the filled chunks of `stock`, and runs `load`. Then `stock` gets as many reserved chunks as
-    /// `load` has used. They must be filled before the next call.
+    /// Moves `chunks` into the tree and runs `load`. Then reserves as many new chunks as `load`
+    /// used, which the caller must fill before the next call.
     pub fn with_stock<T>(&mut self, chunks: &mut Stock, load: impl FnOnce(&mut Self) -> T) -> T {
         for chunk in chunks.values.drain(..) {
             self.arena.add_stock(chunk);
@@ -52,7 +52,7 @@ impl DataTree {
         result
     }
 
-    /// Frees the chunks that the load has not needed.
+    /// Frees the preallocated chunks that were not used.
     pub(super) fn drop_stock(&mut self) {
         self.arena.drop_stock();
         self.nodes.drop_stock();
@@ -67,7 +67,7 @@ mod tests {
     use crate::tree::acl_table::OPEN;
     use crate::tree::assembly::Assembly;
 
-    /// Goal: a tree is the same with and without a stock, and keeps no memory that it does not use.
+    /// Goal: preallocation does not affect the loaded tree, and leaves no unused memory behind.
     #[test]
     fn a_stock_is_used_and_its_rest_is_freed() {
         let mut tree = DataTree::fresh(1, false);
@@ -101,7 +101,8 @@ mod tests {
         }
     }
 
-    /// Goal: a znode that changes during a snapshot comes first, and must not double the slab.
+    /// Goal: a high-numbered znode that is written first, because it changed during the snapshot,
+    /// does not double the slab's memory.
     #[test]
     fn a_high_number_in_the_first_piece_reserves_little() {
         let mut tree = DataTree::fresh(1, false);

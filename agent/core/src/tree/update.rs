@@ -5,7 +5,8 @@ use super::digest::{crc_of, digested, node_digest};
 use super::znode::{NULL_DATA, Znode};
 
 impl DataTree {
-    /// Changes a znode's fields; keeps the digest and lets a running snapshot take the old state.
+    /// Modifies a znode's metadata and updates the tree digest. A running snapshot still gets the
+    /// znode's previous state.
     pub(super) fn change(&mut self, number: u32, path: &str, change: impl FnOnce(&mut Znode)) {
         self.take_image(number);
         let mut node = self.nodes.get(number);
@@ -20,7 +21,7 @@ impl DataTree {
         self.nodes.put(number, &node);
     }
 
-    /// Puts other data into a znode and changes its fields with it.
+    /// Replaces a znode's data, and applies `change` to its metadata in the same update.
     pub(super) fn replace_data(
         &mut self,
         number: u32,

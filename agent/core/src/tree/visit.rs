@@ -1,38 +1,39 @@
-//! Going through many znodes at once, without changing any.
+//! Read-only operations on many znodes: traversal, counting and prefetching.
 
 use super::data_tree::DataTree;
 use super::znode::{NIL, ROOT};
 use crate::hash::hash;
 
-/// A walk over children may cost a cache miss for each. Reading this many wide znodes costs about as much,
+/// The number of wide entries that can be scanned for the cost of visiting one child, which usually
+/// causes a cache miss.
 const WIDES_PER_CHILD: u32 = 8;
-/// and so does clearing a byte for this many slots.
+/// The number of one-byte slot markers that can be zeroed for the cost of visiting one child.
 const SLOTS_PER_CHILD: u32 = 256;
 
 impl DataTree {
-    /// Paths of a session's ephemerals, in no particular order.
+    /// Returns the paths of a session's ephemeral znodes in arbitrary order.
     pub fn ephemerals_of(&self, session: i64) -> Vec<String> {
         let Some(set) = self.ephemerals.get(&session) else { return Vec::new() };
         let mut numbers: Vec<u32> = set.iter().map(|(number, _)| number).collect();
-        // In the order of the set, nearly every znode would cost cache misses.
+        // Visiting the znodes in hash order would cause cache misses for almost all of them.
         numbers.sort_unstable();
         numbers.into_iter().map(|number| self.path(number)).collect()
     }
 
-    /// The numbers of a session's ephemerals, and how many there are.
+    /// Returns how many ephemeral znodes a session owns, and an iterator over them.
     pub fn owned_by(&self, session: i64) -> (usize, impl Iterator<Item = u32> + '_) {
         let set = self.ephemerals.get(&session);
         let entries = set.into_iter().flat_map(|set| set.iter());
         (set.map_or(0, |set| set.len()), entries.map(|(number, _)| number))
     }
 
-    /// A number above those of all znodes.
+    /// Returns an exclusive upper bound for znode numbers.
     pub fn slots(&self) -> u32 {
         self.nodes.slots()
     }
 
-    /// The znodes in some slots, and the next slot if there are more. A walk in such pieces sees each znode
-    /// once that exists from its beginning to its end.
+    /// Returns the znodes in `count` slots starting at `first`, and the slot to continue from, if
+    /// any. An incremental scan sees a znode exactly once if it exists throughout the scan.
     pub fn in_slots(
         &self,
         first: u32,
@@ -43,12 +44,12 @@ impl DataTree {
         (live, (end < self.nodes.slots()).then_some(end))
     }
 
-    /// Bytes of memory: of the znodes' slots, of their names and data, and of the path index.
+    /// Returns the memory usage of the slab, the arena and the path index, in that order.
     pub fn memory_bytes(&self) -> [usize; 3] {
         [self.nodes.bytes(), self.arena.bytes(), self.index.bytes()]
     }
 
-    /// Every znode with its path, parents before their children; the root's path is empty.
+    /// Visits every znode with its path, parents before children. The root's path is empty.
     pub fn walk(&self, mut visit: impl FnMut(&str, u32)) {
         let mut path = String::new();
         let mut stack = vec![(ROOT, 0)];
@@ -64,7 +65,7 @@ impl DataTree {
         }
     }
 
-    /// Number of znodes below this one, without recursion: the tree may be deep.
+    /// Counts a znode's descendants. This avoids recursion, because the tree may be very deep.
     pub fn descendants(&self, number: u32) -> u64 {
         if number == ROOT {
             return self.len() as u64 - 1;
@@ -85,7 +86,7 @@ impl DataTree {
         count
     }
 
-    /// The same from all parents of the tree, which visits no znode without children.
+    /// Counts the descendants of `top` by scanning all parents in the tree, skipping the leaves.
     fn descendants_by_parents(&self, top: u32) -> u64 {
         const UNKNOWN: u8 = 0;
         const OUTSIDE: u8 = 1;
@@ -116,19 +117,19 @@ impl DataTree {
     }
 }
 
-/// Prefetches the znodes of some paths. A look-up has three dependent cache misses; those of
-/// several look-ups overlap.
+/// Loads znodes into the CPU cache in batches. Each lookup causes three dependent cache misses, but
+/// the misses of different lookups can overlap.
 pub struct Warmer<'t> {
     tree: &'t DataTree,
     hashes: [u64; PREFETCH_BATCH],
     count: usize,
 }
 
-/// Look-ups at once; a processor has no more loads in flight.
+/// The number of lookups in a batch. A CPU cannot keep more loads than this in flight.
 const PREFETCH_BATCH: usize = 32;
 
 impl<'t> Warmer<'t> {
-    /// Warms this tree. Nothing is done for the last paths before `finish`.
+    /// Creates a prefetcher for `tree`. Call `finish` to process the final, partial batch.
     pub fn new(tree: &'t DataTree) -> Warmer<'t> {
         Warmer { tree, hashes: [0; PREFETCH_BATCH], count: 0 }
     }
@@ -143,16 +144,16 @@ impl<'t> Warmer<'t> {
         }
     }
 
-    /// Touches what was added since the last time.
+    /// Prefetches the remaining paths.
     pub fn finish(mut self) {
-        // A lone look-up has nothing to overlap with.
+        // A single lookup has nothing to overlap with.
         if self.count > 1 {
             self.touch();
         }
     }
 
-    /// The loads that miss have short loops of their own. A processor runs only a few hundred instructions
-    /// ahead, and not beyond a branch that it has guessed wrong.
+    /// Prefetches the current batch. Each kind of load has its own short loop, because a CPU runs
+    /// only a few hundred instructions ahead and cannot get past a mispredicted branch.
     fn touch(&mut self) {
         let tree = self.tree;
         let hashes = &self.hashes[..std::mem::take(&mut self.count)];

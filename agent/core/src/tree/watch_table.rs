@@ -1,10 +1,10 @@
-//! The watches of all connections.
+//! Stores the watches of all connections.
 //!
-//! One entry for each watched path, with the watching connections and the kinds of their watches as
-//! marks; and for each connection the numbers of its paths. A further watcher of a path costs one
-//! value in either set: 8 to 16 bytes in all.
+//! The table is indexed in both directions. Each watched path has a set of connections, with the
+//! watch types stored as marks, and each connection has a set of paths. An additional watcher on a
+//! path adds one value to each set, or 8 to 16 bytes in total.
 //!
-//! Watches end with their connection. They are neither stored nor replicated.
+//! Watches end when their connection closes. They are neither persisted nor replicated.
 
 use super::compact::CompactSet;
 use super::index::PathIndex;
@@ -12,22 +12,22 @@ use crate::hash::{Prefixes, hash};
 use crate::ids::ConnId;
 use crate::slots::Slots;
 
-/// The index is built anew when it has had eight times as many paths as this, and has this many left.
+/// The index is rebuilt to free memory when it drops to this many paths, provided that it once had
+/// at least eight times as many.
 const REINDEXED_PATHS: usize = 1024;
 
-/// Kinds of watches, as marks.
+/// The bit flags for the watch types.
 pub mod mark {
-    /// One-shot, left by getData or exists.
+    /// A one-shot watch set by getData or exists.
     pub const DATA: u32 = 1;
-    /// One-shot, left by getChildren.
+    /// A one-shot watch set by getChildren.
     pub const CHILD: u32 = 2;
-    /// Persistent, for data and children.
+    /// A persistent watch on a znode's data and children.
     pub const PERSISTENT: u32 = 4;
-    /// Persistent for the whole subtree, without changes of children.
+    /// A persistent watch on a whole subtree. It does not receive child list events.
     pub const RECURSIVE: u32 = 8;
-    /// The watches that a change of a znode's data fires.
+    /// The watch types that fire when a znode's data changes.
     pub const ON_DATA: u32 = DATA | PERSISTENT | RECURSIVE;
-    /// Any of them.
     pub const ALL: u32 = 15;
 }
 
@@ -37,12 +37,10 @@ struct Entry {
     watchers: CompactSet,
 }
 
-/// Counts of watches.
+/// The numbers of data watches and child watches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Watches of the data registry.
     pub data: usize,
-    /// Watches of the child registry.
     pub child: usize,
 }
 
@@ -53,7 +51,7 @@ struct Tally {
 }
 
 impl Tally {
-    /// The marks of one connection on one path have changed.
+    /// Updates the totals after a connection's marks on one path have changed.
     fn count(&mut self, before: u32, after: u32) {
         self.counts.data = self.counts.data + data_marks(after) - data_marks(before);
         self.counts.child = self.counts.child + child_marks(after) - child_marks(before);
@@ -62,18 +60,18 @@ impl Tally {
     }
 }
 
-/// The table.
+/// The watches on this server, indexed by path and by connection.
 #[derive(Debug, Default)]
 pub struct WatchTable {
     seed: u64,
-    /// Each has a watcher.
+    /// The watched paths. Every entry has at least one watcher.
     entries: Slots<Entry>,
     index: PathIndex,
-    /// The most paths that the index has had. It does not shrink by itself.
+    /// The peak number of paths since the index was built. The index never shrinks by itself.
     paths_peak: usize,
     by_conn: Vec<CompactSet>,
     tally: Tally,
-    /// Which connections this firing has reached: the number of the firing, by connection.
+    /// For each connection, the last round in which it was notified.
     notified_round: Vec<u32>,
     round: u32,
     scratch: Vec<ConnId>,
@@ -88,17 +86,16 @@ fn child_marks(marks: u32) -> usize {
 }
 
 impl WatchTable {
-    /// An empty table whose hashes are seeded.
+    /// Creates an empty table that hashes paths with `seed`.
     pub fn new(seed: u64) -> WatchTable {
         WatchTable { seed, ..WatchTable::default() }
     }
 
-    /// True when nobody watches anything.
     pub fn is_empty(&self) -> bool {
         self.tally.counts == Counts::default()
     }
 
-    /// Watches on data and on children; a persistent one counts for both.
+    /// Returns the watch counts. A persistent watch counts as both a data and a child watch.
     pub fn counts(&self) -> Counts {
         self.tally.counts
     }
@@ -108,7 +105,7 @@ impl WatchTable {
         self.index.find(hash(self.seed, path.as_bytes()), |number| *entries[number].path == *path)
     }
 
-    /// Sets watches of a connection on a path. Setting one again changes nothing.
+    /// Adds watches for a connection. Adding a watch that already exists has no effect.
     pub fn add(&mut self, conn: ConnId, path: &str, marks: u32) {
         let number = self.find(path).unwrap_or_else(|| self.insert_path(path));
         let before = self.entries[number].watchers.add(conn.0, marks);
@@ -142,12 +139,12 @@ impl WatchTable {
         }
     }
 
-    /// The marks of a connection on exactly this path.
+    /// Returns the types of watches that a connection has on exactly this path.
     pub fn get(&self, conn: ConnId, path: &str) -> u32 {
         self.find(path).map_or(0, |number| self.entries[number].watchers.get(conn.0))
     }
 
-    /// Takes marks of a connection from a path.
+    /// Removes a connection's watches of the given types from a path.
     pub fn remove(&mut self, conn: ConnId, path: &str, marks: u32) {
         if let Some(number) = self.find(path) {
             self.take(number, conn, marks);
@@ -167,10 +164,10 @@ impl WatchTable {
         }
     }
 
-    /// Forgets a connection.
+    /// Removes all of a connection's watches.
     pub fn drop_conn(&mut self, conn: ConnId) {
         let Some(paths) = self.by_conn.get_mut(conn.0 as usize).map(std::mem::take) else { return };
-        // In the order of the set, nearly every path would cost cache misses.
+        // Visiting the paths in hash order would cause cache misses for almost all of them.
         let mut numbers: Vec<u32> = paths.iter().map(|(number, _)| number).collect();
         numbers.sort_unstable();
         for number in numbers {
@@ -184,7 +181,7 @@ impl WatchTable {
         }
     }
 
-    /// Begins a firing: from here each connection is reached once by `fire`.
+    /// Starts a notification round. Within a round, `fire` returns each connection at most once.
     pub fn begin(&mut self) {
         self.round = self.round.wrapping_add(1);
         if self.round == 0 {
@@ -193,9 +190,11 @@ impl WatchTable {
         }
     }
 
-    /// The connections that watch `path` with any of `exact`, or an ancestor recursively if
-    /// `ancestors`, and that were not reached since `begin`. One-shot watches among `exact` are
-    /// consumed. The list is ascending, and valid until the next call.
+    /// Returns the connections to notify about `path`, in ascending order.
+    ///
+    /// These are the connections with a watch on `path` whose type is in `exact`. If `ancestors` is
+    /// set, recursive watches on ancestors match too. Connections that were already returned in
+    /// this round are skipped, and matching one-shot watches are removed.
     pub fn fire(&mut self, path: &str, exact: u32, ancestors: bool) -> &[ConnId] {
         self.scratch.clear();
         if let Some(number) = self.find(path) {
@@ -243,7 +242,7 @@ impl WatchTable {
                 former_watchers.push(conn);
             }
         });
-        // In the order of the set, nearly every connection would cost cache misses.
+        // Visiting the connections in hash order would cause cache misses for almost all of them.
         former_watchers.sort_unstable();
         for conn in former_watchers {
             self.by_conn[conn as usize].remove(number, 1);
@@ -253,24 +252,24 @@ impl WatchTable {
         }
     }
 
-    /// Every watched path with its watchers and their marks.
+    /// Iterates over the watched paths, each with its watchers and their watch types.
     pub fn iter(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = (ConnId, u32)> + '_)> {
         self.entries.iter().map(|(number, _)| self.entry(number as usize))
     }
 
-    /// The number of entries, used and free.
+    /// Returns the number of entries, including free entries.
     pub fn entries(&self) -> usize {
         self.entries.end()
     }
 
-    /// An entry's path and its watchers with their marks; a free entry has no watchers.
+    /// Returns an entry's path and its watchers with their watch types. A free entry is empty.
     pub fn entry(&self, number: usize) -> (&str, impl Iterator<Item = (ConnId, u32)> + '_) {
         let entry = self.entries.get(number as u32);
         let watchers = entry.into_iter().flat_map(|entry| entry.watchers.iter());
         (entry.map_or("", |entry| &entry.path), watchers.map(|(conn, marks)| (ConnId(conn), marks)))
     }
 
-    /// How many paths a connection watches, and those paths with its marks.
+    /// Returns how many paths a connection watches, and an iterator over the paths and watch types.
     pub fn of_conn(&self, conn: ConnId) -> (usize, impl Iterator<Item = (&str, u32)>) {
         let set = self.by_conn.get(conn.0 as usize);
         let paths = set.into_iter().flat_map(CompactSet::iter).map(move |(number, _)| {
@@ -309,7 +308,7 @@ mod tests {
 
     const MANY: u32 = 20_000;
 
-    /// Goal: watchers that return in the order of their events do not pile up in one run of slots.
+    /// Goal: watchers that register again in notification order do not cluster in the hash table.
     #[test]
     fn watchers_that_return_are_found_in_a_few_steps() {
         let mut table = WatchTable::new(1);
@@ -325,7 +324,7 @@ mod tests {
         assert!(table.entries[0].watchers.longest_search() < 16);
     }
 
-    /// Goal: the same for the paths of a connection, which get the numbers that another one has freed.
+    /// Goal: a connection's paths do not cluster when they reuse the numbers of freed entries.
     #[test]
     fn paths_that_return_are_found_in_a_few_steps() {
         let mut table = WatchTable::new(1);

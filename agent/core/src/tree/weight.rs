@@ -1,11 +1,12 @@
-//! The tree's weight: an estimate from above of its memory, in bytes.
+//! Computes the tree's weight, a conservative estimate of its memory usage in bytes.
 //!
-//! Unlike the memory of the process, it is the same on every member and falls with each delete.
+//! Unlike the memory usage of the process, the weight is the same on every member and decreases
+//! with every deletion.
 
 use super::data_tree::DataTree;
 use super::znode::{Kind, Znode};
 
-/// A wide slot, an entry of the index, and the rounding of a small block.
+/// The fixed cost of a znode: its slot, a wide entry, an index entry and block padding.
 const ZNODE_BYTES: u64 = 136;
 /// The bytes of a parent's path that its children are not charged for. Snapshots and transfers
 /// buffer the full paths of some znodes, so anything beyond this length counts for each child.
@@ -29,7 +30,7 @@ pub fn shared_path_bytes(path: &[u8], name_bytes: usize, is_ephemeral: bool) -> 
 }
 
 impl DataTree {
-    /// The weight of all znodes and their ACLs.
+    /// Returns the weight of all znodes and their ACLs.
     pub fn weight(&self) -> u64 {
         of(self.len() as u64, self.content_bytes - self.shared_path_bytes) + self.acls.weight()
     }

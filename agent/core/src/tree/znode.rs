@@ -1,41 +1,41 @@
-//! A znode as a value: what the slab returns and takes.
+//! The unpacked form of a znode's metadata, which is passed to and from the slab.
 //!
-//! Name and data are one block of the arena. Siblings are chained, so that a child costs its parent
-//! nothing.
+//! A znode's name and data share one block in the arena. Siblings form a linked list, so a parent
+//! needs no additional memory for each child.
 
 use zk_wire::{Stat, StatPersisted};
 
 use super::arena::Block;
 
-/// Number of the root.
+/// The znode number of the root.
 pub const ROOT: u32 = 0;
-/// No znode.
+/// A znode number that refers to no znode.
 pub const NIL: u32 = u32::MAX;
-/// `data_length` of null data.
+/// The `data_length` of a znode whose data is null.
 pub const NULL_DATA: u32 = u32::MAX;
 
-/// `ephemeral_owner` of a container.
+/// The `ephemeral_owner` of a container znode.
 pub const CONTAINER_OWNER: i64 = i64::MIN;
-/// Upper byte of the owner of a TTL znode.
+/// The top byte of a TTL znode's `ephemeral_owner`.
 const TTL_MARK: u64 = 0xff << 56;
-/// Largest TTL in ms.
+/// The largest TTL that fits in the owner field.
 pub const TTL_MAX_MS: i64 = (1 << 40) - 1;
 
 /// A znode's kind, which is encoded in its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It stays until a client deletes it.
+    /// The znode exists until a client deletes it.
     Persistent,
-    /// Belongs to this session.
+    /// The znode is deleted when the given session ends.
     Ephemeral(i64),
-    /// It is deleted after its last child.
+    /// The znode is deleted after its last child has been deleted.
     Container,
-    /// It is deleted when it has no children and was not changed for this many ms.
+    /// The znode is deleted once it has no children and has not changed for this many milliseconds.
     Ttl(i64),
 }
 
 impl Kind {
-    /// Reads an owner. `emulate_353` also takes the encoding of 3.5.3 for TTL.
+    /// Decodes an owner field. With `emulate_353`, ZooKeeper 3.5.3's TTL encoding is accepted too.
     pub fn of(owner: i64, emulate_353: bool) -> Kind {
         let bits = owner as u64;
         match owner {
@@ -47,40 +47,40 @@ impl Kind {
         }
     }
 
-    /// The owner of a TTL znode.
+    /// Encodes a TTL as an owner field.
     pub fn ttl_owner(ttl_ms: i64) -> i64 {
         debug_assert!((1..=TTL_MAX_MS).contains(&ttl_ms));
         (TTL_MARK | ttl_ms as u64) as i64
     }
 }
 
-/// A znode.
+/// A znode's metadata and its links to other znodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Znode {
-    /// The stat as snapshots and txns know it. Its owner may be a mark; see [`Kind`].
+    /// The stat as it is stored in snapshots. Its owner field also encodes the [`ZnodeKind`].
     pub stat: StatPersisted,
-    /// Number in the ACL table.
+    /// The position of the znode's ACL in the ACL table.
     pub acl: u32,
     pub parent: u32,
-    /// Next sibling.
+    /// The next sibling.
     pub next: u32,
     pub prev: u32,
     pub first_child: u32,
     pub children: u32,
-    /// Name, then data.
+    /// The arena block that contains the name, followed by the data.
     pub block: Block,
     pub name_length: u32,
-    /// `NULL_DATA` for null.
+    /// The data length, or `NULL_DATA` if the data is null.
     pub data_length: u32,
-    /// CRC-32 of path and data, from which the digest continues with the stat.
+    /// The CRC-32 of the path and data, which is the first step of the znode's digest.
     pub crc: u32,
-    /// Snapshot that has taken or need not take this znode.
+    /// The generation of the last snapshot that wrote this znode or began before it was created.
     pub generation: u8,
     pub live: bool,
 }
 
 impl Znode {
-    /// A live znode with this stat that is not linked to any other yet and has neither name nor data.
+    /// Creates a znode with no name, data, siblings or children.
     #[inline]
     pub fn alone(stat: &StatPersisted, parent: u32, acl: u32) -> Znode {
         Znode {
@@ -100,32 +100,32 @@ impl Znode {
         }
     }
 
-    /// Bytes of data; 0 for null.
+    /// Returns the data length, treating null data as empty.
     #[inline]
     pub fn data_bytes(&self) -> usize {
         if self.data_length == NULL_DATA { 0 } else { self.data_length as usize }
     }
 
-    /// Bytes of the block.
+    /// Returns the combined length of the name and data.
     #[inline]
     pub fn block_bytes(&self) -> usize {
         self.name_length as usize + self.data_bytes()
     }
 
-    /// The stat as snapshots and txns know it.
+    /// Returns the stat as it is stored in snapshots.
     #[inline]
     pub fn persisted(&self) -> StatPersisted {
         self.stat
     }
 
-    /// The stat as a client sees it.
+    /// Returns the stat in the form that is sent to clients.
     #[inline]
     pub fn stat(&self, kind: Kind) -> Stat {
         client_stat(&self.stat, self.data_bytes(), self.children, kind)
     }
 }
 
-/// Makes a client's stat of a stored one.
+/// Converts a stored stat to the form that is sent to clients.
 #[inline]
 pub fn client_stat(stored: &StatPersisted, data_bytes: usize, children: u32, kind: Kind) -> Stat {
     let ephemeral_owner = match kind {
