@@ -136,7 +136,7 @@ impl Audited {
             success,
         };
         let request_line = |path: Option<String>, success| {
-            let operation = operation(self.op).expect("only what is audited is kept");
+            let operation = operation(self.op).expect("only audited operations are recorded");
             line(operation, path, self.kind, self.acl.clone(), success)
         };
         match body {

@@ -116,9 +116,12 @@ impl History {
     /// Appends an applied transaction, evicting old transactions if the cache is full.
     pub fn push(&mut self, zxid: Zxid, txn: &[u8]) {
         let last = self.last();
-        assert!(zxid > last, "txn {zxid} is applied after {last}");
-        let next = zxid.epoch() > last.epoch() || zxid.0 == last.0 + 1;
-        assert!(next || self.entries.is_empty(), "no txn between {last} and {zxid} was applied");
+        assert!(zxid > last, "transaction {zxid} was applied out of order, after {last}");
+        let is_next = zxid.epoch() > last.epoch() || zxid.0 == last.0 + 1;
+        assert!(
+            is_next || self.entries.is_empty(),
+            "transactions are missing between {last} and {zxid}"
+        );
 
         if self.chunks.back().is_none_or(|last| last.capacity() - last.len() < txn.len()) {
             if let Some(last) = self.chunks.back_mut() {
@@ -129,7 +132,7 @@ impl History {
             self.chunks.push_back(Vec::with_capacity(txn.len().max(CHUNK_BYTES)));
         }
         let chunk = self.first_chunk.wrapping_add(self.chunks.len() as u32 - 1);
-        let last = self.chunks.back_mut().expect("there is a chunk with room");
+        let last = self.chunks.back_mut().expect("a chunk was added if none existed");
         let start = last.len() as u32;
         last.extend_from_slice(txn);
         self.entries.push_back(Entry { zxid, chunk, bytes: start..last.len() as u32 });
@@ -251,7 +254,7 @@ mod tests {
         for counter in 300..1000 {
             cache.push(Zxid::new(1, counter), &txn);
         }
-        assert!(cache.before() > Zxid::new(1, 9), "the bound holds for everybody");
+        assert!(cache.before() > Zxid::new(1, 9), "pinned transactions are limited too");
         assert!(cache.entries.len() * 400_000 <= cache.pinned_bytes_max);
         cache.pin(None);
         cache.push(Zxid::new(1, 1000), &txn);
@@ -313,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "no txn between")]
+    #[should_panic(expected = "transactions are missing between")]
     fn a_gap_stops_the_server() {
         let mut cache = cache_after(Zxid::ZERO);
         cache.push(Zxid::new(1, 1), b"a");

@@ -155,8 +155,8 @@ impl Loader {
     /// Loads a jute-encoded ACL from a ZooKeeper snapshot.
     pub fn acl(&mut self, number: i64, list: &[u8]) -> Result<(), String> {
         self.begun = true;
-        let list =
-            AclList::scan(&mut Reader::new(list)).map_err(|e| format!("ACL {number}: {e}"))?;
+        let list = AclList::scan(&mut Reader::new(list))
+            .map_err(|error| format!("cannot decode ACL {number}: {error}"))?;
         self.acls.insert(number, self.tree.acls.intern(list.bytes()));
         Ok(())
     }
@@ -185,24 +185,28 @@ impl Loader {
                 }
             },
         };
-        let loaded = self.tree.load(path, data, acl, stat);
-        loaded.map(|_| ()).map_err(|code| format!("znode {path:?}: {code}"))
+        self.tree
+            .load(path, data, acl, stat)
+            .map_err(|code| format!("cannot load znode {path:?}: {code}"))?;
+        Ok(())
     }
 
     /// Finishes loading a snapshot, and verifies that it is complete and was taken at `zxid`.
     pub fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
         if let Some(assembly) = self.assembly.take() {
             if !assembly.is_complete() {
-                return Err("the snapshot has no end".to_owned());
+                return Err("the snapshot has no end marker".to_owned());
             }
-            let held = assembly.head().map(|head| head.zxid);
-            if held != Some(zxid) {
-                return Err(format!("the snapshot holds zxid {held:?}, but is named {zxid}"));
+            let actual = assembly.head().expect("a complete snapshot has a header").zxid;
+            if actual != zxid {
+                return Err(format!(
+                    "the snapshot was taken at zxid {actual}, but is named {zxid}"
+                ));
             }
             self.sessions.extend(assembly.sessions);
         }
         if self.tree.is_empty() {
-            return Err("the snapshot holds no root".to_owned());
+            return Err("the snapshot has no root znode".to_owned());
         }
         self.tree.claim(&self.sessions);
         self.tree.applied(zxid);
@@ -236,9 +240,10 @@ impl Loader {
 
     /// Replays a transaction that follows the snapshot.
     pub fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
-        let txn = Txn::decode(bytes).map_err(|error| format!("txn {zxid}: {error}"))?;
+        let txn = Txn::decode(bytes)
+            .map_err(|error| format!("cannot decode transaction {zxid}: {error}"))?;
         if txn.header.zxid != zxid {
-            return Err(format!("the record of {zxid} holds txn {}", txn.header.zxid));
+            return Err(format!("log record {zxid} contains transaction {}", txn.header.zxid));
         }
 
         self.begin();
@@ -319,7 +324,7 @@ impl Loader {
             acl = self.tree.acls.intern(&list);
             stat.aversion = -1;
         }
-        self.tree.load(path, Some(b""), acl, &stat).expect("the parent is there or came before");
+        self.tree.load(path, Some(b""), acl, &stat).expect("parents are inserted first");
     }
 }
 

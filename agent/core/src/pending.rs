@@ -98,7 +98,8 @@ impl PendingQueue {
         }
 
         if is_session_op(request.op) {
-            let session = i64::from_be_bytes(*txn.first_chunk().expect("a txn has a header"));
+            let session =
+                i64::from_be_bytes(*txn.first_chunk().expect("transactions have headers"));
             self.session_ops.insert((session, zxid), request.op);
             self.session_of.insert(zxid, session);
         }
@@ -169,7 +170,7 @@ impl PendingQueue {
     #[inline]
     fn remove_from_session_index(&mut self, entry: &Pending) {
         if is_session_op(entry.request.op) {
-            let session = self.session_of.remove(&entry.zxid).expect("it was listed");
+            let session = self.session_of.remove(&entry.zxid).expect("push indexed the entry");
             self.session_ops.remove(&(session, entry.zxid));
         }
     }
@@ -184,7 +185,7 @@ impl PendingQueue {
     /// Removes the transactions after `zxid`, which never reached the log.
     pub fn truncate(&mut self, zxid: Zxid) {
         while self.entries.back().is_some_and(|entry| entry.zxid > zxid) {
-            let entry = self.entries.pop_back().expect("there is one");
+            let entry = self.entries.pop_back().expect("the queue is not empty");
             self.bytes.truncate(entry.bytes.start);
             self.remove_from_session_index(&entry);
         }
@@ -231,7 +232,7 @@ impl PendingQueue {
 
     /// Restores the buffer that `take_bytes` removed.
     pub fn put_bytes(&mut self, bytes: Vec<u8>) {
-        assert!(self.bytes.is_empty(), "txns were queued while others were applied");
+        assert!(self.bytes.is_empty(), "transactions were queued while others were being applied");
         self.bytes = bytes;
         if self.entries.is_empty() {
             self.bytes.clear();

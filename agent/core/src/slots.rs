@@ -55,7 +55,7 @@ impl<T> Slots<T> {
 
     /// Removes and returns a value. Panics if the slot is free.
     pub fn remove(&mut self, number: u32) -> T {
-        let value = self.slots[number as usize].take().expect("a value is removed once");
+        let value = self.slots[number as usize].take().expect("the slot is occupied");
         self.used -= 1;
         if (number as usize) + 1 < self.slots.len() {
             self.free.push(Reverse(number));
@@ -92,14 +92,14 @@ impl<T> Index<u32> for Slots<T> {
 
     #[inline]
     fn index(&self, number: u32) -> &T {
-        self.get(number).expect("the number is in use")
+        self.get(number).expect("the slot is occupied")
     }
 }
 
 impl<T> IndexMut<u32> for Slots<T> {
     #[inline]
     fn index_mut(&mut self, number: u32) -> &mut T {
-        self.get_mut(number).expect("the number is in use")
+        self.get_mut(number).expect("the slot is occupied")
     }
 }
 

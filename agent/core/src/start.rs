@@ -73,7 +73,7 @@ impl Stored {
         let provenance = self.provenance.get_or_insert(assumed);
         if last < provenance.floor && !bugs::on(Bug::ShortLogServed) {
             let floor = provenance.floor;
-            return Start::Damaged(format!("the data ends at {last}, and {floor} was committed"));
+            return Start::Damaged(format!("the data ends at {last}, but {floor} was committed"));
         }
 
         if provenance.repair == Some(Repair::Waiting) {
@@ -121,10 +121,10 @@ impl Stored {
         let lists = self.list.iter().flat_map(|list| list.proposed.iter().chain([&list.committed]));
         match lists.flat_map(|members| members.voters()).find(|sid| *sid != owner) {
             Some(other) if !bugs::on(Bug::MemberRunsAlone) => Start::Refused(format!(
-                "the settings make this server standalone, but its data belongs to an ensemble in which \
-                 server {other} votes; put the server lines back and remove the others with `zkctl cluster \
-                 remove`, or, if they are off for good, run `zkctl cluster recover` (`zk-agent recover` \
-                 without systemd)"
+                "the settings make this server standalone, but its data belongs to an ensemble in \
+                 which server {other} votes; restore the server lines and remove the other members \
+                 with `zkctl cluster remove`, or, if they are permanently down, run \
+                 `zkctl cluster recover` (`zk-agent recover` without systemd)"
             )),
             _ => Start::Loaded,
         }

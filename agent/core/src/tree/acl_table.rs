@@ -54,7 +54,7 @@ impl Default for AclTable {
             weight: 0,
         };
         let number = table.insert(&open_bytes);
-        assert_eq!(number, OPEN, "the open list is the first one");
+        assert_eq!(number, OPEN, "the open ACL must be the first entry");
         table
     }
 }
@@ -72,7 +72,7 @@ impl AclTable {
     }
 
     fn insert(&mut self, bytes: &[u8]) -> u32 {
-        let list = Acl::decode_list(&mut Reader::new(bytes)).expect("the list was scanned before");
+        let list = Acl::decode_list(&mut Reader::new(bytes)).expect("the ACL was validated");
         let list = list.unwrap_or_default();
         let grants = (list.len() > FEW).then(|| Box::new(Grants::of(&list)));
         let entry = Entry { bytes: bytes.into(), list, grants, uses: 0 };
@@ -91,7 +91,7 @@ impl AclTable {
     }
 
     fn entry(&self, number: u32) -> &Entry {
-        self.entries[number as usize].as_ref().expect("the number of a list that is in use")
+        self.entries[number as usize].as_ref().expect("the ACL is in the table")
     }
 
     /// Returns the decoded entries of an ACL.
@@ -111,7 +111,7 @@ impl AclTable {
 
     /// Increments the reference count of an ACL.
     pub fn hold(&mut self, number: u32) {
-        let entry = self.entries[number as usize].as_mut().expect("a list in use");
+        let entry = self.entries[number as usize].as_mut().expect("the ACL is in the table");
         if entry.uses == 0 {
             self.weight += entry.weight();
         }
@@ -121,8 +121,8 @@ impl AclTable {
     /// Decrements the reference count of an ACL. An unused ACL is kept until `sweep` runs, because
     /// a pending transaction may still refer to it.
     pub fn release(&mut self, number: u32) {
-        let entry = self.entries[number as usize].as_mut().expect("a list in use");
-        assert!(entry.uses > 0, "ACL list {number} is released more often than held");
+        let entry = self.entries[number as usize].as_mut().expect("the ACL is in the table");
+        assert!(entry.uses > 0, "ACL {number} was released more often than it was acquired");
         entry.uses -= 1;
         if entry.uses == 0 {
             self.weight -= entry.weight();

@@ -27,7 +27,7 @@ impl DataTree {
             ("/zookeeper/quota", super::acl_table::OPEN, zero),
             ("/zookeeper/config", config, config_stat),
         ] {
-            tree.load(path, Some(b""), acl, &stat).expect("parents come first");
+            tree.load(path, Some(b""), acl, &stat).expect("parents are inserted first");
         }
         tree
     }
@@ -186,7 +186,7 @@ impl DataTree {
         let children = self.nodes.get(number).children;
         if children > 0 {
             // A fuzzy ZooKeeper snapshot may contain children that later transactions create.
-            assert!(self.replaying, "a txn deletes a znode with {children} children");
+            assert!(self.replaying, "a transaction deletes a znode that has {children} children");
             self.delete_descendants(number, path, zxid);
         }
 
@@ -227,7 +227,7 @@ impl DataTree {
         }
         for child in descendants.into_iter().rev() {
             let path = self.path(child);
-            self.delete(&path, zxid).expect("the child was there just now");
+            self.delete(&path, zxid).expect("each descendant is deleted only once");
         }
         debug_assert_eq!(self.find(path), Some(number));
     }

@@ -91,7 +91,8 @@ impl Arena {
         let offset = if chunk.free != NO_BLOCK {
             let offset = chunk.free;
             let start = offset as usize * UNIT;
-            let next: [u8; 4] = chunk.bytes[start..start + 4].try_into().expect("four bytes");
+            let next: [u8; 4] =
+                chunk.bytes[start..start + 4].try_into().expect("the slice has four bytes");
             chunk.free = u32::from_le_bytes(next);
             offset
         } else {
@@ -109,7 +110,7 @@ impl Arena {
 
     fn open_chunk(&mut self, class: usize) -> u32 {
         let number = self.spare.pop().unwrap_or_else(|| self.add_chunk(Box::default()));
-        assert!(number < LARGE_BIT / CHUNK_UNITS, "16 GiB of small values are in use");
+        assert!(number < LARGE_BIT / CHUNK_UNITS, "small blocks exceed the arena's 16 GiB limit");
         let chunk = &mut self.chunks[number as usize];
         if chunk.bytes.is_empty() {
             chunk.bytes = vec![0; CHUNK_BYTES].into_boxed_slice();
@@ -139,7 +140,7 @@ impl Arena {
     }
 
     pub(super) fn add_stock(&mut self, bytes: Vec<u8>) {
-        assert_eq!(bytes.len(), CHUNK_BYTES, "a stock is filled before it is used");
+        assert_eq!(bytes.len(), CHUNK_BYTES, "a preallocated chunk must be filled before use");
         let number = self.add_chunk(bytes.into());
         self.spare.push(number);
     }
@@ -186,7 +187,7 @@ impl Arena {
         let offset = block.0 % CHUNK_UNITS;
         let (class, _) = class_of(length);
         let chunk = &mut self.chunks[number as usize];
-        assert_eq!(usize::from(chunk.class), class, "a block comes back with another length");
+        assert_eq!(usize::from(chunk.class), class, "a block was freed with the wrong length");
         let start = offset as usize * UNIT;
         chunk.bytes[start..start + 4].copy_from_slice(&chunk.free.to_le_bytes());
         chunk.free = offset;

@@ -188,7 +188,7 @@ impl Assembly {
             let [number, parent, acl, crc, name_length, data_length] =
                 std::array::from_fn(|index| u32::from_be_bytes(words[index]));
             let stat =
-                StatPersisted::from_bytes(fixed.last_chunk().expect("it ends with the stat"));
+                StatPersisted::from_bytes(fixed.last_chunk().expect("the record ends with a stat"));
             let data_bytes = if data_length == NULL_DATA { 0 } else { data_length as usize };
             let bytes = name_length as usize + data_bytes;
             let (content, remaining) =

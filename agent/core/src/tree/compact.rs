@@ -92,7 +92,7 @@ impl CompactSet {
     /// Adds marks to a key and returns its previous marks.
     pub fn add(&mut self, key: u32, marks: u32) -> u32 {
         assert!(key <= KEY_MAX, "key {key} is too large for a compact set");
-        assert!(marks != 0 && marks <= MARK_MASK, "marks {marks} are no marks");
+        assert!(marks != 0 && marks <= MARK_MASK, "marks {marks} are out of range");
         if let Some(index) = self.find(key) {
             let before = self.slots[index] & MARK_MASK;
             self.slots[index] |= marks;

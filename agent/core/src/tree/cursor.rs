@@ -34,7 +34,7 @@ impl Cursor {
     }
 
     pub(super) fn begin(&mut self, end: u32, wire: bool) {
-        assert!(!self.active, "a snapshot begins while one runs");
+        assert!(!self.active, "a snapshot is already running");
         self.generation = self.generation.wrapping_add(1);
         self.active = true;
         self.wire = wire;

@@ -144,10 +144,10 @@ impl PathIndex {
         let shard = &mut self.shards[PathIndex::shard(hash)];
         let slot = slot_of(hash, number);
         let count = shard.slots.len();
-        assert!(count > 0, "an entry is removed from an empty shard");
+        assert!(count > 0, "cannot remove an entry from an empty shard");
         let mut position = home(slot, count);
         while shard.slots[position] != slot {
-            assert!(shard.slots[position] != 0, "an entry is removed that is not there");
+            assert!(shard.slots[position] != 0, "the entry to remove is not in the index");
             position = if position + 1 == count { 0 } else { position + 1 };
         }
         shard.remove_at(position);

@@ -68,7 +68,7 @@ impl DataTree {
     /// Writes roughly `bytes_max` more bytes, including at least one znode if any remain. Returns
     /// `true` once the end marker has been written.
     pub fn wire_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
-        assert!(self.cursor.active && self.cursor.wire, "nothing is being sent");
+        assert!(self.cursor.active && self.cursor.wire, "no database transfer is running");
         let start = out.len();
         out.append(&mut self.cursor.images);
         let scan_limit = self.cursor.at.saturating_add(SLICE_SLOTS_MAX);

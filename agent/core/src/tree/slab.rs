@@ -367,7 +367,7 @@ impl Slab {
     pub(super) fn add_stock(&mut self, free_slots: Vec<Slot>) {
         self.slots
             .chunks
-            .push(Box::try_from(free_slots).expect("a stock is filled before it is used"));
+            .push(Box::try_from(free_slots).expect("preallocated chunks are filled before use"));
     }
 
     pub(super) fn drop_stock(&mut self) {
@@ -414,7 +414,7 @@ impl Slab {
 
     pub fn remove(&mut self, number: u32) {
         let slot = self.slots.get_mut(number);
-        assert!(slot.is_live(), "znode {number} is freed twice");
+        assert!(slot.is_live(), "znode {number} was freed twice");
         if slot.form == FORM_WIDE {
             let next = std::mem::replace(&mut self.free_wide, slot.rest);
             *self.wides.get_mut(slot.rest) =

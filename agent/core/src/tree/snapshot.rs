@@ -82,7 +82,7 @@ impl DataTree {
 
     /// Writes up to roughly `bytes_max` more bytes to `out`. Returns `true` for the last slice.
     pub fn snapshot_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
-        assert!(self.cursor.active && !self.cursor.wire, "a slice is asked for and none runs");
+        assert!(self.cursor.active && !self.cursor.wire, "no snapshot is running");
         let start = out.len();
         out.push(b'N');
         out.append(&mut self.cursor.images);
@@ -106,7 +106,7 @@ impl DataTree {
     pub fn snapshot_end(&mut self, out: &mut Vec<u8>) {
         assert!(
             self.cursor.active && self.cursor.images.is_empty(),
-            "the snapshot is not at its end"
+            "the snapshot is not running or has unwritten znodes"
         );
         self.cursor.finish();
         out.push(b'E');
