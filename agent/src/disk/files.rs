@@ -54,8 +54,8 @@ fn other_owner(path: &Path) -> Result<Option<(u32, u32)>> {
     if !nix::unistd::geteuid().is_root() {
         return Ok(None);
     }
-    let found = path.metadata().context("find", path)?;
-    Ok((found.uid() != 0).then(|| (found.uid(), found.gid())))
+    let metadata = path.metadata().context("find", path)?;
+    Ok((metadata.uid() != 0).then(|| (metadata.uid(), metadata.gid())))
 }
 
 /// As root, gives `path` to the owner of `model`.
@@ -105,6 +105,7 @@ pub(crate) fn write_with_mode(
         // That user could lead root to any file by a link.
         options.custom_flags(libc::O_NOFOLLOW);
     }
+
     let mut file = options.open(&temporary).context("create", &temporary)?;
     let written = own_like(&temporary, parent(path))
         .and_then(|()| fill(&mut file).context("write", &temporary))
@@ -145,10 +146,11 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
 }
 
 /// Moves the chosen files into another directory, which is made for them; also to another filesystem.
-pub(crate) fn move_all(from: &Path, to: &Path, chosen: impl Fn(&str) -> bool) -> Result<()> {
-    for name in names(from)?.iter().filter(|name| chosen(name)) {
+pub(crate) fn move_all(from: &Path, to: &Path, should_move: impl Fn(&str) -> bool) -> Result<()> {
+    for name in names(from)?.iter().filter(|name| should_move(name)) {
         make_dir(to)?;
-        let (old, new) = (from.join(name), to.join(name));
+        let old = from.join(name);
+        let new = to.join(name);
         match fs::rename(&old, &new) {
             Err(error) if error.kind() == ErrorKind::CrossesDevices => {
                 copy(&old, &new)?;

@@ -71,7 +71,8 @@ impl Source for MappedFile {
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         // Long reads are sequential: the disk can fetch the next bytes meanwhile. The hint walks all
         // cached pages of its range, so it is repeated only when half of that has been read.
-        let (end, half) = (offset + into.len() as u64, AHEAD_BYTES / 2);
+        let end = offset + into.len() as u64;
+        let half = AHEAD_BYTES / 2;
         let is_first = self.map.get().is_none();
         if !self.reads_ahead {
             // Pages that are already requested start no read-ahead when they are touched.
@@ -79,6 +80,7 @@ impl Source for MappedFile {
         } else if into.len() >= CHUNK_BYTES / 2 && (is_first || offset / half != end / half) {
             will_read(&self.file, end, AHEAD_BYTES);
         }
+
         if into.len() > UNMAPPED_BYTES_MAX
             && let Some(map) = self.map.get_or_init(|| Map::new(&self.file, &self.path).ok())
             && map.read_at(offset, into).is_ok()
@@ -167,15 +169,16 @@ impl<'a> Window<'a> {
         let Some(end) = offset.checked_add(bytes as u64).filter(|end| *end <= self.size) else {
             return Ok(None);
         };
-        let held = self.start..self.start + self.buffer.len() as u64;
-        if offset < held.start || end > held.end {
-            let kept = if held.contains(&offset) { (held.end - offset) as usize } else { 0 };
+        let buffered = self.start..self.start + self.buffer.len() as u64;
+        if offset < buffered.start || end > buffered.end {
+            let kept =
+                if buffered.contains(&offset) { (buffered.end - offset) as usize } else { 0 };
             let from = self.buffer.len() - kept;
             self.buffer.copy_within(from.., 0);
-            let want = (bytes.max(self.chunk_bytes) as u64).min(self.size - offset);
-            self.buffer.resize(want as usize, 0);
+            let length = (bytes.max(self.chunk_bytes) as u64).min(self.size - offset);
+            self.buffer.resize(length as usize, 0);
             // If the read fails, the buffer counts as empty.
-            self.start = u64::MAX - want;
+            self.start = u64::MAX - length;
             self.source.read_at(offset + kept as u64, &mut self.buffer[kept..])?;
             self.start = offset;
         }

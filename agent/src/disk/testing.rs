@@ -100,13 +100,13 @@ impl Log {
     }
 
     /// Waits for a report that fits.
-    pub fn wait(&mut self, fits: impl Fn(&Report) -> bool) -> Report {
+    pub fn wait(&mut self, predicate: impl Fn(&Report) -> bool) -> Report {
         let deadline = Instant::now() + PATIENCE;
         let mut reports = Vec::new();
         loop {
             self.writer.take_reports(&mut reports);
-            if let Some(found) = reports.drain(..).find(|report| fits(report)) {
-                return found;
+            if let Some(report) = reports.drain(..).find(|report| predicate(report)) {
+                return report;
             }
             let left = deadline.saturating_duration_since(Instant::now());
             self.wakes.recv_timeout(left).expect("a report in time");
@@ -157,8 +157,7 @@ pub fn txn(zxid: i64, bytes: usize) -> Vec<u8> {
 /// Checks that the state holds exactly the txns of a range.
 pub fn assert_txns(state: &Collect, zxids: std::ops::RangeInclusive<i64>, txn_bytes: usize) {
     let expected: Vec<(Zxid, Vec<u8>)> = zxids.map(|z| (Zxid(z), txn(z, txn_bytes))).collect();
-    let (got, want) = (state.txns.len(), expected.len());
-    assert!(state.txns == expected, "{got} txns instead of {want}");
+    assert!(state.txns == expected, "{} txns instead of {}", state.txns.len(), expected.len());
 }
 
 /// A folder beside the build, for tests of direct writes. The temporary directory may be a tmpfs, which

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use super::extent::{Extent, generation_of};
 use super::folders::{APACHES, Folders, LOCK, LOG_PREFIX, OURS, dated};
 use super::identity::{Fields, read, replace, seal};
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{Context, Result};
 use crate::disk::files::{exists, make_dir, move_all, names, remove};
 
 const PREFIX: &str = "aside-";
@@ -46,11 +46,11 @@ pub(crate) fn exchange(
     }
     make_dir(&prepared)?;
     prepare(&prepared)?;
-    save(folders, folders.free_time(PREFIX, wall_ms), "out")?;
+    save_intent(folders, folders.free_time(PREFIX, wall_ms), "out")?;
     finish(folders)
 }
 
-fn save(folders: &Folders, time_ms: i64, step: &str) -> Result<()> {
+fn save_intent(folders: &Folders, time_ms: i64, step: &str) -> Result<()> {
     replace(&folders.data.join(INTENT), &seal(format!("{TITLE}\ntime_ms={time_ms}\nstep={step}\n")))
 }
 
@@ -63,27 +63,28 @@ pub fn is_unfinished(folders: &Folders) -> Result<bool> {
 pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
     let path = folders.data.join(INTENT);
     let Some(text) = read(&path)? else { return Ok(None) };
-    let refuse = |detail: String| DiskError::Identity { path: path.clone(), detail };
-    let fields = Fields::parse(&text, TITLE, REMEDY).map_err(refuse)?;
-    let time_ms = fields.number("time_ms", 10).map_err(refuse)?;
+    let fields = Fields::parse(&path, &text, TITLE, REMEDY)?;
+    let time_ms = fields.number("time_ms", 10)?;
     let [data, logs] = [&folders.data, &folders.logs].map(|dir| dir.join(dated(PREFIX, time_ms)));
+
     if fields.get("step") == Some("out") {
-        for (ours, apaches, aside) in [
+        for (agent_dir, zookeeper_dir, aside) in [
             (&folders.logs, &folders.apache_logs, &logs),
             (&folders.data, &folders.apache_data, &data),
         ] {
-            if !names(apaches)?.is_empty() {
+            if !names(zookeeper_dir)?.is_empty() {
                 make_dir(aside)?;
             }
-            move_all(apaches, &aside.join(APACHES), |_| true)?;
+            move_all(zookeeper_dir, &aside.join(APACHES), |_| true)?;
             // A mount point stays, and does no harm while it is empty.
-            let _ = fs::remove_dir(apaches);
-            move_all(ours, aside, |name| name != LOCK && name != INTENT)?;
+            let _ = fs::remove_dir(zookeeper_dir);
+            move_all(agent_dir, aside, |name| name != LOCK && name != INTENT)?;
         }
         // With this file the emptied member would vote at once.
         move_all(&folders.log_dir, &logs, |name| name == "initialize")?;
-        save(folders, time_ms, "in")?;
+        save_intent(folders, time_ms, "in")?;
     }
+
     let prepared = folders.data.join(PREPARED);
     if exists(&prepared)? {
         move_all(&prepared, &folders.data, |_| true)?;
@@ -101,6 +102,7 @@ pub fn log_dir_of(dir: &Path) -> Option<PathBuf> {
     }
     let extent = Extent::load(&data).ok()??;
     let logs = extent.log_dir?.join(OURS);
-    let is_its_log = |dir: &PathBuf| generation_of(dir).ok() == Some(Some(extent.generation));
-    [logs.join(data.file_name()?), logs].into_iter().find(is_its_log)
+    let has_same_generation =
+        |dir: &PathBuf| generation_of(dir).ok() == Some(Some(extent.generation));
+    [logs.join(data.file_name()?), logs].into_iter().find(has_same_generation)
 }

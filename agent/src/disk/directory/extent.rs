@@ -65,16 +65,8 @@ impl Extent {
     /// # Errors
     /// An error of the operating system.
     pub fn load(data: &Path) -> Result<Option<Extent>> {
-        Ok(read(&data.join(EXTENT))?.and_then(|text| {
-            let fields = Fields::parse(&text, TITLE, "").ok()?;
-            Some(Extent {
-                generation: fields.number("generation", 16).ok()?,
-                zxid: Zxid(fields.number("zxid", 16).ok()?),
-                has_log: fields.get("has_log")? == "1",
-                log_dir: fields.get("log_dir").map(PathBuf::from),
-                mount_depth: fields.get("mount_depth").and_then(|it| it.parse().ok()).unwrap_or(0),
-            })
-        }))
+        let path = data.join(EXTENT);
+        Ok(read(&path)?.and_then(|text| Extent::decode(&path, &text)))
     }
 
     /// Saves it durably in our data folder.
@@ -84,13 +76,14 @@ impl Extent {
 
     /// Saves both files durably, with the place of the log.
     pub(crate) fn save_in(&mut self, folders: &Folders) -> Result<()> {
-        self.log_dir = std::path::absolute(&folders.log_dir).ok().filter(|_| folders.is_split());
+        self.log_dir =
+            if folders.is_split() { std::path::absolute(&folders.log_dir).ok() } else { None };
         self.mount_depth = self.log_dir.as_deref().map_or(0, mount_depth);
         self.save(&folders.data)?;
         if generation_of(&folders.logs)? == Some(self.generation) {
             return Ok(());
         }
-        overwrite(&folders.logs.join(GENERATION), &sector(self.generation, ""))
+        overwrite(&folders.logs.join(GENERATION), &encode_sector(self.generation, ""))
     }
 
     /// Begins a new generation, whose history ends at `zxid`.
@@ -99,13 +92,24 @@ impl Extent {
         Extent { generation, zxid, has_log, ..Extent::default() }.save_in(folders)
     }
 
+    fn decode(path: &Path, text: &str) -> Option<Extent> {
+        let fields = Fields::parse(path, text, TITLE, "").ok()?;
+        Some(Extent {
+            generation: fields.number("generation", 16).ok()?,
+            zxid: Zxid(fields.number("zxid", 16).ok()?),
+            has_log: fields.get("has_log")? == "1",
+            log_dir: fields.get("log_dir").map(PathBuf::from),
+            mount_depth: fields.number("mount_depth", 10).unwrap_or(0),
+        })
+    }
+
     fn encode(&self) -> Vec<u8> {
         let mut lines = format!("zxid={}\nhas_log={}\n", self.zxid, u8::from(self.has_log));
         let fits = |dir: &&str| dir.len() <= PATH_BYTES_MAX && !dir.contains(char::is_control);
         if let Some(dir) = self.log_dir.as_deref().and_then(Path::to_str).filter(fits) {
             lines.push_str(&format!("log_dir={dir}\nmount_depth={}\n", self.mount_depth));
         }
-        sector(self.generation, &lines)
+        encode_sector(self.generation, &lines)
     }
 }
 
@@ -132,11 +136,13 @@ pub fn wait_until_logged(folders: &Folders, applied: Zxid) {
 
 /// The generation of the log in this folder; `None` when its file is missing or damaged.
 pub(crate) fn generation_of(logs: &Path) -> Result<Option<u64>> {
-    let text = read(&logs.join(GENERATION))?;
-    Ok(text.and_then(|text| Fields::parse(&text, TITLE, "").ok()?.number("generation", 16).ok()))
+    let path = logs.join(GENERATION);
+    let Some(text) = read(&path)? else { return Ok(None) };
+    let fields = Fields::parse(&path, &text, TITLE, "");
+    Ok(fields.and_then(|fields| fields.number("generation", 16)).ok())
 }
 
-fn sector(generation: u64, lines: &str) -> Vec<u8> {
+fn encode_sector(generation: u64, lines: &str) -> Vec<u8> {
     let mut bytes = seal(format!("{TITLE}\ngeneration={generation:016x}\n{lines}"));
     assert!(bytes.len() < SECTOR_BYTES, "{} bytes", bytes.len());
     bytes.resize(SECTOR_BYTES - 1, b' ');
@@ -149,7 +155,7 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
-    if !path.symlink_metadata().is_ok_and(|found| found.len() == SECTOR_BYTES as u64) {
+    if !path.symlink_metadata().is_ok_and(|metadata| metadata.len() == SECTOR_BYTES as u64) {
         return replace(path, sector);
     }
     let file = open(path).context("open", path)?;
@@ -159,27 +165,27 @@ fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
 /// Raises the extent while the log grows. It has a thread, so that the log never waits for the disk of
 /// the snapshots.
 pub(crate) struct Recorder {
-    worker: Worker<Recording>,
-    progress: Arc<Progress>,
+    worker: Worker<ExtentTask>,
+    progress: Arc<DurableProgress>,
 }
 
-struct Progress {
+struct DurableProgress {
     zxid: AtomicI64,
     /// The thread will look at `zxid` again without an order.
     is_awake: AtomicBool,
 }
 
-enum Order {
+enum ExtentCommand {
     Record,
     Restore,
 }
 
-struct Recording {
+struct ExtentTask {
     folders: Folders,
     extent: Extent,
     file: File,
-    progress: Arc<Progress>,
-    next: Option<Instant>,
+    progress: Arc<DurableProgress>,
+    next_write_at: Option<Instant>,
     has_failed: bool,
 }
 
@@ -197,15 +203,16 @@ impl Recorder {
             other => other?,
         }
         remove(&folders.logs.join(WAS_CUT))?;
+
         let path = folders.data.join(EXTENT);
         let file = open(&path).context("open", &path)?;
-        let progress = Arc::new(Progress { zxid: zxid.0.into(), is_awake: false.into() });
-        let task = Recording {
+        let progress = Arc::new(DurableProgress { zxid: zxid.0.into(), is_awake: false.into() });
+        let task = ExtentTask {
             folders: folders.clone(),
             extent,
             file,
             progress: Arc::clone(&progress),
-            next: None,
+            next_write_at: None,
             has_failed: false,
         };
         let worker = Worker::start("zk-extent", task, &(Arc::new(|| ()) as Wake));
@@ -217,50 +224,50 @@ impl Recorder {
         if self.progress.zxid.swap(zxid.0, SeqCst) != zxid.0
             && !self.progress.is_awake.swap(true, SeqCst)
         {
-            self.worker.order(Order::Record);
+            self.worker.order(ExtentCommand::Record);
         }
     }
 
     /// Writes both files again, if another program has removed either.
     pub(crate) fn restore_removed_files(&self) {
-        self.worker.order(Order::Restore);
+        self.worker.order(ExtentCommand::Restore);
     }
 }
 
-impl Task for Recording {
-    type Order = Order;
+impl Task for ExtentTask {
+    type Order = ExtentCommand;
     type Report = ();
 
-    fn on_order(&mut self, order: Order) -> Option<()> {
-        if let Order::Restore = order
+    fn on_order(&mut self, order: ExtentCommand) -> Option<()> {
+        if let ExtentCommand::Restore = order
             && let Err(error) = self.restore()
         {
             log::warn!("disk: extent_not_saved error=\"{error}\"");
         }
-        self.next = Some(Instant::now() + RECORD_EVERY);
+        self.next_write_at = Some(Instant::now() + RECORD_EVERY);
         self.write();
         None
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.next
+        self.next_write_at
     }
 
     fn on_deadline(&mut self) -> Option<()> {
-        self.next = None;
+        self.next_write_at = None;
         self.progress.is_awake.store(false, SeqCst);
         self.write();
         None
     }
 }
 
-impl Drop for Recording {
+impl Drop for ExtentTask {
     fn drop(&mut self) {
         self.write();
     }
 }
 
-impl Recording {
+impl ExtentTask {
     fn restore(&mut self) -> Result<()> {
         let path = self.folders.data.join(EXTENT);
         if !exists(&path)? || !exists(&self.folders.logs.join(GENERATION))? {
@@ -277,7 +284,9 @@ impl Recording {
         }
         // After a failure the older zxid stays, which is still true.
         let written = self.file.write_all_at(&self.extent.encode(), 0);
-        if let (Err(error), false) = (&written, self.has_failed) {
+        if let Err(error) = &written
+            && !self.has_failed
+        {
             log::warn!("disk: extent_not_saved error=\"{error}\"");
         }
         self.has_failed = written.is_err();

@@ -61,19 +61,19 @@ impl Folders {
     /// As [`Folders::new`], for tools that read: a path may also hold the files itself, as a folder
     /// that was set aside does.
     pub fn named(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
-        let mut all = Folders::new(data_dir, log_dir);
-        for (dir, ours, apaches) in [
-            (&all.data_dir, &mut all.data, &mut all.apache_data),
-            (&all.log_dir, &mut all.logs, &mut all.apache_logs),
+        let mut paths = Folders::new(data_dir, log_dir);
+        for (dir, agent_dir, zookeeper_dir) in [
+            (&paths.data_dir, &mut paths.data, &mut paths.apache_data),
+            (&paths.log_dir, &mut paths.logs, &mut paths.apache_logs),
         ] {
-            if !ours.is_dir() && holds_our_files(dir) {
-                ours.clone_from(dir);
+            if !agent_dir.is_dir() && contains_data_files(dir) {
+                agent_dir.clone_from(dir);
             }
-            if dir.ends_with(APACHES) && !apaches.is_dir() {
-                apaches.clone_from(dir);
+            if dir.ends_with(APACHES) && !zookeeper_dir.is_dir() {
+                zookeeper_dir.clone_from(dir);
             }
         }
-        all
+        paths
     }
 
     /// Returns the path of the identity file in the data directory.
@@ -121,10 +121,10 @@ pub fn number_in(name: &str, prefix: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }
 
-fn holds_our_files(dir: &Path) -> bool {
-    let is_ours =
+fn contains_data_files(dir: &Path) -> bool {
+    let is_data_file =
         |name: &String| number_in(name, LOG_PREFIX).or(number_in(name, SNAPSHOT_PREFIX)).is_some();
-    dir.join(IDENTITY).is_file() || names(dir).is_ok_and(|names| names.iter().any(is_ours))
+    dir.join(IDENTITY).is_file() || names(dir).is_ok_and(|names| names.iter().any(is_data_file))
 }
 
 /// A name such as `damaged-20260706T100101Z`.
@@ -134,7 +134,7 @@ pub fn dated(prefix: &str, wall_ms: i64) -> String {
 
 /// Whether two paths lead to one directory, also by links or mounts.
 pub fn is_same(a: &Path, b: &Path) -> bool {
-    let id = |path: &Path| path.metadata().ok().map(|found| (found.dev(), found.ino()));
+    let id = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
     a == b || id(a).is_some_and(|a| Some(a) == id(b))
 }
 
@@ -142,8 +142,9 @@ pub fn is_same(a: &Path, b: &Path) -> bool {
 pub(crate) fn lock(dir: &Path) -> Result<FileLock> {
     make_dir(dir)?;
     let path = dir.join(LOCK);
-    match try_lock(&path).context("lock", &path)? {
-        Some(lock) => own_like(&path, dir).map(|()| lock),
-        None => Err(DiskError::Locked { path }),
-    }
+    let Some(lock) = try_lock(&path).context("lock", &path)? else {
+        return Err(DiskError::Locked { path });
+    };
+    own_like(&path, dir)?;
+    Ok(lock)
 }

@@ -16,7 +16,7 @@
 //! A file is written under another name, synced, renamed, and its directory synced.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 use zk_core::Epochs;
@@ -76,33 +76,24 @@ impl Identity {
     /// When it cannot be read, is damaged, or of another format.
     pub fn load(path: &Path) -> Result<Option<Identity>> {
         let Some(text) = read(path)? else { return Ok(None) };
-        let refuse = |detail: String| DiskError::Identity { path: path.to_owned(), detail };
-        let fields = Fields::parse(&text, IDENTITY_TITLE, IDENTITY_REMEDY).map_err(refuse)?;
-        let format: u32 = fields.number("format", 10).map_err(refuse)?;
+        let fields = Fields::parse(path, &text, IDENTITY_TITLE, IDENTITY_REMEDY)?;
+        let format: u32 = fields.number("format", 10)?;
         if format != FORMAT {
-            return Err(refuse(format!(
+            return Err(fields.error(format!(
                 "format {format} was written by another version of zk-agent, this one reads \
                  format {FORMAT}; start that version, or move the directory away"
             )));
         }
-        let optional = |key, radix| {
-            fields.get(key).map(|_| fields.number(key, radix)).transpose().map_err(refuse)
-        };
-        let ensemble = match fields.get("ensemble") {
-            None => None,
-            Some(_) => {
-                let id = fields.number("ensemble", 16).map_err(refuse)?;
-                Some((id, fields.get("agreed").is_some()))
-            }
-        };
+
+        let ensemble_id = fields.optional_number("ensemble", 16)?;
         Ok(Some(Identity {
-            ensemble,
-            cluster: fields.number("cluster", 16).map_err(refuse)?,
-            server_id: fields.number("server", 10).map_err(refuse)?,
-            created_ms: fields.number("created_ms", 10).map_err(refuse)?,
-            imported_zxid: optional("imported_zxid", 16)?.map(Zxid),
-            ended_import: optional("ended_import", 16)?.map(Zxid),
-            recovered_epoch: optional("recovered_epoch", 10)?,
+            ensemble: ensemble_id.map(|id| (id, fields.get("agreed").is_some())),
+            cluster: fields.number("cluster", 16)?,
+            server_id: fields.number("server", 10)?,
+            created_ms: fields.number("created_ms", 10)?,
+            imported_zxid: fields.optional_number("imported_zxid", 16)?.map(Zxid),
+            ended_import: fields.optional_number("ended_import", 16)?.map(Zxid),
+            recovered_epoch: fields.optional_number("recovered_epoch", 10)?,
         }))
     }
 
@@ -138,11 +129,10 @@ impl Identity {
 /// When the file cannot be read or is damaged.
 pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
     let Some(text) = read(path)? else { return Ok(None) };
-    let refuse = |detail: String| DiskError::Identity { path: path.to_owned(), detail };
-    let fields = Fields::parse(&text, EPOCHS_TITLE, EPOCHS_REMEDY).map_err(refuse)?;
+    let fields = Fields::parse(path, &text, EPOCHS_TITLE, EPOCHS_REMEDY)?;
     let epoch = |key: &str| {
-        let epoch = fields.number(key, 10).map_err(refuse)?;
-        check_epoch(epoch).map_err(|detail| refuse(format!("{key}={detail}; {EPOCHS_REMEDY}")))
+        let epoch = fields.number(key, 10)?;
+        check_epoch(epoch).map_err(|detail| fields.damaged(&format!("{key}={detail}")))
     };
     Ok(Some(Epochs { accepted: epoch("accepted")?, current: epoch("current")? }))
 }
@@ -168,28 +158,34 @@ pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
 
 /// The lines of such a file.
 pub(crate) struct Fields<'a> {
+    path: &'a Path,
     lines: Vec<(&'a str, &'a str)>,
     /// The remedy for a damaged file.
     remedy: &'static str,
 }
 
 impl<'a> Fields<'a> {
+    /// Parses `text`, which was read from `path`, after checking its CRC and title line.
     pub(crate) fn parse(
+        path: &'a Path,
         text: &'a str,
         title: &str,
         remedy: &'static str,
-    ) -> std::result::Result<Fields<'a>, String> {
-        let (body, crc) = text
-            .rsplit_once("crc=")
-            .ok_or_else(|| format!("the file has no crc line; {remedy}"))?;
+    ) -> Result<Fields<'a>> {
+        let mut fields = Fields { path, lines: Vec::new(), remedy };
+        let Some((body, crc)) = text.rsplit_once("crc=") else {
+            return Err(fields.damaged("the file has no crc line"));
+        };
         if crc.trim_end() != format!("{:08x}", crc32c::crc32c(body.as_bytes())) {
-            return Err(format!("the crc does not match the contents; {remedy}"));
+            return Err(fields.damaged("the crc does not match the contents"));
         }
+
         let mut lines = body.lines();
         if lines.next() != Some(title) {
-            return Err(format!("the first line is not \"{title}\"; {remedy}"));
+            return Err(fields.damaged(&format!("the first line is not \"{title}\"")));
         }
-        Ok(Fields { lines: lines.filter_map(|line| line.split_once('=')).collect(), remedy })
+        fields.lines.extend(lines.filter_map(|line| line.split_once('=')));
+        Ok(fields)
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&'a str> {
@@ -200,16 +196,41 @@ impl<'a> Fields<'a> {
         &self,
         key: &str,
         radix: u32,
-    ) -> std::result::Result<T, String> {
-        let remedy = self.remedy;
-        let value = self.get(key).ok_or_else(|| format!("{key} is missing; {remedy}"))?;
-        let bad = || format!("{key}={value} is not a number in range; {remedy}");
-        if radix == 16 {
+    ) -> Result<T> {
+        self.optional_number(key, radix)?.ok_or_else(|| self.missing(key))
+    }
+
+    fn optional_number<T: TryFrom<i128> + TryFrom<u128>>(
+        &self,
+        key: &str,
+        radix: u32,
+    ) -> Result<Option<T>> {
+        let Some(value) = self.get(key) else { return Ok(None) };
+        let number = if radix == 16 {
             let digits = value.strip_prefix("0x").unwrap_or(value);
-            let number = u128::from_str_radix(digits, 16).map_err(|_| bad())?;
-            return T::try_from(number).map_err(|_| bad());
+            u128::from_str_radix(digits, 16).ok().and_then(|number| T::try_from(number).ok())
+        } else {
+            value.parse::<i128>().ok().and_then(|number| T::try_from(number).ok())
+        };
+        if number.is_none() {
+            return Err(self.damaged(&format!("{key}={value} is not a number in the valid range")));
         }
-        T::try_from(value.parse::<i128>().map_err(|_| bad())?).map_err(|_| bad())
+        Ok(number)
+    }
+
+    /// Returns an error that names this file.
+    pub(crate) fn error(&self, detail: String) -> DiskError {
+        DiskError::Identity { path: self.path.to_owned(), detail }
+    }
+
+    /// Returns an error that names this file and suggests how to fix it.
+    pub(crate) fn damaged(&self, problem: &str) -> DiskError {
+        self.error(format!("{problem}; {}", self.remedy))
+    }
+
+    /// Returns the error for a required key that is missing.
+    pub(crate) fn missing(&self, key: &str) -> DiskError {
+        self.damaged(&format!("{key} is missing"))
     }
 }
 
@@ -227,8 +248,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>> {
         Err(error) => return Err(error).context("open", path),
     };
     let mut bytes = Vec::new();
-    io::Read::read_to_end(&mut io::Read::take(file, FILE_BYTES_MAX), &mut bytes)
-        .context("read", path)?;
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).context("read", path)?;
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 

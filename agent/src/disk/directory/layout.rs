@@ -88,19 +88,21 @@ impl DataDir {
         let locks = folders.lock()?;
         aside::finish(&folders)?;
         check(&folders)?;
+
         let Folders { data, logs, .. } = &folders;
         let path = data.join(IDENTITY);
-        let found = Identity::load(&path)?;
-        let mut identity = match found {
+        let mut identity = match Identity::load(&path)? {
             Some(identity) => identity,
             None => {
-                let drawn = Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
+                let identity =
+                    Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
                 // First, because an identity without it is that of an older release, which had a log.
                 Extent::default().save(data)?;
-                drawn.save(&path)?;
-                drawn
+                identity.save(&path)?;
+                identity
             }
         };
+
         if identity.server_id == 0 && server_id != 0 {
             // A standalone server has become a member.
             identity.server_id = server_id;
@@ -115,6 +117,7 @@ impl DataDir {
             );
             return Err(DiskError::Identity { path, detail });
         }
+
         if folders.is_split() && !exists(&logs.join(IDENTITY))? {
             identity.save(&logs.join(IDENTITY))?;
         }
@@ -198,7 +201,10 @@ impl DataDir {
 
     /// Saves durably that the history no longer continues Apache's files.
     pub(crate) fn end_import(&mut self) -> Result<()> {
-        let ended_import @ Some(_) = self.identity.imported_zxid else { return Ok(()) };
+        let ended_import = self.identity.imported_zxid;
+        if ended_import.is_none() {
+            return Ok(());
+        }
         self.save(Identity { imported_zxid: None, ended_import, ..self.identity.clone() })
     }
 
@@ -249,8 +255,8 @@ pub fn list_segments(dir: &Path) -> Result<Vec<(u64, PathBuf)>> {
 /// # Errors
 /// When the directory cannot be read. A missing one is an empty one.
 pub fn list_snapshots(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>> {
-    let found = list(dir, SNAPSHOT_PREFIX)?;
-    Ok(found.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path)).collect())
+    let files = list(dir, SNAPSHOT_PREFIX)?;
+    Ok(files.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path)).collect())
 }
 
 /// Segments that wait to be recycled.
@@ -282,15 +288,15 @@ pub(super) fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error).context("list", dir),
     };
-    let mut found = Vec::new();
+    let mut files = Vec::new();
     for entry in entries {
         let entry = entry.context("list", dir)?;
         if let Some(number) = entry.file_name().to_str().and_then(|name| number_in(name, prefix)) {
-            found.push((number, entry.path()));
+            files.push((number, entry.path()));
         }
     }
-    found.sort();
-    Ok(found)
+    files.sort();
+    Ok(files)
 }
 
 /// Removes the files that were not written to their end.
@@ -373,7 +379,8 @@ mod tests {
             fs::write(dir.join(name), b"").unwrap();
         }
         fs::write(snapshot_path(&dir, Zxid::new(1, 2)), b"").unwrap();
-        let serials: Vec<u64> = list_segments(&dir).unwrap().iter().map(|s| s.0).collect();
+        let serials: Vec<u64> =
+            list_segments(&dir).unwrap().iter().map(|segment| segment.0).collect();
         assert_eq!(serials, [2, 10]);
         assert_eq!(list_snapshots(&dir).unwrap()[0].0, Zxid::new(1, 2));
     }

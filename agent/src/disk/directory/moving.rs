@@ -37,14 +37,15 @@ pub fn move_data(
     data_dir: Option<&Path>,
     log_dir: Option<&Path>,
 ) -> Result<Option<Folders>> {
-    let begun = interrupted(new, data_dir, log_dir)?;
-    let old = match begun.clone() {
+    let unfinished = find_interrupted_move(new, data_dir, log_dir)?;
+    let old = match unfinished.clone() {
         Some((old, _)) => old,
-        None => match source(new, data_dir.unwrap_or(&new.data_dir), log_dir)? {
+        None => match find_source(new, data_dir.unwrap_or(&new.data_dir), log_dir)? {
             Some(old) => old,
             None => return Ok(None),
         },
     };
+
     for (dir, model) in [
         (&new.data_dir, &old.data_dir),
         (&new.log_dir, &old.log_dir),
@@ -53,11 +54,13 @@ pub fn move_data(
     ] {
         make_like(dir, model)?;
     }
-    let (mut all, mut locks) = (Vec::<&Path>::new(), Vec::new());
+
+    let mut locked_dirs: Vec<&Path> = Vec::new();
+    let mut locks = Vec::new();
     for dir in [&new.data, &new.logs, &old.data, &old.logs] {
-        if !all.iter().any(|other| is_same(other, dir)) {
+        if !locked_dirs.iter().any(|other| is_same(other, dir)) {
             locks.push(lock(dir)?);
-            all.push(dir);
+            locked_dirs.push(dir);
         }
     }
     // A refused start by root may have made the new folders.
@@ -65,22 +68,27 @@ pub fn move_data(
         own_like(dir, &old.data)?;
         own_like(&dir.join(LOCK), dir)?;
     }
-    let intent = encode(&old, new)?;
-    if begun.is_none() {
+
+    let intent = encode_marker(&old, new)?;
+    if unfinished.is_none() {
         check_target(&old, new)?;
         check_space(&old, new)?;
         record_extent(&old)?;
     }
-    if begun.is_some_and(|(_, is_back)| is_back) {
+    if unfinished.is_some_and(|(_, is_revert)| is_revert) {
         // The disk may be full, and the first intent describes the way back too.
         remove_temporaries(&old.data)?;
         remove_temporaries(&old.logs)?;
     } else {
-        write_markers(&all, &intent)?;
+        write_markers(&locked_dirs, &intent)?;
     }
+
     move_files(&old, new)?;
-    all.sort_by_key(|dir| dir.join(MOVING).metadata().is_ok_and(|marker| marker.len() == 0));
-    all.iter().rev().try_for_each(|dir| remove(&dir.join(MOVING)))?;
+    locked_dirs
+        .sort_by_key(|dir| dir.join(MOVING).metadata().is_ok_and(|marker| marker.len() == 0));
+    for dir in locked_dirs.iter().rev() {
+        remove(&dir.join(MOVING))?;
+    }
     Ok(Some(old))
 }
 
@@ -143,7 +151,7 @@ fn refuse<T>(detail: String, remedy: &str) -> Result<T> {
 }
 
 /// The four directories, separated by zeros.
-fn encode(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
+fn encode_marker(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
     let mut paths = Vec::new();
     for dir in [&old.data_dir, &old.log_dir, &new.data_dir, &new.log_dir] {
         paths.push(dir.canonicalize().context("find", dir)?.as_os_str().as_bytes().to_vec());
@@ -152,24 +160,26 @@ fn encode(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
 }
 
 /// The source of a move that was begun, and whether that move is taken back.
-fn interrupted(
+fn find_interrupted_move(
     new: &Folders,
     data_dir: Option<&Path>,
     log_dir: Option<&Path>,
 ) -> Result<Option<(Folders, bool)>> {
     let named = Folders::new(data_dir.unwrap_or(&new.data_dir), log_dir);
     let Some((path, bytes)) = read_marker(new, &named)? else { return Ok(None) };
+
     let dirs: Vec<PathBuf> =
         bytes.split(|byte| *byte == 0).map(|dir| OsStr::from_bytes(dir).into()).collect();
     let [old_data, old_logs, data, logs] = &dirs[..] else {
         return refuse(format!("{} is damaged", path.display()), "copy it from the old folder");
     };
-    let (from, to) = (Folders::new(old_data, Some(old_logs)), Folders::new(data, Some(logs)));
+    let from = Folders::new(old_data, Some(old_logs));
+    let to = Folders::new(data, Some(logs));
     let is_mounted =
         [&from.data, &from.logs, &to.data, &to.logs].iter().all(|dir| dir.join(LOCK).exists());
-    for (source, target, is_back) in [(&from, &to, false), (&to, &from, true)] {
+    for (source, target, is_revert) in [(&from, &to, false), (&to, &from, true)] {
         if is_mounted && is_same(&target.data, &new.data) && is_same(&target.logs, &new.logs) {
-            return Ok(Some((source.clone(), is_back)));
+            return Ok(Some((source.clone(), is_revert)));
         }
     }
     refuse(
@@ -181,19 +191,19 @@ fn interrupted(
 }
 
 /// The old folders; `None` if the new ones have their files.
-fn source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Option<Folders>> {
+fn find_source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Option<Folders>> {
     const REMEDY: &str = "name the old dataDir with --from, and the old dataLogDir with --from-log";
     let data = Folders::new(data_dir, None).data;
-    let cluster =
-        |dir: &Path| Identity::load(&dir.join(IDENTITY)).map(|found| found.map(|it| it.cluster));
-    let ours @ Some(_) = cluster(&data)? else {
+    let source_id = directory_id(&data)?;
+    if source_id.is_none() {
         return refuse(format!("{} holds no data of zk-agent", data_dir.display()), REMEDY);
-    };
+    }
+
     let recorded = Extent::load(&data)?.and_then(|extent| extent.log_dir);
     // An older release has recorded nothing: its log is in dataDir, or has kept its place.
-    let kept = (list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?)
-        .then_some(new.log_dir.as_path());
-    let old = Folders::new(data_dir, log_dir.or(recorded.as_deref()).or(kept));
+    let log_is_in_place = list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?;
+    let fallback = log_is_in_place.then_some(new.log_dir.as_path());
+    let old = Folders::new(data_dir, log_dir.or(recorded.as_deref()).or(fallback));
     if aside::is_unfinished(&old)? {
         return refuse(
             format!("{} is being set aside", data_dir.display()),
@@ -204,9 +214,13 @@ fn source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Opti
         Ok(()) if is_same(&old.data, &new.data) && is_same(&old.logs, &new.logs) => Ok(None),
         Ok(()) => Ok(Some(old)),
         Err(error @ DiskError::Io { .. }) => Err(error),
-        Err(_) if cluster(&new.data)? == ours && check_folders(new).is_ok() => Ok(None),
+        Err(_) if directory_id(&new.data)? == source_id && check_folders(new).is_ok() => Ok(None),
         Err(error) => refuse(error.cause(), REMEDY),
     }
+}
+
+fn directory_id(dir: &Path) -> Result<Option<u128>> {
+    Ok(Identity::load(&dir.join(IDENTITY))?.map(|identity| identity.cluster))
 }
 
 /// Makes a directory with the owner and the mode of another, unless it exists.
@@ -224,19 +238,18 @@ fn make_like(dir: &Path, model: &Path) -> Result<()> {
 fn check_target(old: &Folders, new: &Folders) -> Result<()> {
     const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, run `zk-agent \
                           set-aside` with the new settings first";
-    let ours = Identity::load(&old.identity_path())?.map(|found| found.cluster);
+    let source_id = directory_id(&old.data)?;
     for (from, to, prefixes) in [
         (&old.data, &new.data, &[SNAPSHOT_PREFIX, EXTENT, EPOCHS, MOVING][..]),
         (&old.logs, &new.logs, &[LOG_PREFIX, MOVING]),
     ] {
-        let is_others =
-            Identity::load(&to.join(IDENTITY))?.is_some_and(|found| Some(found.cluster) != ours);
-        let is_taken = names(to)?.iter().any(|name| begins(name, prefixes));
-        if !is_same(from, to) && (is_others || is_taken) {
+        let is_foreign = directory_id(to)?.is_some_and(|id| Some(id) != source_id);
+        let has_data = names(to)?.iter().any(|name| has_any_prefix(name, prefixes));
+        if !is_same(from, to) && (is_foreign || has_data) {
             return refuse(format!("{} holds data already", to.display()), REMEDY);
         }
     }
-    if needs_apaches(old)? {
+    if needs_zookeeper_files(old)? {
         let detail =
             format!("{} has no snapshot of its own yet, and needs version-2", old.data.display());
         return refuse(detail, "start the server once with the old settings");
@@ -246,13 +259,13 @@ fn check_target(old: &Folders, new: &Folders) -> Result<()> {
 
 /// Refuses a move to a filesystem that lacks the room.
 fn check_space(old: &Folders, new: &Folders) -> Result<()> {
-    let device = |dir: &Path| dir.metadata().map(|found| found.dev()).context("find", dir);
+    let device = |dir: &Path| dir.metadata().map(|metadata| metadata.dev()).context("find", dir);
     let mut needed = BTreeMap::new();
     for (from, to, is_log) in [(&old.logs, &new.logs, true), (&old.data, &new.data, false)] {
         if device(from)? == device(to)? {
             continue;
         }
-        let files = names(from)?.into_iter().filter(|name| is_of_log(name) == is_log);
+        let files = names(from)?.into_iter().filter(|name| is_log_file(name) == is_log);
         let bytes: &mut u64 = needed.entry(device(to)?).or_default();
         *bytes +=
             files.filter_map(|name| Some(from.join(name).metadata().ok()?.len())).sum::<u64>();
@@ -268,20 +281,24 @@ fn check_space(old: &Folders, new: &Folders) -> Result<()> {
     Ok(())
 }
 
-fn needs_apaches(old: &Folders) -> Result<bool> {
-    Ok(list_snapshots(&old.data)?.is_empty()
-        && (Identity::load(&old.identity_path())?
-            .is_some_and(|found| found.imported_zxid.is_some())
-            || list_segments(&old.logs)?.is_empty() && !names(&old.apache_data)?.is_empty()))
+fn needs_zookeeper_files(old: &Folders) -> Result<bool> {
+    if !list_snapshots(&old.data)?.is_empty() {
+        return Ok(false);
+    }
+    let identity = Identity::load(&old.identity_path())?;
+    if identity.is_some_and(|identity| identity.imported_zxid.is_some()) {
+        return Ok(true);
+    }
+    Ok(list_segments(&old.logs)?.is_empty() && !names(&old.apache_data)?.is_empty())
 }
 
-fn begins(name: &str, prefixes: &[&str]) -> bool {
+fn has_any_prefix(name: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
-fn is_of_log(name: &str) -> bool {
+fn is_log_file(name: &str) -> bool {
     let name = super::past::parse_name(name).map_or(name, |(_, former)| former);
-    begins(name, &[LOG_PREFIX, SPARE_PREFIX, "cut-log-", "tail-", GENERATION, WAS_CUT])
+    has_any_prefix(name, &[LOG_PREFIX, SPARE_PREFIX, "cut-log-", "tail-", GENERATION, WAS_CUT])
 }
 
 fn move_files(old: &Folders, new: &Folders) -> Result<()> {
@@ -289,7 +306,7 @@ fn move_files(old: &Folders, new: &Folders) -> Result<()> {
         if !exists(&new.logs.join(IDENTITY))? {
             copy(&old.identity_path(), &new.logs.join(IDENTITY))?;
         }
-        move_all(&old.logs, &new.logs, is_of_log)?;
+        move_all(&old.logs, &new.logs, is_log_file)?;
     }
     if !is_same(&old.data, &new.data) {
         copy(&old.identity_path(), &new.identity_path())?;
@@ -298,8 +315,11 @@ fn move_files(old: &Folders, new: &Folders) -> Result<()> {
             copy(&myid, &new_myid)?;
             own_like(&new_myid, &myid)?;
         }
-        let stays = |name: &str| begins(name, &[LOCK, MOVING, IDENTITY, TEMPORARY_PREFIX]);
-        move_all(&old.data, &new.data, |name| !is_of_log(name) && !stays(name))?;
+        let stays = |name: &str| has_any_prefix(name, &[LOCK, MOVING, IDENTITY, TEMPORARY_PREFIX]);
+        move_all(&old.data, &new.data, |name| !is_log_file(name) && !stays(name))?;
     }
-    Extent::load(&new.data)?.map_or(Ok(()), |mut extent| extent.save_in(new))
+    if let Some(mut extent) = Extent::load(&new.data)? {
+        extent.save_in(new)?;
+    }
+    Ok(())
 }

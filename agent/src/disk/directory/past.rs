@@ -64,8 +64,12 @@ pub(crate) fn keep_as_past(path: &Path, through: Zxid) -> Result<()> {
 /// Removes all past files, because the current data no longer descends from them.
 pub(crate) fn remove_past(folders: &Folders) -> Result<()> {
     for PastFiles { snapshots, segments, .. } in list_past(folders)? {
-        snapshots.iter().try_for_each(|(_, path)| remove(path))?;
-        segments.iter().try_for_each(|(_, path)| remove(path))?;
+        for (_, path) in snapshots {
+            remove(&path)?;
+        }
+        for (_, path) in segments {
+            remove(&path)?;
+        }
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ use zk_core::start::Stored;
 use zk_wire::Zxid;
 
 use super::identity::{Fields, replace, seal};
-use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::error::{Context, Result};
 
 /// The name of the file with lineage and commit floor.
 pub const PROVENANCE: &str = "provenance";
@@ -48,7 +48,7 @@ pub type Encoded = (&'static str, Vec<u8>);
 /// When one cannot be read, is damaged, or has another format.
 pub fn load(dir: &Path) -> Result<Stored> {
     let provenance = read(dir, PROVENANCE, decode_provenance)?;
-    Ok(Stored { provenance, list: read(dir, MEMBERS, decode_list)? })
+    Ok(Stored { provenance, list: read(dir, MEMBERS, decode_membership)? })
 }
 
 /// Writes the file `provenance`, and waits for the disk.
@@ -60,22 +60,21 @@ pub fn save(dir: &Path, provenance: &Provenance) -> Result<()> {
     replace(&dir.join(name), &bytes)
 }
 
-type Decoded<T> = std::result::Result<T, String>;
-
-fn read<T>(dir: &Path, name: &str, decode: fn(&Fields<'_>) -> Decoded<T>) -> Result<Option<T>> {
+fn read<T>(dir: &Path, name: &str, decode: fn(&Fields<'_>) -> Result<T>) -> Result<Option<T>> {
     let path = dir.join(name);
     let bytes = match std::fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         other => other.context("read", &path)?,
     };
     let text = String::from_utf8_lossy(&bytes);
-    let decoded = Fields::parse(&text, &format!("zk-agent {name}"), REMEDY).and_then(|fields| {
-        match fields.number("format", 10)? {
-            FORMAT => decode(&fields),
-            other => Err(format!("format {other} is another version's; start that version")),
-        }
-    });
-    decoded.map(Some).map_err(|detail| DiskError::Identity { path, detail })
+    let fields = Fields::parse(&path, &text, &format!("zk-agent {name}"), REMEDY)?;
+    let format: u32 = fields.number("format", 10)?;
+    if format != FORMAT {
+        return Err(fields.error(format!(
+            "format {format} was written by another version of zk-agent; start that version"
+        )));
+    }
+    decode(&fields).map(Some)
 }
 
 fn encode(name: &'static str, fields: &[(&str, Option<String>)]) -> Encoded {
@@ -88,35 +87,37 @@ fn optional<T>(
     fields: &Fields<'_>,
     key: &str,
     parse: impl Fn(&str) -> Option<T>,
-) -> Decoded<Option<T>> {
-    let parsed = |text| parse(text).ok_or_else(|| format!("{key}={text} is not valid; {REMEDY}"));
-    fields.get(key).map(parsed).transpose()
+) -> Result<Option<T>> {
+    let Some(text) = fields.get(key) else { return Ok(None) };
+    let value = parse(text).ok_or_else(|| fields.damaged(&format!("{key}={text} is not valid")))?;
+    Ok(Some(value))
 }
 
-fn hex(text: &str) -> Option<i64> {
+fn parse_hex(text: &str) -> Option<i64> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).ok().map(|number| number as i64)
 }
 
 /// The file `provenance`.
-pub fn encode_provenance(of: &Provenance) -> Encoded {
-    let branches = of.lineage.branches().iter().map(|Branch { first, after, parent_epoch, id }| {
-        format!("{:x}:{:x}:{parent_epoch:x}:{id:x}", first.0, after.0)
-    });
-    let repair = REPAIRS.iter().find(|(step, _)| Some(*step) == of.repair);
+pub fn encode_provenance(provenance: &Provenance) -> Encoded {
+    let branches =
+        provenance.lineage.branches().iter().map(|Branch { first, after, parent_epoch, id }| {
+            format!("{:x}:{:x}:{parent_epoch:x}:{id:x}", first.0, after.0)
+        });
+    let repair = REPAIRS.iter().find(|(step, _)| Some(*step) == provenance.repair);
     let fields = [
-        ("floor", Some(of.floor.to_string())),
+        ("floor", Some(provenance.floor.to_string())),
         ("lineage", Some(Vec::from_iter(branches).join(" "))),
-        ("standalone_after", of.standalone_after.map(|zxid| zxid.to_string())),
+        ("standalone_after", provenance.standalone_after.map(|zxid| zxid.to_string())),
         ("repair", repair.map(|(_, name)| (*name).to_owned())),
-        ("repaired_ms", of.repaired_ms.map(|ms| ms.to_string())),
-        ("dropped_epoch", of.dropped_epoch.map(|epoch| epoch.to_string())),
+        ("repaired_ms", provenance.repaired_ms.map(|ms| ms.to_string())),
+        ("dropped_epoch", provenance.dropped_epoch.map(|epoch| epoch.to_string())),
     ];
     encode(PROVENANCE, &fields)
 }
 
-fn decode_provenance(fields: &Fields<'_>) -> Decoded<Provenance> {
+fn decode_provenance(fields: &Fields<'_>) -> Result<Provenance> {
     let branch = |text: &str| {
-        let numbers: Vec<i64> = text.split(':').map(hex).collect::<Option<_>>()?;
+        let numbers: Vec<i64> = text.split(':').map(parse_hex).collect::<Option<_>>()?;
         let [first, after, parent_epoch, id] = numbers[..] else { return None };
         Some(Branch { first: Zxid(first), after: Zxid(after), parent_epoch, id: id as u64 })
     };
@@ -127,7 +128,7 @@ fn decode_provenance(fields: &Fields<'_>) -> Decoded<Provenance> {
         lineage: optional(fields, "lineage", lineage)?.unwrap_or_default(),
         dropped_epoch: optional(fields, "dropped_epoch", |text| text.parse().ok())?,
         floor: Zxid(fields.number("floor", 16)?),
-        standalone_after: optional(fields, "standalone_after", hex)?.map(Zxid),
+        standalone_after: optional(fields, "standalone_after", parse_hex)?.map(Zxid),
         repair: optional(fields, "repair", repair)?,
         repaired_ms: optional(fields, "repaired_ms", |text| text.parse().ok())?,
     })
@@ -149,9 +150,9 @@ pub fn encode_list(list: &StoredList) -> Encoded {
     encode(MEMBERS, &fields)
 }
 
-fn decode_list(fields: &Fields<'_>) -> Decoded<StoredList> {
+fn decode_membership(fields: &Fields<'_>) -> Result<StoredList> {
     let list = |key| optional(fields, key, |text| Members::parse(&text.replace('\t', "\n")).ok());
-    let required = |key| list(key)?.ok_or_else(|| format!("{key} is missing; {REMEDY}"));
+    let required = |key| list(key)?.ok_or_else(|| fields.missing(key));
     let sids = |text: &str| text.split_whitespace().map(|sid| sid.parse().ok()).collect();
     Ok(StoredList {
         committed: required("in_force")?,
@@ -160,7 +161,7 @@ fn decode_list(fields: &Fields<'_>) -> Decoded<StoredList> {
         template: list("template")?,
         edited: fields.get("edited").is_some(),
         without_list: optional(fields, "without_list", sids)?.unwrap_or_default(),
-        required: optional(fields, "required", hex)?.map_or(Zxid::ZERO, Zxid),
+        required: optional(fields, "required", parse_hex)?.map_or(Zxid::ZERO, Zxid),
     })
 }
 
@@ -170,12 +171,14 @@ mod tests {
 
     #[test]
     fn both_files_keep_their_format_and_damage_is_refused() {
-        let list = "server.1=a:1:2:participant;0.0.0.0:3\tserver.2=[0:0:0:0:0:0:0:1]:1:2:observer\tversion=";
-        let provenance = "floor=0x500000017\nlineage=400000000:0:ffffffffffffffff:ab 500000000:400000002:4:cd\n\
-                          standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\ndropped_epoch=6\n";
+        let list = "server.1=a:1:2:participant;0.0.0.0:3\t\
+                    server.2=[0:0:0:0:0:0:0:1]:1:2:observer\tversion=";
+        let provenance = "floor=0x500000017\n\
+            lineage=400000000:0:ffffffffffffffff:ab 500000000:400000002:4:cd\n\
+            standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\ndropped_epoch=6\n";
         let members = format!(
-            "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\nrequired=0x5\n\
-             template={list}0\n"
+            "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\n\
+             required=0x5\ntemplate={list}0\n"
         );
         let files = [(PROVENANCE, provenance), (MEMBERS, &members)]
             .map(|(name, text)| (name, seal(format!("zk-agent {name}\nformat=1\n{text}"))));

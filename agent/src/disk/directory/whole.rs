@@ -18,7 +18,7 @@ pub const MOVING: &str = "moving";
 
 const MOVE: &str = "`zk-agent move-data --config FILE";
 
-fn has(names: &[String], prefix: &str) -> bool {
+fn has_prefix(names: &[String], prefix: &str) -> bool {
     names.iter().any(|name| name.starts_with(prefix))
 }
 
@@ -44,59 +44,74 @@ pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
 /// What is missing, with the remedy.
 pub fn check_folders(folders: &Folders) -> Result<()> {
     check_no_move(folders)?;
-    let (data, logs) = (names(&folders.data)?, names(&folders.logs)?);
+    let data = names(&folders.data)?;
+    let logs = names(&folders.logs)?;
     let extent = Extent::load(&folders.data)?;
     let is_split = folders.is_split();
     let Some(identity) = Identity::load(&folders.identity_path())? else {
-        let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has(&data, prefix))
-            || [LOG_PREFIX, IDENTITY].iter().any(|prefix| has(&logs, prefix))
+        let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has_prefix(&data, prefix))
+            || [LOG_PREFIX, IDENTITY].iter().any(|prefix| has_prefix(&logs, prefix))
             || extent.is_some_and(|extent| extent.has_log);
-        return if was_used { without_data(folders) } else { check_depth(folders) };
+        return if was_used { refuse_missing_data(folders) } else { check_not_inner_dir(folders) };
     };
+
     let path = folders.logs.join(IDENTITY);
-    if is_split && Identity::load(&path)?.is_some_and(|found| found.cluster != identity.cluster) {
+    if is_split
+        && Identity::load(&path)?
+            .is_some_and(|log_identity| log_identity.cluster != identity.cluster)
+    {
         let detail = "these logs belong to another data directory; set the right dataLogDir".into();
         return Err(DiskError::Identity { path, detail });
     }
-    let is_data = |names| [EXTENT, SNAPSHOT_PREFIX, EPOCHS].iter().any(|prefix| has(names, prefix));
-    if is_data(&logs) && !is_data(&data) && has(&data, LOG_PREFIX) {
+
+    let has_data_files =
+        |names| [EXTENT, SNAPSHOT_PREFIX, EPOCHS].iter().any(|prefix| has_prefix(names, prefix));
+    if has_data_files(&logs) && !has_data_files(&data) && has_prefix(&data, LOG_PREFIX) {
         let detail = format!(
             "dataDir {} holds the log, and dataLogDir the rest",
             folders.data_dir.display()
         );
         return refuse(detail, "exchange the two settings".into());
     }
-    if has(&logs, GENERATION) && !has(&data, EXTENT) {
-        return without_data(folders);
+    if has_prefix(&logs, GENERATION) && !has_prefix(&data, EXTENT) {
+        return refuse_missing_data(folders);
     }
-    let is_rewritten = has(&data, REWRITE);
+
+    let is_rewritten = has_prefix(&data, REWRITE);
     let had_log = match &extent {
         Some(extent) => extent.has_log,
         // An older release made a segment at its first start, unless it refused Apache's files.
-        None if is_rewritten || has(&logs, "cut-log-") => false,
+        None if is_rewritten || has_prefix(&logs, "cut-log-") => false,
         None => {
-            is_data(&data)
+            has_data_files(&data)
                 || identity.imported_zxid.is_some()
                 || names(&folders.apache_data)?.is_empty()
         }
     };
-    if had_log && !has(&logs, LOG_PREFIX) && !has(&logs, WAS_CUT) {
-        let before = has(&data, LOG_PREFIX).then_some(folders.data_dir.as_path());
-        let before = extent.as_ref().and_then(|extent| extent.log_dir.as_deref()).or(before);
-        return without_log(folders, before.filter(|before| *before != folders.log_dir));
+    if had_log && !has_prefix(&logs, LOG_PREFIX) && !has_prefix(&logs, WAS_CUT) {
+        let previous_dir = has_prefix(&data, LOG_PREFIX).then_some(folders.data_dir.as_path());
+        let previous_dir =
+            extent.as_ref().and_then(|extent| extent.log_dir.as_deref()).or(previous_dir);
+        return refuse_missing_log(
+            folders,
+            previous_dir.filter(|previous_dir| *previous_dir != folders.log_dir),
+        );
     }
+
     match (extent, generation_of(&folders.logs)?) {
-        (Some(extent), Some(found)) if found != extent.generation && !is_rewritten => refuse(
-            format!(
-                "the log in {} does not go with the snapshots in {}: one of them is an old copy",
-                folders.logs.display(),
-                folders.data.display()
-            ),
-            format!(
-                "set dataDir and dataLogDir as they were at the last start; {}",
-                if_lost(folders)
-            ),
-        ),
+        (Some(extent), Some(generation)) if generation != extent.generation && !is_rewritten => {
+            refuse(
+                format!(
+                    "the log in {} does not go with the snapshots in {}: one of them is an old copy",
+                    folders.logs.display(),
+                    folders.data.display()
+                ),
+                format!(
+                    "set dataDir and dataLogDir as they were at the last start; {}",
+                    if_lost(folders)
+                ),
+            )
+        }
         _ => Ok(()),
     }
 }
@@ -107,19 +122,22 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
 /// When a file cannot be read.
 pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
     let extent = Extent::load(&folders.data)?.unwrap_or_default();
-    let Some(recorded) = extent.log_dir.filter(|_| extent.has_log) else { return Ok(false) };
+    if !extent.has_log {
+        return Ok(false);
+    }
+    let Some(recorded) = extent.log_dir else { return Ok(false) };
     let Some(identity) = Identity::load(&folders.identity_path())? else { return Ok(false) };
     // An interrupted repair has left the identity there.
-    let found = Identity::load(&folders.logs.join(IDENTITY))?;
+    let log_identity = Identity::load(&folders.logs.join(IDENTITY))?;
     Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
         && mount_depth(&recorded) >= extent.mount_depth
         && names(&folders.logs)?.iter().all(|name| name == LOCK || name == IDENTITY)
-        && found.is_none_or(|found| found.cluster == identity.cluster)
+        && log_identity.is_none_or(|log_identity| log_identity.cluster == identity.cluster)
         && !exists(&folders.data.join(MOVING))?)
 }
 
 /// Refuses our own folder as `dataDir`.
-fn check_depth(folders: &Folders) -> Result<()> {
+fn check_not_inner_dir(folders: &Folders) -> Result<()> {
     if !matches!(Identity::load(&folders.data_dir.join(IDENTITY)), Ok(Some(_))) {
         return Ok(());
     }
@@ -129,7 +147,7 @@ fn check_depth(folders: &Folders) -> Result<()> {
     )
 }
 
-fn without_data(folders: &Folders) -> Result<()> {
+fn refuse_missing_data(folders: &Folders) -> Result<()> {
     refuse(
         format!(
             "{} lacks the file identity or extent, but {} holds files of a server that has run",
@@ -144,9 +162,9 @@ fn without_data(folders: &Folders) -> Result<()> {
     )
 }
 
-fn without_log(folders: &Folders, before: Option<&Path>) -> Result<()> {
-    let (place, option) = match before {
-        Some(before) => (format!(" in {}", before.display()), ""),
+fn refuse_missing_log(folders: &Folders, previous_dir: Option<&Path>) -> Result<()> {
+    let (place, option) = match previous_dir {
+        Some(previous_dir) => (format!(" in {}", previous_dir.display()), ""),
         None => (String::new(), " --from-log OLD_DATALOGDIR"),
     };
     refuse(
@@ -187,14 +205,14 @@ pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) 
     if last >= stored {
         return Ok(());
     }
-    let why = if saw_damage {
+    let reason = if saw_damage {
         "are damaged"
     } else {
         "are missing, or the log is an old copy, as when the files of a running server were copied"
     };
     let detail = format!(
         "this server has stored txns up to {stored}, but its snapshots and the log in {} end at \
-         {last}: files {why}",
+         {last}: files {reason}",
         folders.logs.display()
     );
     let remedy = format!(

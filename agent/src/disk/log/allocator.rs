@@ -88,7 +88,7 @@ impl SegmentDir {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
-        let made = fill(&temporary, &header, pace).and_then(|zeros_end| {
+        let created = fill(&temporary, &header, pace).and_then(|zeros_end| {
             let mut file = LogFile::open(&temporary, self.force_sync)?;
             // A filesystem that compresses reports zeros as holes.
             file.unwritten_from = zeros_end;
@@ -96,7 +96,7 @@ impl SegmentDir {
             sync_dir(&self.dir)?;
             Ok(file)
         });
-        match made {
+        match created {
             Ok(file) => Ok(EmptySegment { path, file, header }),
             Err(error) => {
                 let _ = fs::remove_file(&temporary);
@@ -116,31 +116,33 @@ impl SegmentDir {
         size: u64,
         spares: &mut Vec<PathBuf>,
     ) -> io::Result<EmptySegment> {
-        self.or_used_up(self.make(serial, size, &Pace::default()), serial, spares)
+        self.recycle_if_full(self.make(serial, size, &Pace::default()), serial, spares)
     }
 
-    fn or_used_up(
+    fn recycle_if_full(
         &self,
-        made: io::Result<EmptySegment>,
+        created: io::Result<EmptySegment>,
         serial: u64,
         spares: &mut Vec<PathBuf>,
     ) -> io::Result<EmptySegment> {
-        match made {
+        match created {
             Err(error) if is_full(&error) => {
                 let spare = spares.pop().ok_or(error)?;
                 self.recycle(&spare, serial).inspect_err(|_| spares.push(spare))
             }
-            made => made,
+            created => created,
         }
     }
 
     /// The unused segment from before the last stop, if it is still there: a start on a full disk
     /// leaves it.
-    fn left(&self, serial: u64, size: u64) -> Option<EmptySegment> {
+    fn open_unused(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let header = SegmentFile::open(&path).ok()?.ok()?.header;
-        let fits = header.serial == serial && header.cluster == self.cluster && header.size >= size;
-        let file = fits.then(|| LogFile::open(&path, self.force_sync).ok())??;
+        if header.serial != serial || header.cluster != self.cluster || header.size < size {
+            return None;
+        }
+        let file = LogFile::open(&path, self.force_sync).ok()?;
         Some(EmptySegment { path, file, header })
     }
 
@@ -166,14 +168,14 @@ impl SegmentDir {
 
 /// The handle of the thread, shared by the loop and the log's thread.
 pub struct SegmentAllocator {
-    worker: Worker<Allocation>,
-    flags: Arc<Flags>,
+    worker: Worker<AllocatorTask>,
+    flags: Arc<AllocatorFlags>,
 }
 
 #[derive(Default)]
-struct Flags {
+struct AllocatorFlags {
     full: AtomicBool,
-    wants_room: AtomicBool,
+    needs_space: AtomicBool,
     pace: Pace,
 }
 
@@ -182,15 +184,15 @@ struct SegmentRequest {
     serial: u64,
     /// The size if the budget allows it.
     preferred_bytes: u64,
-    least_bytes: u64,
+    min_bytes: u64,
 }
 
-enum Order {
-    Make(SegmentRequest),
+enum AllocatorCommand {
+    Create(SegmentRequest),
     ExpectSnapshot(bool),
     /// The log continues in this segment.
-    Used(SegmentInfo),
-    First(Zxid),
+    InUse(SegmentInfo),
+    SetBase(Zxid),
     Release(Release),
     Close,
 }
@@ -201,14 +203,14 @@ impl SegmentAllocator {
     /// # Errors
     /// When no thread can be started.
     pub fn start(
-        site: SegmentDir,
+        segment_dir: SegmentDir,
         segments: Vec<SegmentInfo>,
         spares: Vec<PathBuf>,
         wake: &Wake,
     ) -> io::Result<SegmentAllocator> {
-        let flags = Arc::<Flags>::default();
-        let task = Allocation {
-            site,
+        let flags = Arc::<AllocatorFlags>::default();
+        let task = AllocatorTask {
+            segment_dir,
             segments,
             spares,
             flags: flags.clone(),
@@ -227,29 +229,29 @@ impl SegmentAllocator {
 
     /// Whether a purge must make room for the next segment. It is true once for each attempt.
     pub fn take_need_for_room(&self) -> bool {
-        let flag = &self.flags.wants_room;
+        let flag = &self.flags.needs_space;
         flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
     }
 
     /// Asks for a purge, because a write of the log did not fit.
     pub fn want_room(&self) {
-        self.flags.wants_room.store(true, Ordering::Relaxed);
+        self.flags.needs_space.store(true, Ordering::Relaxed);
     }
 
     /// Requests the next segment; once before each [`SegmentAllocator::take`].
     pub fn request(&self, serial: u64, size: u64) {
-        let least_bytes = size.min(SEGMENT_BYTES_MIN);
-        self.worker.order(Order::Make(SegmentRequest {
+        let min_bytes = size.min(SEGMENT_BYTES_MIN);
+        self.worker.order(AllocatorCommand::Create(SegmentRequest {
             serial,
             preferred_bytes: size,
-            least_bytes,
+            min_bytes,
         }));
     }
 
     /// While a snapshot is expected to release old segments, the log waits for it rather than take its
     /// space, and the disk does not count as full.
     pub fn expect_snapshot(&self, is_expected: bool) {
-        self.worker.order(Order::ExpectSnapshot(is_expected));
+        self.worker.order(AllocatorCommand::ExpectSnapshot(is_expected));
     }
 
     /// When the thread writes its zeros.
@@ -262,52 +264,58 @@ impl SegmentAllocator {
     pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         self.pace().set_needed(true);
         loop {
-            let ready = self.worker.wait_for_report()?;
-            assert_eq!(ready.header.serial, serial, "segments are made in order");
-            if ready.file.was_replaced(&ready.path)
-                || ready.file.was_truncated(&ready.path, ready.header.size)
+            let segment = self.worker.wait_for_report()?;
+            assert_eq!(segment.header.serial, serial, "segments are made in order");
+            if segment.file.was_replaced(&segment.path)
+                || segment.file.was_truncated(&segment.path, segment.header.size)
             {
-                log::warn!("{FILES_REMOVED} file={} (it was still unused)", ready.path.display());
-            } else if ready.header.size >= size {
-                let (size, path) = (ready.header.size, ready.path.clone());
-                self.worker.order(Order::Used(SegmentInfo { serial, after: None, size, path }));
+                log::warn!("{FILES_REMOVED} file={} (it was still unused)", segment.path.display());
+            } else if segment.header.size >= size {
+                let size = segment.header.size;
+                let path = segment.path.clone();
+                self.worker.order(AllocatorCommand::InUse(SegmentInfo {
+                    serial,
+                    after: None,
+                    size,
+                    path,
+                }));
                 self.pace().set_needed(false);
-                return Some(ready);
+                return Some(segment);
             }
             // Another segment replaces one that is too small or was removed, under the same name.
-            let preferred_bytes = ready.header.size;
-            drop(ready);
-            self.worker.order(Order::Make(SegmentRequest {
+            let preferred_bytes = segment.header.size;
+            drop(segment);
+            self.worker.order(AllocatorCommand::Create(SegmentRequest {
                 serial,
                 preferred_bytes,
-                least_bytes: size,
+                min_bytes: size,
             }));
         }
     }
 
     /// Records the state that the first txn of the current segment continues.
     pub fn note_first(&self, zxid: Zxid) {
-        self.worker.order(Order::First(zxid));
+        self.worker.order(AllocatorCommand::SetBase(zxid));
     }
 
     /// Recycles or removes old segments.
     pub fn release(&self, release: Release) {
-        self.worker.order(Order::Release(release));
+        self.worker.order(AllocatorCommand::Release(release));
     }
 
     /// From now on [`SegmentAllocator::take`] does not wait for free space.
     pub fn close(&self) {
         self.pace().close();
-        self.worker.order(Order::Close);
+        self.worker.order(AllocatorCommand::Close);
     }
 }
 
 /// The task of the thread.
-struct Allocation {
-    site: SegmentDir,
+struct AllocatorTask {
+    segment_dir: SegmentDir,
     segments: Vec<SegmentInfo>,
     spares: Vec<PathBuf>,
-    flags: Arc<Flags>,
+    flags: Arc<AllocatorFlags>,
     /// When to try again to make a segment.
     retry: Option<(Instant, SegmentRequest)>,
     allowed: Release,
@@ -315,26 +323,28 @@ struct Allocation {
     closing: bool,
 }
 
-impl Task for Allocation {
-    type Order = Order;
+impl Task for AllocatorTask {
+    type Order = AllocatorCommand;
     /// The requested segment; `None` when the log is being closed and the disk is full.
     type Report = Option<EmptySegment>;
 
-    fn on_order(&mut self, order: Order) -> Option<Self::Report> {
+    fn on_order(&mut self, order: AllocatorCommand) -> Option<Self::Report> {
         match order {
-            Order::Make(request) => return self.attempt(request),
-            Order::ExpectSnapshot(is_expected) => {
+            AllocatorCommand::Create(request) => return self.attempt(request),
+            AllocatorCommand::ExpectSnapshot(is_expected) => {
                 self.expects_snapshot = is_expected;
                 return self.on_deadline();
             }
-            Order::Used(segment) => self.segments.push(segment),
-            Order::First(zxid) => _ = self.segments.last_mut()?.after.get_or_insert(zxid),
-            Order::Release(release) => {
+            AllocatorCommand::InUse(segment) => self.segments.push(segment),
+            AllocatorCommand::SetBase(zxid) => {
+                self.segments.last_mut()?.after.get_or_insert(zxid);
+            }
+            AllocatorCommand::Release(release) => {
                 self.release(release);
                 // A segment that waits for room may have it now.
                 return self.on_deadline();
             }
-            Order::Close => {
+            AllocatorCommand::Close => {
                 self.closing = true;
                 self.expects_snapshot = false;
                 return self.on_deadline();
@@ -344,7 +354,7 @@ impl Task for Allocation {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.retry.map(|(at, ..)| at)
+        self.retry.map(|(retry_at, ..)| retry_at)
     }
 
     fn on_deadline(&mut self) -> Option<Self::Report> {
@@ -353,7 +363,7 @@ impl Task for Allocation {
     }
 }
 
-impl Allocation {
+impl AllocatorTask {
     /// The oldest segment goes first, durably, so that the serial numbers never have a hole. The newest
     /// become spares. After a failure the rest stays until the next release.
     fn release(&mut self, release: Release) {
@@ -369,65 +379,69 @@ impl Allocation {
             }
             fits
         });
-        let continues = |it: &SegmentInfo| it.after.is_some_and(|after| after <= release.through);
-        let count = self.segments.iter().rposition(continues).unwrap_or(0);
+
+        let can_be_oldest =
+            |segment: &SegmentInfo| segment.after.is_some_and(|after| after <= release.through);
+        let count = self.segments.iter().rposition(can_be_oldest).unwrap_or(0);
         spare_bytes += self.segments[..count].iter().map(|segment| segment.size).sum::<u64>();
         for _ in 0..count {
             let SegmentInfo { serial, path, size, .. } = &self.segments[0];
-            let spare = spare_path(&self.site.dir, *serial);
+            let spare = spare_path(&self.segment_dir.dir, *serial);
             let is_wanted = *size > 0 && spare_bytes <= release.spare_bytes;
             spare_bytes -= size;
             // On btrfs a rename needs free space.
             if is_wanted && fs::rename(path, &spare).is_ok() {
                 self.spares.push(spare);
             }
-            let dir = &self.site.dir;
+            let dir = &self.segment_dir.dir;
             if let Err(error) = remove(path).and_then(|()| sync_dir(dir).context("sync", dir)) {
-                return log::warn!("disk: {error}");
+                log::warn!("disk: {error}");
+                return;
             }
             self.segments.remove(0);
         }
     }
 
     fn attempt(&mut self, request: SegmentRequest) -> Option<Option<EmptySegment>> {
-        let SegmentRequest { serial, preferred_bytes, least_bytes } = request;
-        let size = preferred_bytes.min(self.allowed.segment_bytes_max).max(least_bytes);
-        let made = match self.reuse(serial, size) {
+        let SegmentRequest { serial, preferred_bytes, min_bytes } = request;
+        let size = preferred_bytes.min(self.allowed.segment_bytes_max).max(min_bytes);
+        let created = match self.reuse(serial, size) {
             Some(segment) => Some(segment),
             None if self.expects_snapshot && self.would_take_reserve(size) => None,
-            None => self.make(serial, size, least_bytes),
+            None => self.make(serial, size, min_bytes),
         };
-        if made.is_some() && self.flags.full.swap(false, Ordering::AcqRel) {
+        if created.is_some() && self.flags.full.swap(false, Ordering::AcqRel) {
             log::info!("{DISK_HAS_SPACE} for the next log segment again");
         }
-        if made.is_none() && !self.closing {
+        if created.is_none() && !self.closing {
             self.retry = Some((Instant::now() + RETRY, request));
             return None;
         }
-        Some(made)
+        Some(created)
     }
 
     fn would_take_reserve(&self, size: u64) -> bool {
         let needed = size + self.allowed.snapshot_reserve_bytes;
-        space(&self.site.dir).is_ok_and(|(free, all)| all > 0 && free < needed)
+        space(&self.segment_dir.dir).is_ok_and(|(free, total)| total > 0 && free < needed)
     }
 
-    fn make(&self, serial: u64, size: u64, least_bytes: u64) -> Option<EmptySegment> {
-        let made = if self.allowed.stops_at_reserve && self.would_take_reserve(size) {
+    fn make(&self, serial: u64, size: u64, min_bytes: u64) -> Option<EmptySegment> {
+        let created = if self.allowed.stops_at_reserve && self.would_take_reserve(size) {
             Err(io::Error::from_raw_os_error(libc::ENOSPC))
         } else {
-            self.site.make(serial, size, &self.flags.pace)
+            self.segment_dir.make(serial, size, &self.flags.pace)
         };
-        let error = match made {
+        let error = match created {
             Ok(segment) => return Some(segment),
             Err(error) => error,
         };
+
         if is_full(&error) {
-            self.flags.wants_room.store(true, Ordering::Relaxed);
+            self.flags.needs_space.store(true, Ordering::Relaxed);
             if (self.allowed.has_surplus || self.expects_snapshot) && !self.closing {
                 return None;
             }
-            let smallest = least_bytes.max(SEGMENT_BYTES_MIN);
+            let smallest = min_bytes.max(SEGMENT_BYTES_MIN);
             if size > smallest {
                 return self.make(serial, smallest, smallest);
             }
@@ -440,9 +454,10 @@ impl Allocation {
 
     /// Finds a file that is large enough and takes no further space.
     fn reuse(&mut self, serial: u64, size: u64) -> Option<EmptySegment> {
-        if let Some(ready) = self.site.left(serial, size) {
-            return Some(ready);
+        if let Some(segment) = self.segment_dir.open_unused(serial, size) {
+            return Some(segment);
         }
+
         self.spares.retain(|spare| {
             let large = file_bytes(spare) >= size;
             if !large {
@@ -452,8 +467,8 @@ impl Allocation {
         });
         if !self.spares.is_empty() {
             let spare = self.spares.remove(0);
-            match self.site.recycle(&spare, serial) {
-                Ok(ready) => return Some(ready),
+            match self.segment_dir.recycle(&spare, serial) {
+                Ok(segment) => return Some(segment),
                 Err(error) => {
                     log::warn!("disk: cannot recycle {} error=\"{error}\"", spare.display())
                 }
@@ -480,7 +495,7 @@ mod tests {
     use super::*;
     use crate::disk::testing::no_wake;
 
-    fn site(dir: &tempfile::TempDir) -> SegmentDir {
+    fn segment_dir(dir: &tempfile::TempDir) -> SegmentDir {
         SegmentDir { dir: dir.path().to_owned(), cluster: 5, force_sync: true }
     }
 
@@ -489,7 +504,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = |serial| segment_path(dir.path(), serial);
         fs::create_dir(path(1)).unwrap();
-        (2..=6).for_each(|serial| fs::write(path(serial), b"").unwrap());
+        for serial in 2..=6 {
+            fs::write(path(serial), b"").unwrap();
+        }
         let info = |serial| SegmentInfo {
             serial,
             after: Some(Zxid(serial as i64 - 1)),
@@ -497,7 +514,7 @@ mod tests {
             path: path(serial),
         };
         let allocator = SegmentAllocator::start(
-            site(&dir),
+            segment_dir(&dir),
             (1..=6).map(info).collect(),
             Vec::new(),
             &no_wake(),
@@ -514,12 +531,13 @@ mod tests {
     #[test]
     fn a_segment_is_made_grown_and_recycled() {
         let dir = tempfile::tempdir().unwrap();
-        let site = site(&dir);
-        let first = site.make(1, 1 << 20, &Pace::default()).unwrap();
+        let segment_dir = segment_dir(&dir);
+        let first = segment_dir.make(1, 1 << 20, &Pace::default()).unwrap();
         assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, after: Some(Zxid(0)), size: 1 << 20, path: first.path };
         let allocator =
-            SegmentAllocator::start(site.clone(), vec![info], Vec::new(), &no_wake()).unwrap();
+            SegmentAllocator::start(segment_dir.clone(), vec![info], Vec::new(), &no_wake())
+                .unwrap();
         allocator.request(2, 1 << 20);
         let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
@@ -536,21 +554,23 @@ mod tests {
         assert!([1 << 20, 3 << 20].contains(&fourth.header.size), "{:?}", fourth.header);
         assert_ne!(fourth.header.salt, first.header.salt);
         drop(allocator);
-        assert!(!segment_path(&site.dir, 1).exists());
+        assert!(!segment_path(&segment_dir.dir, 1).exists());
     }
 
     #[test]
     fn a_segment_that_is_left_in_its_place_is_the_next_one() {
         let dir = tempfile::tempdir().unwrap();
-        let site = site(&dir);
-        let made = site.make(2, 1 << 20, &Pace::default()).unwrap();
+        let segment_dir = segment_dir(&dir);
+        let created = segment_dir.make(2, 1 << 20, &Pace::default()).unwrap();
         let allocator =
-            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
+            SegmentAllocator::start(segment_dir.clone(), Vec::new(), Vec::new(), &no_wake())
+                .unwrap();
         allocator.request(2, 1 << 20);
-        assert_eq!(allocator.take(2, 1 << 20).unwrap().header, made.header);
+        assert_eq!(allocator.take(2, 1 << 20).unwrap().header, created.header);
         drop(allocator);
         let larger =
-            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
+            SegmentAllocator::start(segment_dir.clone(), Vec::new(), Vec::new(), &no_wake())
+                .unwrap();
         larger.request(2, 2 << 20);
         assert_eq!(larger.take(2, 2 << 20).unwrap().header.size, 2 << 20);
         drop(larger);
@@ -559,27 +579,29 @@ mod tests {
     #[test]
     fn a_history_begins_on_a_full_disk_in_a_segment_that_was_used_up() {
         let dir = tempfile::tempdir().unwrap();
-        let site = site(&dir);
-        let used = site.make(3, 1 << 20, &Pace::default()).unwrap();
-        let spare = spare_path(&site.dir, 3);
+        let segment_dir = segment_dir(&dir);
+        let used = segment_dir.make(3, 1 << 20, &Pace::default()).unwrap();
+        let spare = spare_path(&segment_dir.dir, 3);
         fs::rename(&used.path, &spare).unwrap();
         let failed = |code| Err(io::Error::from_raw_os_error(code));
         let mut spares = vec![spare.clone()];
-        assert!(site.or_used_up(failed(libc::EIO), 1, &mut spares).is_err());
+        assert!(segment_dir.recycle_if_full(failed(libc::EIO), 1, &mut spares).is_err());
         assert!(spare.exists(), "a disk that fails is not a full one");
-        let begun = site.or_used_up(failed(libc::ENOSPC), 1, &mut spares).unwrap();
-        assert_eq!((begun.header.serial, begun.path), (1, segment_path(&site.dir, 1)));
+        let begun = segment_dir.recycle_if_full(failed(libc::ENOSPC), 1, &mut spares).unwrap();
+        assert_eq!((begun.header.serial, begun.path), (1, segment_path(&segment_dir.dir, 1)));
         assert_ne!(begun.header.salt, used.header.salt, "old records must not fit");
         assert!(spares.is_empty() && !spare.exists());
-        assert!(is_full(&site.or_used_up(failed(libc::ENOSPC), 1, &mut spares).unwrap_err()));
+        assert!(is_full(
+            &segment_dir.recycle_if_full(failed(libc::ENOSPC), 1, &mut spares).unwrap_err()
+        ));
     }
 
     #[test]
     fn a_segment_that_does_not_fit_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
-        let site = site(&dir);
-        assert!(site.make(1, 1 << 60, &Pace::default()).is_err());
-        assert_eq!(fs::read_dir(&site.dir).unwrap().count(), 0);
+        let segment_dir = segment_dir(&dir);
+        assert!(segment_dir.make(1, 1 << 60, &Pace::default()).is_err());
+        assert_eq!(fs::read_dir(&segment_dir.dir).unwrap().count(), 0);
     }
 
     #[test]
@@ -587,12 +609,16 @@ mod tests {
         for (spare_bytes, spares) in [(2 << 16, 2), (1 << 16, 1)] {
             let dir = tempfile::tempdir().unwrap();
             let segments = (1..=5).map(|serial| {
-                let path = site(&dir).make(serial, 1 << 16, &Pace::default()).unwrap().path;
+                let path = segment_dir(&dir).make(serial, 1 << 16, &Pace::default()).unwrap().path;
                 SegmentInfo { serial, after: Some(Zxid(serial as i64 - 1)), size: 1 << 16, path }
             });
-            let allocator =
-                SegmentAllocator::start(site(&dir), segments.collect(), Vec::new(), &no_wake())
-                    .unwrap();
+            let allocator = SegmentAllocator::start(
+                segment_dir(&dir),
+                segments.collect(),
+                Vec::new(),
+                &no_wake(),
+            )
+            .unwrap();
             allocator.release(Release { through: Zxid(5), spare_bytes, ..Release::default() });
             // This waits for the release, and renames one of the spares.
             allocator.request(6, 1 << 16);

@@ -16,7 +16,7 @@ use crate::disk::source::{MappedFile, Source, Window};
 /// Bytes that are searched at once for records after a bad one.
 const SEARCH_BYTES: u64 = 256 << 10;
 /// Bytes that are read to get a single record.
-const LOOK_BYTES: usize = 4096;
+const SINGLE_RECORD_READ_BYTES: usize = 4096;
 
 /// An open segment to be read.
 #[derive(Clone, Copy)]
@@ -133,9 +133,9 @@ impl LogCursor {
     ///
     /// # Errors
     /// A read error, or that of the visitor.
-    pub fn read_run(&mut self, part: &Part<'_>, visit: &mut VisitTxn<'_>) -> Result<RunEnd> {
-        let mut window = Window::new(part.source).context("read", part.path)?;
-        while let Some(record) = record_at(&mut window, part, self.offset)? {
+    pub fn read_run(&mut self, segment: &Part<'_>, visit: &mut VisitTxn<'_>) -> Result<RunEnd> {
+        let mut window = Window::new(segment.source).context("read", segment.path)?;
+        while let Some(record) = record_at(&mut window, segment, self.offset)? {
             let head = RecordHead::of(&record, self.offset);
             if self.last.is_some_and(|last| !head.follows(last)) {
                 return Ok(RunEnd::Discontinuity(head));
@@ -178,7 +178,8 @@ impl Part<'_> {
     /// # Errors
     /// When the file cannot be read.
     pub fn head_at(&self, offset: u64) -> Result<Option<RecordHead>> {
-        let mut window = Window::with_chunks(self.source, LOOK_BYTES).context("read", self.path)?;
+        let mut window = Window::with_chunks(self.source, SINGLE_RECORD_READ_BYTES)
+            .context("read", self.path)?;
         Ok(record_at(&mut window, self, offset)?.map(|record| RecordHead::of(&record, offset)))
     }
 
@@ -217,12 +218,12 @@ impl Part<'_> {
 /// The record at an offset, if there is a good one.
 fn record_at<'w>(
     window: &'w mut Window<'_>,
-    part: &Part<'_>,
+    segment: &Part<'_>,
     offset: u64,
 ) -> Result<Option<Record<'w>>> {
-    let salt = part.header.salt;
-    let head = window.view(offset, HEAD_BYTES).context("read", part.path)?;
+    let salt = segment.header.salt;
+    let head = window.view(offset, HEAD_BYTES).context("read", segment.path)?;
     let Some(bytes) = head.and_then(|head| claimed_bytes(head, salt)) else { return Ok(None) };
-    let record = window.view(offset, bytes).context("read", part.path)?;
+    let record = window.view(offset, bytes).context("read", segment.path)?;
     Ok(record.and_then(|record| parse(record, salt, offset)))
 }

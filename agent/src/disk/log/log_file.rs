@@ -48,9 +48,10 @@ impl LogFile {
             let file = options.open(path)?;
             return Ok(LogFile { file, dir, direct: false, force_sync, unwritten_from: u64::MAX });
         }
+
         let (file, direct) = match options.custom_flags(libc::O_DSYNC | libc::O_DIRECT).open(path) {
             Err(error) if is_refusal(&error) => {
-                log_refusal(&error);
+                log_cache_fallback(&error);
                 (options.custom_flags(libc::O_DSYNC).open(path)?, false)
             }
             opened => (opened?, true),
@@ -73,19 +74,20 @@ impl LogFile {
             && self.direct
             && is_refusal(error)
         {
-            log_refusal(error);
+            log_cache_fallback(error);
             leave_direct(&self.file)?;
             self.direct = false;
             // Write all of it again: how far the refused write got is unknown.
             result = self.file.write_all_at(bytes, offset);
         }
-        result.inspect_err(|_| self.forget())?;
+        result.inspect_err(|_| self.drop_cached_pages())?;
+
         let end = offset + bytes.len() as u64;
         if end > self.unwritten_from {
             // A filesystem that goes down may report success without having marked the blocks as
             // written. The next call fails then. Direct writes are no exception, because a
             // filesystem may pass them through the page cache without saying so.
-            self.file.sync_data().inspect_err(|_| self.forget())?;
+            self.file.sync_data().inspect_err(|_| self.drop_cached_pages())?;
             self.unwritten_from = end;
         }
         Ok(())
@@ -125,6 +127,7 @@ impl LogFile {
         leave_direct(&self.file)?;
         self.direct = false;
         self.file.rewind()?;
+
         let temporary = temporary_path(path);
         let mut copy = File::create(&temporary)?;
         write_in_place(&copy);
@@ -132,6 +135,7 @@ impl LogFile {
             let _ = std::fs::remove_file(&temporary);
             return Err(error);
         }
+
         let restored = LogFile::open(&temporary, self.force_sync)?;
         std::fs::rename(&temporary, path)?;
         *self = restored;
@@ -151,12 +155,12 @@ impl LogFile {
         if self.force_sync {
             return Ok(());
         }
-        self.file.sync_data().inspect_err(|_| self.forget())
+        self.file.sync_data().inspect_err(|_| self.drop_cached_pages())
     }
 
     /// The kernel marks pages clean even if it could not write them. The next start must not read
     /// them as the contents of the disk.
-    fn forget(&self) {
+    fn drop_cached_pages(&self) {
         drop_cache(&self.file, 0, 0);
     }
 }
@@ -166,9 +170,9 @@ pub fn is_refusal(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP))
 }
 
-fn log_refusal(error: &io::Error) {
-    static SAID: Once = Once::new();
-    SAID.call_once(|| {
+fn log_cache_fallback(error: &io::Error) {
+    static LOGGED: Once = Once::new();
+    LOGGED.call_once(|| {
         log::info!(
             "disk: the log is written through the page cache, each write synced, because direct \
              writes are refused error=\"{error}\""
@@ -188,8 +192,8 @@ mod tests {
         buffer.as_ptr().align_offset(BLOCK_BYTES)
     }
 
-    fn zeros(test: &TempDir) -> std::path::PathBuf {
-        let path = test.path().join("file");
+    fn zeros(dir: &TempDir) -> std::path::PathBuf {
+        let path = dir.path().join("file");
         std::fs::write(&path, vec![0u8; 4 * BLOCK_BYTES]).unwrap();
         File::open(&path).unwrap().sync_all().unwrap();
         path
@@ -198,8 +202,8 @@ mod tests {
     /// Goal: a reader whose file is in the page cache sees each write at once, direct or not.
     #[test]
     fn a_reader_with_the_pages_cached_sees_what_is_written() {
-        let test = tempfile::tempdir().unwrap();
-        let path = zeros(&test);
+        let dir = tempfile::tempdir().unwrap();
+        let path = zeros(&dir);
         let reader = File::open(&path).unwrap();
         for force_sync in [true, false] {
             let mut file = LogFile::open(&path, force_sync).unwrap();
@@ -222,14 +226,14 @@ mod tests {
     /// Method: bytes at an odd address and offset, which a disk refuses in a direct write.
     #[test]
     fn a_refused_write_goes_through_the_page_cache_and_is_synced_still() {
-        let test = crate::disk::testing::dir_on_disk();
-        let path = zeros(&test);
+        let dir = crate::disk::testing::dir_on_disk();
+        let path = zeros(&dir);
         let mut file = LogFile::open(&path, true).unwrap();
-        let could = file.direct;
+        let was_direct = file.direct;
         file.write(&[7; 100], 33).unwrap();
         assert!(!file.direct);
         let flags = crate::sys::file::flags(&file.file).unwrap();
-        assert_eq!(flags & libc::O_DSYNC, libc::O_DSYNC, "direct before: {could}");
+        assert_eq!(flags & libc::O_DSYNC, libc::O_DSYNC, "direct before: {was_direct}");
         assert_eq!(flags & libc::O_DIRECT, 0);
         file.write(&[8; 100], 133).unwrap();
         let bytes = std::fs::read(&path).unwrap();
@@ -259,8 +263,8 @@ mod tests {
     #[test]
     fn unwritten_blocks_are_found_when_the_file_is_opened() {
         const WRITTEN: u64 = 2 << 20;
-        let test = tempfile::tempdir().unwrap();
-        let path = test.path().join("file");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         let file = File::create(&path).unwrap();
         file.set_len(2 * WRITTEN).unwrap();
         crate::sys::file::allocate(&file, 2 * WRITTEN).unwrap();

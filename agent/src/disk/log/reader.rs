@@ -20,7 +20,7 @@ use crate::worker::Task;
 /// Cursors that are kept; the least recently used one is dropped.
 const CURSORS_MAX: usize = 8;
 /// After this time without a request all cursors are dropped, and their files closed.
-const IDLE: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request for a piece of the log.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +52,7 @@ pub struct Answer {
 pub struct CatchUpReader {
     dir: PathBuf,
     /// Where each learner's last piece ended, the least recently used first.
-    cursors: Vec<(PeerId, Cursor)>,
+    cursors: Vec<(PeerId, ReadPosition)>,
     idle_at: Option<Instant>,
 }
 
@@ -62,21 +62,22 @@ impl CatchUpReader {
         CatchUpReader { dir, cursors: Vec::new(), idle_at: None }
     }
 
-    fn read(&mut self, ask: &Ask) -> Result<LogPiece> {
+    fn read(&mut self, request: &Ask) -> Result<LogPiece> {
         let CatchUpReader { dir, cursors, .. } = self;
-        let continues =
-            |(peer, at): &(_, Cursor)| *peer == ask.peer && at.position.last == Some(ask.after);
+        let continues = |(peer, cursor): &(_, ReadPosition)| {
+            *peer == request.peer && cursor.position.last == Some(request.after)
+        };
         let (piece, cursor) = match cursors.iter().position(continues) {
-            Some(index) => cursors.remove(index).1.read(dir, ask, 0)?,
+            Some(index) => cursors.remove(index).1.read(dir, request, 0)?,
             None => {
-                let (cursor, bytes_above) = Cursor::find(dir, ask.after)?;
-                cursor.read(dir, ask, bytes_above.saturating_sub(ask.free_bytes))?
+                let (cursor, bytes_above) = ReadPosition::find(dir, request.after)?;
+                cursor.read(dir, request, bytes_above.saturating_sub(request.free_bytes))?
             }
         };
         if cursors.len() == CURSORS_MAX {
             cursors.remove(0);
         }
-        cursors.push((ask.peer, cursor));
+        cursors.push((request.peer, cursor));
         Ok(piece)
     }
 }
@@ -85,12 +86,12 @@ impl Task for CatchUpReader {
     type Order = Ask;
     type Report = Answer;
 
-    fn on_order(&mut self, ask: Ask) -> Option<Answer> {
-        let read = self.read(&ask).inspect_err(|error| {
-            log::warn!("disk: log_not_read after={} error=\"{error}\"", ask.after);
+    fn on_order(&mut self, request: Ask) -> Option<Answer> {
+        let read = self.read(&request).inspect_err(|error| {
+            log::warn!("disk: log_not_read after={} error=\"{error}\"", request.after);
         });
-        self.idle_at = Some(Instant::now() + IDLE);
-        Some(Answer { peer: ask.peer, after: ask.after, piece: read.ok().map(Box::new) })
+        self.idle_at = Some(Instant::now() + IDLE_TIMEOUT);
+        Some(Answer { peer: request.peer, after: request.after, piece: read.ok().map(Box::new) })
     }
 
     fn deadline(&self) -> Option<Instant> {
@@ -105,23 +106,24 @@ impl Task for CatchUpReader {
 }
 
 /// A position in the log, after a txn.
-struct Cursor {
+struct ReadPosition {
     segment: SegmentFile,
     position: LogCursor,
 }
 
-impl Cursor {
+impl ReadPosition {
     /// The position after the newest txn that is not above `after`, and the bytes of the used segments
     /// from there on.
-    fn find(dir: &Path, after: Zxid) -> Result<(Cursor, u64)> {
+    fn find(dir: &Path, after: Zxid) -> Result<(ReadPosition, u64)> {
         let SegmentSet { segments, .. } = SegmentSet::list(dir)?;
         let begins_below =
-            |segment: &ListedSegment| segment.first.is_some_and(|it| it.zxid <= after);
+            |segment: &ListedSegment| segment.first.is_some_and(|first| first.zxid <= after);
         let segments = &segments[segments.iter().rposition(begins_below).unwrap_or(0)..];
         let Some(listed) = segments.first() else {
             let detail = "there is no segment".to_owned();
             return Err(DiskError::Replay { path: dir.to_owned(), detail });
         };
+
         let segment = listed.open()?;
         let mut position = LogCursor::after(None);
         // The txn just before the log's first one is not in the log, but its zxid is known.
@@ -131,21 +133,27 @@ impl Cursor {
         position.read_run(&segment.part(), &mut |head, _| {
             Ok(if head.zxid > after { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
+
         let used = segments[1..].iter().filter(|later| later.first.is_some());
         let bytes_above = listed.size - position.offset + used.map(|later| later.size).sum::<u64>();
-        Ok((Cursor { segment, position }, bytes_above))
+        Ok((ReadPosition { segment, position }, bytes_above))
     }
 
     /// Reads the next piece; returns it with the position after it.
-    fn read(mut self, dir: &Path, ask: &Ask, bytes_above: u64) -> Result<(LogPiece, Cursor)> {
+    fn read(
+        mut self,
+        dir: &Path,
+        request: &Ask,
+        bytes_above: u64,
+    ) -> Result<(LogPiece, ReadPosition)> {
         let mut piece = LogPiece::new(self.position.last, bytes_above);
-        while self.read_segment(ask, &mut piece)? {
+        while self.read_segment(request, &mut piece)? {
             let Some(segment) = self.next_segment(dir)? else { break };
             // The old segment is complete only once the new one has a record: read it again.
-            if !self.read_segment(ask, &mut piece)? {
+            if !self.read_segment(request, &mut piece)? {
                 break;
             }
-            self = Cursor { segment, position: LogCursor::after(self.position.last) };
+            self = ReadPosition { segment, position: LogCursor::after(self.position.last) };
         }
         Ok((piece, self))
     }
@@ -160,9 +168,9 @@ impl Cursor {
     }
 
     /// Takes txns of this segment; true when it has no more of them.
-    fn read_segment(&mut self, ask: &Ask, piece: &mut LogPiece) -> Result<bool> {
+    fn read_segment(&mut self, request: &Ask, piece: &mut LogPiece) -> Result<bool> {
         let run_end = self.position.read_run(&self.segment.part(), &mut |head, txn| {
-            if piece.bytes() >= ask.bytes_max || head.zxid > ask.through {
+            if piece.bytes() >= request.bytes_max || head.zxid > request.through {
                 return Ok(ControlFlow::Break(()));
             }
             piece.push(head.zxid, txn);
@@ -194,16 +202,17 @@ mod tests {
 
     const TXN_BYTES: usize = 1000;
 
-    struct Reading(Worker<CatchUpReader>);
+    struct TestReader(Worker<CatchUpReader>);
 
-    impl Reading {
-        fn start(test: &TempDir) -> Reading {
-            let reader = CatchUpReader::new(test.path().join("zk-agent"));
-            Reading(Worker::start("reader", reader, &no_wake()).unwrap())
+    impl TestReader {
+        fn start(temp: &TempDir) -> TestReader {
+            let reader = CatchUpReader::new(temp.path().join("zk-agent"));
+            TestReader(Worker::start("reader", reader, &no_wake()).unwrap())
         }
 
         fn ask(&self, after: i64, through: i64) -> Option<Box<LogPiece>> {
-            let (after, through) = (Zxid(after), Zxid(through));
+            let after = Zxid(after);
+            let through = Zxid(through);
             let ask = Ask { peer: PeerId(1), after, through, bytes_max: 50_000, free_bytes: 0 };
             self.0.order(ask);
             self.0.wait_for_report().piece
@@ -217,15 +226,17 @@ mod tests {
     /// Goal: the log is read in pieces, over several segments, while it grows.
     #[test]
     fn pieces_follow_each_other_while_the_log_is_written() {
-        let test = tempfile::tempdir().unwrap();
-        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
         let mut log = Log::start(recovery);
         log.write(1..=4000, TXN_BYTES);
-        assert!(list_segments(&test.path().join("zk-agent")).unwrap().len() >= 3);
-        let reading = Reading::start(&test);
-        let (mut last, mut end, mut pieces) = (17, 4000, 0);
+        assert!(list_segments(&temp.path().join("zk-agent")).unwrap().len() >= 3);
+        let reader = TestReader::start(&temp);
+        let mut last = 17;
+        let mut end = 4000;
+        let mut pieces = 0;
         while last < 4500 {
-            let piece = reading.ask(last, end).expect("it can be read");
+            let piece = reader.ask(last, end).expect("it can be read");
             assert_eq!(piece.before, Some(Zxid(last)));
             assert!(piece.bytes() <= 51_000);
             for (zxid, bytes) in piece.txns() {
@@ -234,53 +245,54 @@ mod tests {
             }
             pieces += 1;
             if last == 4000 {
-                assert_eq!(zxids(&reading.ask(last, end).unwrap()), [0i64; 0]);
+                assert_eq!(zxids(&reader.ask(last, end).unwrap()), [0i64; 0]);
                 log.write(4001..=4500, TXN_BYTES);
                 end = 4500;
             }
         }
         assert!(pieces >= 80, "{pieces}");
         // `bytes_above` is computed when a position is searched; the last segment counts as full.
-        let above = |after| reading.ask(after, 4500).unwrap().bytes_above;
-        let (all, half) = (above(1), above(2250));
+        let above = |after| reader.ask(after, 4500).unwrap().bytes_above;
+        let all = above(1);
+        let half = above(2250);
         assert!((4_500_000..9_500_000).contains(&all) && all - half >= 2_200_000, "{all} {half}");
         // A learner that continues at another position.
-        assert_eq!(zxids(&reading.ask(9, 11).unwrap()), [10, 11]);
-        assert_eq!(reading.ask(0, 11).unwrap().before, Some(Zxid(0)), "the first txn follows it");
-        assert_eq!(zxids(&reading.ask(11, 12).unwrap()), [12]);
+        assert_eq!(zxids(&reader.ask(9, 11).unwrap()), [10, 11]);
+        assert_eq!(reader.ask(0, 11).unwrap().before, Some(Zxid(0)), "the first txn follows it");
+        assert_eq!(zxids(&reader.ask(11, 12).unwrap()), [12]);
     }
 
     /// Goal: the answer shows when the log lacks the learner's txn, or begins after it.
     #[test]
     fn what_stands_before_a_piece_is_told() {
-        let test = tempfile::tempdir().unwrap();
-        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
         let mut log = Log::start(recovery);
         let second = Zxid::new(1, 1).0;
         log.write(5..=9, TXN_BYTES);
         log.write(second..=second + 1, TXN_BYTES);
-        let reading = Reading::start(&test);
-        let of = |after| {
-            let piece = reading.ask(after, second + 1).unwrap();
+        let reader = TestReader::start(&temp);
+        let read_after = |after| {
+            let piece = reader.ask(after, second + 1).unwrap();
             (piece.before.map(|zxid| zxid.0), piece.txns().next().map(|(zxid, _)| zxid.0))
         };
-        assert_eq!(of(3), (None, Some(5)));
-        assert_eq!(of(4), (Some(4), Some(5)));
-        assert_eq!(of(30), (Some(9), Some(second)));
-        assert_eq!(of(second + 1), (Some(second + 1), None));
+        assert_eq!(read_after(3), (None, Some(5)));
+        assert_eq!(read_after(4), (Some(4), Some(5)));
+        assert_eq!(read_after(30), (Some(9), Some(second)));
+        assert_eq!(read_after(second + 1), (Some(second + 1), None));
     }
 
     /// Goal: segments that are purged while they are read end the reading, and give no wrong txn.
     #[test]
     fn a_log_that_is_let_go_cannot_be_read_on() {
-        let test = tempfile::tempdir().unwrap();
-        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
         let mut log = Log::start(recovery);
         log.write(1..=6000, TXN_BYTES);
-        let reading = Reading::start(&test);
-        assert_eq!(zxids(&reading.ask(1, 6000).unwrap())[0], 2);
+        let reader = TestReader::start(&temp);
+        assert_eq!(zxids(&reader.ask(1, 6000).unwrap())[0], 2);
         log.writer.purge(Release { through: Zxid(5500), ..Release::default() });
-        let dir = test.path().join("zk-agent");
+        let dir = temp.path().join("zk-agent");
         let deadline = std::time::Instant::now() + PATIENCE;
         while list_segments(&dir).unwrap()[0].0 == 1 {
             assert!(std::time::Instant::now() < deadline, "the log is not let go");
@@ -290,7 +302,7 @@ mod tests {
         let mut last = 51;
         // What is still open may be read to its end.
         let ended = loop {
-            match reading.ask(last, 9000) {
+            match reader.ask(last, 9000) {
                 Some(piece) if piece.before == Some(Zxid(last)) && piece.bytes() > 0 => {
                     for (zxid, bytes) in piece.txns() {
                         last += 1;
@@ -301,27 +313,27 @@ mod tests {
             }
         };
         assert!(ended < 9000, "nothing was let go");
-        let piece = reading.ask(2, 9000).unwrap();
+        let piece = reader.ask(2, 9000).unwrap();
         assert_eq!(piece.before, None, "the log begins later now");
     }
 
     /// Goal: no damaged record leads to a piece with a gap, also where the next segment begins an epoch.
     #[test]
     fn txns_after_a_damaged_record_are_never_left_out() {
-        let test = tempfile::tempdir().unwrap();
+        let temp = tempfile::tempdir().unwrap();
         let all = [1, 2, 3, 4, Zxid::new(1, 1).0, Zxid::new(1, 2).0];
         for range in [all[0]..=all[3], all[4]..=all[5]] {
-            let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+            let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
             Log::start_at(LogPosition { current: None, ..recovery.log }).write(range, TXN_BYTES);
         }
-        let path = segment_path(&test.path().join("zk-agent"), 1);
+        let path = segment_path(&temp.path().join("zk-agent"), 1);
         let file = std::fs::File::options().write(true).open(path).unwrap();
-        assert_eq!(zxids(&Reading::start(&test).ask(0, all[5]).unwrap()), all);
+        assert_eq!(zxids(&TestReader::start(&temp).ask(0, all[5]).unwrap()), all);
         for record in (1..4).rev() {
             let offset = RECORDS_START + record * bytes_for(TXN_BYTES) as u64;
             file.write_all_at(b"damage", offset + 100).unwrap();
             for after in 0..=4 {
-                assert!(Reading::start(&test).ask(after, all[5]).is_none(), "{record} {after}");
+                assert!(TestReader::start(&temp).ask(after, all[5]).is_none(), "{record} {after}");
             }
         }
     }

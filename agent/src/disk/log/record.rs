@@ -108,8 +108,9 @@ pub fn seal(record: &mut [u8], salt: u64, offset: u64, watermark: Zxid) {
 pub fn claimed_bytes(head: &[u8], salt: u64) -> Option<usize> {
     let txn_bytes = u32_at(head, 4) as usize;
     let kind = u32_at(head, 12);
-    let ours = u32_at(head, 8) == salt as u32;
-    (ours && (kind == 1 || kind == 2) && txn_bytes <= TXN_BYTES_MAX).then(|| bytes_for(txn_bytes))
+    let tag_matches = u32_at(head, 8) == salt as u32;
+    (tag_matches && (kind == 1 || kind == 2) && txn_bytes <= TXN_BYTES_MAX)
+        .then(|| bytes_for(txn_bytes))
 }
 
 /// Reads a record of exactly the claimed length; `None` when the crc does not match.
@@ -130,18 +131,18 @@ pub fn parse(record: &[u8], salt: u64, offset: u64) -> Option<Record<'_>> {
 }
 
 fn crc_of(record: &[u8], salt: u64, offset: u64) -> u32 {
-    let mut place = [0u8; 16];
-    place[..8].copy_from_slice(&salt.to_le_bytes());
-    place[8..].copy_from_slice(&offset.to_le_bytes());
-    crc32c::crc32c_append(crc32c::crc32c(&place), &record[4..])
+    let mut prefix = [0u8; 16];
+    prefix[..8].copy_from_slice(&salt.to_le_bytes());
+    prefix[8..].copy_from_slice(&offset.to_le_bytes());
+    crc32c::crc32c_append(crc32c::crc32c(&prefix), &record[4..])
 }
 
-pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+pub(crate) fn u32_at(bytes: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
 }
 
-pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+pub(crate) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes"))
 }
 
 #[cfg(test)]

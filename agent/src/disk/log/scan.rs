@@ -63,11 +63,11 @@ pub struct Outcome {
 /// # Errors
 /// [`DiskError::Corrupt`] by the table above; [`DiskError::Replay`] when `visit` refuses.
 pub fn scan_log<'p>(
-    parts: &[Part<'p>],
+    segments: &[Part<'p>],
     base: Option<Zxid>,
     visit: &mut Visit<'_>,
 ) -> Result<Outcome> {
-    scan_through(parts, base, None, visit)
+    scan_through(segments, base, None, visit)
 }
 
 /// As `scan_log`; the log is being cut after `through`: what follows that place is to be wiped, whole
@@ -76,25 +76,25 @@ pub fn scan_log<'p>(
 /// # Errors
 /// As `scan_log`.
 pub fn scan_through<'p>(
-    parts: &[Part<'p>],
+    segments: &[Part<'p>],
     base: Option<Zxid>,
     through: Option<Zxid>,
     visit: &mut Visit<'_>,
 ) -> Result<Outcome> {
     let outcome = Outcome { last: None, txns: 0, end: None, is_broken: false, skipped: None };
-    let mut scan = Scan { base, through, above_cut: false, outcome, broken: None };
-    for (index, part) in parts.iter().enumerate() {
+    let mut scan = LogScan { base, through, above_cut: false, outcome, broken: None };
+    for (index, segment) in segments.iter().enumerate() {
         let (from, later) = if scan.broken.is_some() {
-            (RECORDS_START, part.search_from(RECORDS_START)?)
+            (RECORDS_START, segment.search_from(RECORDS_START)?)
         } else {
-            scan.walk(index, part, visit)?
+            scan.walk(index, segment, visit)?
         };
-        scan.verify_rest(index, part, from, &later)?;
+        scan.verify_rest(index, segment, from, &later)?;
     }
     Ok(Outcome { is_broken: scan.broken.is_some(), ..scan.outcome })
 }
 
-struct Scan<'p> {
+struct LogScan<'p> {
     base: Option<Zxid>,
     through: Option<Zxid>,
     /// A good record above `through` ended the log: the cut is there, even if the log lacks the txn
@@ -105,24 +105,24 @@ struct Scan<'p> {
     broken: Option<(&'p Path, u64)>,
 }
 
-impl<'p> Scan<'p> {
+impl<'p> LogScan<'p> {
     /// Takes records as long as they are good. Returns the offset after the last one, and what follows.
     fn walk(
         &mut self,
         index: usize,
-        part: &Part<'_>,
+        segment: &Part<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(u64, LaterRecords)> {
         let mut cursor = LogCursor::after(self.outcome.last);
         loop {
-            let run_end =
-                cursor.read_run(part, &mut |head, txn| self.on_txn(part, head, txn, visit))?;
+            let run_end = cursor
+                .read_run(segment, &mut |head, txn| self.on_txn(segment, head, txn, visit))?;
             if cursor.offset > RECORDS_START {
                 self.outcome.last = cursor.last.or(self.base);
                 self.outcome.end =
                     Some(End { index, offset: cursor.offset, dirty: false, dropped: 0 });
             }
-            let later = part.search_from(cursor.offset)?;
+            let later = segment.search_from(cursor.offset)?;
             if run_end != RunEnd::Declined
                 && let Some(next) = self.end_of_covered_gap(&later)
             {
@@ -131,7 +131,7 @@ impl<'p> Scan<'p> {
                 continue;
             }
             if let RunEnd::Discontinuity(next) = run_end {
-                self.on_discontinuity(part, &next, cursor.last.unwrap_or_default())?;
+                self.on_discontinuity(segment, &next, cursor.last.unwrap_or_default())?;
             }
             return Ok((cursor.offset, later));
         }
@@ -139,7 +139,7 @@ impl<'p> Scan<'p> {
 
     fn on_txn(
         &mut self,
-        part: &Part<'_>,
+        segment: &Part<'_>,
         head: &RecordHead,
         txn: &[u8],
         visit: &mut Visit<'_>,
@@ -148,7 +148,7 @@ impl<'p> Scan<'p> {
         if let (None, Some(base)) = (self.outcome.last, self.base)
             && !head.resumes_by(base)
         {
-            self.on_discontinuity(part, head, base)?;
+            self.on_discontinuity(segment, head, base)?;
         }
         if self.through.is_some_and(|through| zxid > through) {
             self.above_cut = true;
@@ -157,9 +157,9 @@ impl<'p> Scan<'p> {
         self.outcome.last = Some(zxid);
         if self.base.is_none_or(|base| zxid > base) {
             self.outcome.txns += 1;
-            visit(part.path, offset, zxid, txn).map_err(|detail| {
+            visit(segment.path, offset, zxid, txn).map_err(|detail| {
                 let detail = format!("txn {zxid} at offset {offset}: {detail}");
-                DiskError::Replay { path: part.path.to_owned(), detail }
+                DiskError::Replay { path: segment.path.to_owned(), detail }
             })?;
         }
         Ok(ControlFlow::Continue(()))
@@ -175,13 +175,18 @@ impl<'p> Scan<'p> {
     }
 
     /// Only a record after a cut need not fit, once everything up to the cut has been read.
-    fn on_discontinuity(&self, part: &Part<'_>, next: &RecordHead, last_good: Zxid) -> Result<()> {
+    fn on_discontinuity(
+        &self,
+        segment: &Part<'_>,
+        next: &RecordHead,
+        last_good: Zxid,
+    ) -> Result<()> {
         if self.is_at_cut() && self.through.is_some_and(|through| next.zxid > through) {
             return Ok(());
         }
         let detail = next.describe_gap(last_good);
         Err(DiskError::Corrupt {
-            path: part.path.to_owned(),
+            path: segment.path.to_owned(),
             offset: next.offset,
             last_good,
             detail,
@@ -198,20 +203,21 @@ impl<'p> Scan<'p> {
     fn verify_rest(
         &mut self,
         index: usize,
-        part: &Part<'p>,
+        segment: &Part<'p>,
         from: u64,
         rest: &LaterRecords,
     ) -> Result<()> {
         if !rest.is_torn && rest.count == 0 {
             return Ok(());
         }
+
         let base = self.base.unwrap_or(Zxid::ZERO);
         let last = self.outcome.last.unwrap_or(base);
         let known = last.max(base);
         let lost = rest.watermark_max > known || (last < base && rest.zxid_max > base);
         if lost && !self.is_at_cut() {
             let detail = rest.describe_gap();
-            let (path, offset) = self.broken.unwrap_or((part.path, from));
+            let (path, offset) = self.broken.unwrap_or((segment.path, from));
             return Err(DiskError::Corrupt {
                 path: path.to_owned(),
                 offset,
@@ -219,6 +225,7 @@ impl<'p> Scan<'p> {
                 detail,
             });
         }
+
         if self.outcome.end.is_none() && index == 0 {
             self.outcome.end = Some(End { index, offset: from, dirty: true, dropped: 0 });
         }
@@ -226,7 +233,7 @@ impl<'p> Scan<'p> {
             end.dirty |= end.index == index;
             end.dropped += rest.count;
         }
-        self.broken.get_or_insert((part.path, from));
+        self.broken.get_or_insert((segment.path, from));
         Ok(())
     }
 }
@@ -244,13 +251,13 @@ mod tests {
         let header = Header { serial, salt: 0xabcd_0000 + serial, size: SIZE, cluster: 1 };
         let mut bytes = vec![0u8; SIZE as usize];
         bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
-        let mut at = RECORDS_START as usize;
+        let mut offset = RECORDS_START as usize;
         for (zxid, watermark) in records {
             let mut record = Vec::new();
             draft(&mut record, Kind::Txn, Zxid(*zxid), format!("txn {zxid}").as_bytes());
-            seal(&mut record, header.salt, at as u64, Zxid(*watermark));
-            bytes[at..at + record.len()].copy_from_slice(&record);
-            at += record.len();
+            seal(&mut record, header.salt, offset as u64, Zxid(*watermark));
+            bytes[offset..offset + record.len()].copy_from_slice(&record);
+            offset += record.len();
         }
         (header, bytes)
     }
@@ -268,9 +275,9 @@ mod tests {
         Ok((outcome, seen))
     }
 
-    fn hole(image: &mut (Header, Vec<u8>), record: usize) {
-        let at = RECORDS_START as usize + record * 48;
-        image.1[at + 33] ^= 1;
+    fn corrupt_record(image: &mut (Header, Vec<u8>), record: usize) {
+        let offset = RECORDS_START as usize + record * 48;
+        image.1[offset + 33] ^= 1;
     }
 
     #[test]
@@ -287,13 +294,13 @@ mod tests {
     #[test]
     fn a_hole_in_the_last_batch_is_the_end_and_one_below_the_watermark_is_refused() {
         let mut torn = image(1, &[(1, 0), (2, 1), (3, 1), (4, 1)]);
-        hole(&mut torn, 1);
+        corrupt_record(&mut torn, 1);
         let (outcome, seen) = scan(&[torn], 0).unwrap();
         assert_eq!(seen, [1]);
         let offset = RECORDS_START + 48;
         assert_eq!(outcome.end, Some(End { index: 0, offset, dirty: true, dropped: 2 }));
         let mut damaged = image(1, &[(1, 0), (2, 1), (3, 1), (4, 2)]);
-        hole(&mut damaged, 1);
+        corrupt_record(&mut damaged, 1);
         let error = scan(&[damaged], 0).unwrap_err();
         let DiskError::Corrupt { offset: at, last_good, .. } = error else { panic!("{error}") };
         assert_eq!((at, last_good), (offset, Zxid(1)));
@@ -302,11 +309,11 @@ mod tests {
     #[test]
     fn a_hole_is_verified_by_later_segments_too() {
         let mut first = image(1, &[(1, 0), (2, 1)]);
-        hole(&mut first, 1);
+        corrupt_record(&mut first, 1);
         let later = image(2, &[(3, 2)]);
         assert!(matches!(scan(&[first, later], 0), Err(DiskError::Corrupt { .. })));
         let mut first = image(1, &[(1, 0)]);
-        hole(&mut first, 0);
+        corrupt_record(&mut first, 0);
         let (outcome, seen) = scan(&[first, image(2, &[])], 0).unwrap();
         assert_eq!((seen.len(), outcome.end.unwrap().dirty), (0, true));
     }
@@ -327,7 +334,7 @@ mod tests {
     #[test]
     fn a_log_that_ends_below_the_snapshot_may_do_so_only_when_nothing_follows() {
         let mut short = image(1, &[(1, 0), (2, 1), (3, 2)]);
-        hole(&mut short, 1);
+        corrupt_record(&mut short, 1);
         let (outcome, seen) = scan(&[short.clone()], 5).unwrap();
         assert_eq!((outcome.last, seen.len()), (Some(Zxid(1)), 0));
         assert!(matches!(scan(&[short], 1), Err(DiskError::Corrupt { .. })));
@@ -338,7 +345,7 @@ mod tests {
         for (damaged, base) in (1..=5).flat_map(|damaged| (0..=6).map(move |base| (damaged, base)))
         {
             let mut log = image(1, &Vec::from_iter((1..=6).map(|zxid| (zxid, zxid - 1))));
-            hole(&mut log, damaged as usize - 1);
+            corrupt_record(&mut log, damaged as usize - 1);
             let seen = scan(&[log], base).ok().map(|(_, seen)| seen);
             let expected = (damaged <= base).then(|| Vec::from_iter(base + 1..=6));
             assert_eq!(seen, expected, "txn {damaged} is damaged, the snapshot is at {base}");

@@ -131,6 +131,7 @@ impl Header {
         if format != FORMAT {
             return Ok(Err(HeaderError::UnknownFormat(format)));
         }
+
         let header = Header {
             serial: u64_at(&bytes, 16),
             salt: u64_at(&bytes, 24),
@@ -185,14 +186,18 @@ impl Segment {
     ///
     /// # Errors
     /// When the block that `at` is in cannot be read.
-    pub fn open(path: PathBuf, file: LogFile, header: Header, at: u64) -> io::Result<Segment> {
-        assert!(at >= RECORDS_START && at <= header.size, "offset {at} of {}", header.size);
-        assert_eq!(at % 8, 0, "records are aligned");
+    pub fn open(path: PathBuf, file: LogFile, header: Header, offset: u64) -> io::Result<Segment> {
+        assert!(
+            offset >= RECORDS_START && offset <= header.size,
+            "offset {offset} of {}",
+            header.size
+        );
+        assert_eq!(offset % 8, 0, "records are aligned");
         // Never resized, so that the aligned byte keeps its address.
         let mut buffer = vec![0u8; BUFFER_BYTES + BLOCK_BYTES];
         let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
-        let start = at - at % BLOCK_BYTES as u64;
-        let filled = (at - start) as usize;
+        let start = offset - offset % BLOCK_BYTES as u64;
+        let filled = (offset - start) as usize;
         if filled > 0 {
             File::open(&path)?.read_exact_at(&mut buffer[aligned..aligned + filled], start)?;
         }
@@ -202,8 +207,11 @@ impl Segment {
     /// Continues at the beginning of another prepared segment. The buffer is kept.
     pub fn change(&mut self, path: PathBuf, file: LogFile, header: Header) {
         assert!(!self.pending, "what the old segment was given is written before it is left");
-        (self.path, self.file, self.header) = (path, file, header);
-        (self.start, self.filled) = (RECORDS_START, 0);
+        self.path = path;
+        self.file = file;
+        self.header = header;
+        self.start = RECORDS_START;
+        self.filled = 0;
     }
 
     /// Offset of the next record.
@@ -220,12 +228,12 @@ impl Segment {
     /// after a [`Segment::write`].
     pub fn append(&mut self, records: &[u8]) -> usize {
         assert!(records.len() as u64 <= self.free_bytes(), "no room for {}", records.len());
-        let now = &records[..records.len().min(BUFFER_BYTES - self.filled)];
+        let accepted = &records[..records.len().min(BUFFER_BYTES - self.filled)];
         let from = self.aligned + self.filled;
-        self.buffer[from..from + now.len()].copy_from_slice(now);
-        self.filled += now.len();
-        self.pending |= !now.is_empty();
-        now.len()
+        self.buffer[from..from + accepted.len()].copy_from_slice(accepted);
+        self.filled += accepted.len();
+        self.pending |= !accepted.is_empty();
+        accepted.len()
     }
 
     /// Hands everything that was appended to the file; it is durable when this returns, unless
@@ -238,20 +246,21 @@ impl Segment {
         if !self.pending {
             return Ok(());
         }
-        let left = usize::try_from(self.header.size - self.start).unwrap_or(usize::MAX);
-        let mut end = self.filled.next_multiple_of(BLOCK_BYTES).min(left);
+        let remaining = usize::try_from(self.header.size - self.start).unwrap_or(usize::MAX);
+        let mut end = self.filled.next_multiple_of(BLOCK_BYTES).min(remaining);
         let lacks_zeros = self.start + end as u64 > self.file.unwritten_from;
         if lacks_zeros && end < LARGE_WRITE_BYTES && self.file.is_direct() {
             // The segment has no zeros from here on. This write brings those for the next ones.
-            end = BUFFER_BYTES.min(left);
+            end = BUFFER_BYTES.min(remaining);
         }
+
         let blocks = &mut self.buffer[self.aligned..];
         blocks[self.filled..end].fill(0);
         self.file.write(&blocks[..end], self.start)?;
-        let whole = self.filled - self.filled % BLOCK_BYTES;
-        blocks.copy_within(whole..self.filled, 0);
-        self.start += whole as u64;
-        self.filled -= whole;
+        let full_block_bytes = self.filled - self.filled % BLOCK_BYTES;
+        blocks.copy_within(full_block_bytes..self.filled, 0);
+        self.start += full_block_bytes as u64;
+        self.filled -= full_block_bytes;
         self.pending = false;
         Ok(())
     }
@@ -299,16 +308,18 @@ mod tests {
     fn batches_of_all_sizes_land_back_to_back_in_whole_blocks() {
         const SIZE: usize = 4 << 20;
         for force_sync in [true, false] {
-            let test = tempfile::tempdir().unwrap();
-            let site = SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync };
-            let made = site.make(1, SIZE as u64, &Default::default()).unwrap();
+            let temp = tempfile::tempdir().unwrap();
+            let segment_dir = SegmentDir { dir: temp.path().to_owned(), cluster: 1, force_sync };
+            let created = segment_dir.make(1, SIZE as u64, &Default::default()).unwrap();
             let old = vec![0xee; SIZE - RECORDS_START as usize];
-            let former = File::options().write(true).open(&made.path).unwrap();
+            let former = File::options().write(true).open(&created.path).unwrap();
             former.write_all_at(&old, RECORDS_START).unwrap();
             former.sync_all().unwrap();
-            let mut image = std::fs::read(&made.path).unwrap();
-            let (path, header) = (made.path.clone(), made.header);
-            let mut segment = Segment::open(made.path, made.file, header, RECORDS_START).unwrap();
+            let mut image = std::fs::read(&created.path).unwrap();
+            let path = created.path.clone();
+            let header = created.header;
+            let mut segment =
+                Segment::open(created.path, created.file, header, RECORDS_START).unwrap();
             let sizes = [8, 4080, 8, 8, 4096, 5000, BUFFER_BYTES, BUFFER_BYTES + 8, 3 * 4096, 96];
             for (round, bytes) in sizes.into_iter().enumerate() {
                 let at = segment.at() as usize;
@@ -358,11 +369,12 @@ mod tests {
     #[test]
     fn a_small_write_into_unwritten_blocks_brings_zeros_and_a_large_one_does_not() {
         const KIB: u64 = 1024;
-        let test = crate::disk::testing::dir_on_disk();
-        let site = SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync: true };
-        let mut made = site.make(1, 2048 * KIB, &Default::default()).unwrap();
-        made.file.unwritten_from = RECORDS_START;
-        let mut segment = Segment::open(made.path, made.file, made.header, RECORDS_START).unwrap();
+        let temp = crate::disk::testing::dir_on_disk();
+        let segment_dir = SegmentDir { dir: temp.path().to_owned(), cluster: 1, force_sync: true };
+        let mut created = segment_dir.make(1, 2048 * KIB, &Default::default()).unwrap();
+        created.file.unwritten_from = RECORDS_START;
+        let mut segment =
+            Segment::open(created.path, created.file, created.header, RECORDS_START).unwrap();
         let mut expected = Vec::new();
         for (kib, end_kib) in [(301, 308), (1, 308), (10, 1328), (1000, 1328), (20, 2048)] {
             let records = vec![kib as u8; (kib * KIB) as usize];

@@ -166,6 +166,7 @@ impl ListedSegment {
                     }
                 }
             };
+
             let path = self.path.clone();
             let gap = LogGap::BadRecords { path, offset: cursor.offset, last_good, detail };
             let flow = visit(LogItem::Gap(gap))?;
@@ -219,17 +220,20 @@ impl SegmentSet {
     /// # Errors
     /// [`DiskError::Identity`] with the first such file.
     pub fn check_owner(&self, cluster: u128) -> Result<()> {
-        self.segments.iter().try_for_each(|ListedSegment { header, path, .. }| match *header {
-            Ok(header) if header.cluster != cluster => {
-                let detail = "this segment belongs elsewhere: its header has the id of another data \
+        for ListedSegment { header, path, .. } in &self.segments {
+            match *header {
+                Ok(header) if header.cluster != cluster => {
+                    let detail = "this segment belongs elsewhere: its header has the id of another data \
                               directory";
-                Err(DiskError::Identity { path: path.clone(), detail: detail.into() })
+                    return Err(DiskError::Identity { path: path.clone(), detail: detail.into() });
+                }
+                Err(error @ HeaderError::UnknownFormat(_)) => {
+                    return Err(LogGap::BadHeader { path: path.clone(), error }.into());
+                }
+                _ => {}
             }
-            Err(error @ HeaderError::UnknownFormat(_)) => {
-                Err(LogGap::BadHeader { path: path.clone(), error }.into())
-            }
-            _ => Ok(()),
-        })
+        }
+        Ok(())
     }
 
     /// The state that the oldest transaction continues.
@@ -240,7 +244,8 @@ impl SegmentSet {
     /// The index of the segment where the transactions above `base` begin, if the log reaches back
     /// that far.
     pub fn index_above(&self, base: Zxid) -> Option<usize> {
-        let resumes = |segment: &ListedSegment| segment.first.is_some_and(|it| it.resumes_by(base));
+        let resumes =
+            |segment: &ListedSegment| segment.first.is_some_and(|first| first.resumes_by(base));
         self.segments.iter().rposition(resumes)
     }
 
@@ -284,7 +289,10 @@ impl SegmentSet {
                 return Ok(ControlFlow::Break(()));
             }
         }
-        self.file_gap(index).map_or(Ok(ControlFlow::Continue(())), |gap| visit(LogItem::Gap(gap)))
+        match self.file_gap(index) {
+            Some(gap) => visit(LogItem::Gap(gap)),
+            None => Ok(ControlFlow::Continue(())),
+        }
     }
 
     /// Visits the segments that may hold transactions above `base`, and continues after each gap.

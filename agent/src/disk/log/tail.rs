@@ -37,32 +37,39 @@ fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {
     let mut txns = 0;
     let mut left_out = 0;
     let scanned = SegmentSet::list(dir.logs())?.read(after, &mut |item| {
-        let at = bytes.len();
+        let offset = bytes.len();
         match item {
-            LogItem::Txn(..) if at >= TAIL_BYTES_MAX => left_out += 1,
+            LogItem::Txn(..) if offset >= TAIL_BYTES_MAX => left_out += 1,
             LogItem::Txn(head, txn) if head.zxid > after => {
                 first.get_or_insert(head.zxid);
                 txns += 1;
                 record::draft(&mut bytes, Kind::Txn, head.zxid, txn);
-                record::seal(&mut bytes[at..], SALT, at as u64, after);
+                record::seal(&mut bytes[offset..], SALT, offset as u64, after);
             }
             LogItem::Gap(gap) if first.is_some() => return Err(gap.into()),
             _ => {}
         }
         Ok(ControlFlow::Continue(()))
     });
+
     let Some(first) = first else { return scanned };
     let path = dir.logs().join(format!("{PREFIX}{:016x}", first.0));
     // A cut that is repeated may have wiped a part of what its first attempt saved.
     if exists(&path)? {
         return Ok(());
     }
+
     let older = names(dir.logs())?.into_iter().filter(|name| name.starts_with(PREFIX));
-    older.rev().skip(TAILS_MAX - 1).try_for_each(|name| remove(&dir.logs().join(name)))?;
+    for name in older.rev().skip(TAILS_MAX - 1) {
+        remove(&dir.logs().join(name))?;
+    }
     let header =
         Header { serial: 0, salt: SALT, size: bytes.len() as u64, cluster: dir.identity().cluster };
     bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
-    replace(&path, &bytes).or_else(|error| remove(&temporary_path(&path)).and(Err(error)))?;
+    if let Err(error) = replace(&path, &bytes) {
+        remove(&temporary_path(&path))?;
+        return Err(error);
+    }
     log::info!("disk: tail_saved file={} txns={txns} left_out={left_out}", path.display());
     scanned
 }

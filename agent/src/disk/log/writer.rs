@@ -20,7 +20,7 @@ use super::record::{self, Kind};
 use super::report::Report;
 use super::segment::{Header, SEGMENT_BYTES_MIN, Segment, SegmentInfo};
 pub use super::writer_thread::IDLE;
-use super::writer_thread::{LogThread, Shared, next_size};
+use super::writer_thread::{LogThread, SharedLogState, next_size};
 use crate::disk::directory::extent::Recorder;
 use crate::disk::directory::folders::Folders;
 use crate::disk::error::{Context, Result};
@@ -60,7 +60,7 @@ pub struct LogStats {
 
 /// The loop's handle of the log.
 pub struct LogWriter {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLogState>,
     allocator: Arc<SegmentAllocator>,
     thread: Option<JoinHandle<()>>,
     draft: Vec<u8>,
@@ -81,39 +81,51 @@ impl LogWriter {
     /// # Errors
     /// When the segment cannot be opened or made, or no thread started.
     pub fn start(position: LogPosition, force_sync: bool, wake: Wake) -> Result<LogWriter> {
-        let LogPosition { folders, mut site, last, current, mut segments, mut spares, .. } =
-            position;
-        site.force_sync = force_sync;
-        let dir = site.dir.clone();
+        let LogPosition {
+            folders,
+            site: mut segment_dir,
+            last,
+            current,
+            mut segments,
+            mut spares,
+            ..
+        } = position;
+        segment_dir.force_sync = force_sync;
+        let dir = segment_dir.dir.clone();
         let segment = match current {
-            Some((path, header, at)) => {
+            Some((path, header, offset)) => {
                 let file = LogFile::open(&path, force_sync).context("open", &path)?;
-                Segment::open(path, file, header, at).context("read the log in", &dir)?
+                Segment::open(path, file, header, offset).context("read the log in", &dir)?
             }
             None => {
                 let serial = segments.last().map_or(1, |segment| segment.serial + 1);
-                let made = site.begin(serial, SEGMENT_BYTES_MIN, &mut spares);
+                let created = segment_dir.begin(serial, SEGMENT_BYTES_MIN, &mut spares);
                 let EmptySegment { path, file, header } =
-                    made.context("make a segment in", &dir)?;
+                    created.context("make a segment in", &dir)?;
                 let size = header.size;
                 segments.push(SegmentInfo { serial, after: None, size, path: path.clone() });
-                let at = super::segment::RECORDS_START;
-                Segment::open(path, file, header, at).context("open a segment in", &dir)?
+                let offset = super::segment::RECORDS_START;
+                Segment::open(path, file, header, offset).context("open a segment in", &dir)?
             }
         };
-        let recorder = folders.map_or(Ok(None), |folders| Recorder::start(&folders, last))?;
-        let known_first = segments.last().is_some_and(|segment| segment.after.is_some());
-        let allocator = SegmentAllocator::start(site, segments, spares, &wake);
+
+        let recorder = match folders {
+            Some(folders) => Recorder::start(&folders, last)?,
+            None => None,
+        };
+        let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
+        let allocator = SegmentAllocator::start(segment_dir, segments, spares, &wake);
         let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
         allocator.request(segment.header.serial + 1, next_size(segment.header.size));
-        let shared = Arc::new(Shared::new(last, &segment));
+
+        let shared = Arc::new(SharedLogState::new(last, &segment));
         let worker = LogThread {
             shared: Arc::clone(&shared),
             allocator: Arc::clone(&allocator),
             wake,
             segment,
             force_sync,
-            first_known: known_first,
+            has_records,
             copied: last,
             synced: last,
             marked: last,
@@ -125,6 +137,7 @@ impl LogWriter {
             .stack_size(STACK_BYTES)
             .spawn(move || worker.run())
             .context("start a thread for", &dir)?;
+
         Ok(LogWriter {
             shared,
             allocator,
@@ -181,7 +194,7 @@ impl LogWriter {
     /// Whether more txns should be handed over: false when the disk is full and the current
     /// segment nearly so. Cheap; counts what was appended in this turn.
     pub fn has_space(&self) -> bool {
-        if self.shared.stuck.load(Ordering::Acquire) {
+        if self.shared.is_out_of_space.load(Ordering::Acquire) {
             return false;
         }
         if !self.allocator.is_full() {
@@ -230,7 +243,7 @@ impl LogWriter {
     /// Restores the current segment and the extent, if another program has removed them.
     pub fn check_files(&self) {
         let _state = self.shared.lock();
-        self.shared.checks_files.store(true, Ordering::Release);
+        self.shared.should_check_files.store(true, Ordering::Release);
         self.shared.work.notify_one();
     }
 

@@ -27,15 +27,15 @@ const POOL_MAX: usize = 8;
 const POOLED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
-pub(super) struct Shared {
-    pub state: Mutex<State>,
+pub(super) struct SharedLogState {
+    pub state: Mutex<BatchQueue>,
     pub work: Condvar,
     pub durable: AtomicI64,
     pub failed: AtomicBool,
     /// The disk has no free space for a write into the current segment.
-    pub stuck: AtomicBool,
+    pub is_out_of_space: AtomicBool,
     /// The thread must check that its files still exist.
-    pub checks_files: AtomicBool,
+    pub should_check_files: AtomicBool,
     /// Another program has destroyed records up to this zxid. 0 if none has.
     pub lost_through: AtomicI64,
     pub queued_bytes: AtomicU64,
@@ -47,7 +47,7 @@ pub(super) struct Shared {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(super) struct BatchQueue {
     pub queue: VecDeque<Vec<u8>>,
     pub pool: Vec<Vec<u8>>,
     pub idle: bool,
@@ -55,15 +55,15 @@ pub(super) struct State {
     pub error: Option<String>,
 }
 
-impl Shared {
-    pub fn new(last: Zxid, segment: &Segment) -> Shared {
-        Shared {
+impl SharedLogState {
+    pub fn new(last: Zxid, segment: &Segment) -> SharedLogState {
+        SharedLogState {
             state: Mutex::default(),
             work: Condvar::new(),
             durable: AtomicI64::new(last.0),
             failed: AtomicBool::new(false),
-            stuck: AtomicBool::new(false),
-            checks_files: AtomicBool::new(false),
+            is_out_of_space: AtomicBool::new(false),
+            should_check_files: AtomicBool::new(false),
             lost_through: AtomicI64::new(0),
             queued_bytes: AtomicU64::new(0),
             free_bytes: AtomicU64::new(segment.free_bytes()),
@@ -74,7 +74,7 @@ impl Shared {
         }
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, State> {
+    pub fn lock(&self) -> MutexGuard<'_, BatchQueue> {
         self.state.lock().expect("no thread panics while it holds this lock")
     }
 }
@@ -90,13 +90,13 @@ pub(super) fn next_size(size: u64) -> u64 {
 
 /// The thread's side.
 pub(super) struct LogThread {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedLogState>,
     pub allocator: Arc<SegmentAllocator>,
     pub wake: Wake,
     pub segment: Segment,
     pub force_sync: bool,
     /// The allocator knows the first txn of the current segment.
-    pub first_known: bool,
+    pub has_records: bool,
     /// The newest txn that the segment has taken.
     pub copied: Zxid,
     /// The newest txn that is durable: the watermark.
@@ -109,7 +109,7 @@ pub(super) struct LogThread {
 }
 
 /// Why the thread ends.
-enum Ending {
+enum ExitReason {
     Failed(String),
     /// Stopped while it waited for free space.
     Stopped,
@@ -118,8 +118,8 @@ enum Ending {
 impl LogThread {
     pub fn run(mut self) {
         match self.work() {
-            Ok(()) | Err(Ending::Stopped) => {}
-            Err(Ending::Failed(error)) => {
+            Ok(()) | Err(ExitReason::Stopped) => {}
+            Err(ExitReason::Failed(error)) => {
                 self.shared.lock().error = Some(error);
                 self.shared.failed.store(true, Ordering::Release);
                 (self.wake)();
@@ -127,7 +127,7 @@ impl LogThread {
         }
     }
 
-    fn work(&mut self) -> Result<(), Ending> {
+    fn work(&mut self) -> Result<(), ExitReason> {
         let mut batches = VecDeque::new();
         let mut used: Vec<Vec<u8>> = Vec::new();
         while self.wait(&mut batches, &mut used) {
@@ -143,24 +143,35 @@ impl LogThread {
                 self.copy(&mut batch)?;
                 used.push(batch);
             }
+
             self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
             if bytes > 0 {
                 self.sync()?;
                 self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
                 (self.wake)();
             } else {
-                self.leave_mark()?;
+                self.write_mark()?;
             }
-            if self.shared.checks_files.swap(false, Ordering::AcqRel) {
+
+            if self.shared.should_check_files.swap(false, Ordering::AcqRel) {
                 self.check_segment()?;
-                self.recorder.iter().for_each(Recorder::restore_removed_files);
+                if let Some(recorder) = &self.recorder {
+                    recorder.restore_removed_files();
+                }
             }
-            self.recorder.iter().for_each(|recorder| recorder.record(self.synced));
+            self.record_extent();
         }
+
         self.check_segment()?;
         self.sync_now()?;
-        self.recorder.iter().for_each(|recorder| recorder.record(self.synced));
-        self.leave_mark()
+        self.record_extent();
+        self.write_mark()
+    }
+
+    fn record_extent(&self) {
+        if let Some(recorder) = &self.recorder {
+            recorder.record(self.synced);
+        }
     }
 
     /// Takes everything that has come in; waits when there is nothing, but only until a mark is due.
@@ -173,20 +184,24 @@ impl LogThread {
                 state.pool.push(buffer);
             }
         }
-        while state.queue.is_empty() && !self.shared.checks_files.load(Ordering::Acquire) {
+
+        while state.queue.is_empty() && !self.shared.should_check_files.load(Ordering::Acquire) {
             if state.stop {
                 return false;
             }
             self.shared.busy.end();
             state.idle = true;
             if self.force_sync && self.synced > self.marked {
-                let waited =
-                    self.shared.work.wait_timeout_while(state, IDLE, |it| it.idle && !it.stop);
+                let waited = self
+                    .shared
+                    .work
+                    .wait_timeout_while(state, IDLE, |state| state.idle && !state.stop);
                 state = waited.expect("no thread panics with this lock").0;
                 break;
             }
             state = self.shared.work.wait(state).expect("no thread panics with this lock");
         }
+
         state.idle = false;
         std::mem::swap(&mut state.queue, batches);
         self.shared.busy.begin();
@@ -194,32 +209,32 @@ impl LogThread {
     }
 
     /// Seals the records for their places and appends them, in further segments where needed.
-    fn copy(&mut self, batch: &mut [u8]) -> Result<(), Ending> {
+    fn copy(&mut self, batch: &mut [u8]) -> Result<(), ExitReason> {
         let mut start = 0;
-        let mut at = 0;
-        while at < batch.len() {
-            let bytes = record::drafted_bytes(&batch[at..]);
-            let pending = (at - start) as u64;
+        let mut end = 0;
+        while end < batch.len() {
+            let bytes = record::drafted_bytes(&batch[end..]);
+            let pending = (end - start) as u64;
             if pending + bytes as u64 > self.segment.free_bytes() {
-                self.append(&batch[start..at])?;
-                start = at;
+                self.append(&batch[start..end])?;
+                start = end;
                 self.change_segment(bytes as u64)?;
                 continue;
             }
-            let record = &mut batch[at..at + bytes];
+            let record = &mut batch[end..end + bytes];
             self.copied = record::drafted_zxid(record);
             let offset = self.segment.at() + pending;
             record::seal(record, self.segment.header.salt, offset, self.synced);
-            if !self.first_known {
-                self.first_known = true;
+            if !self.has_records {
+                self.has_records = true;
                 self.allocator.note_first(self.synced);
             }
-            at += bytes;
+            end += bytes;
         }
         self.append(&batch[start..])
     }
 
-    fn append(&mut self, mut records: &[u8]) -> Result<(), Ending> {
+    fn append(&mut self, mut records: &[u8]) -> Result<(), ExitReason> {
         loop {
             records = &records[self.segment.append(records)..];
             if records.is_empty() {
@@ -231,27 +246,27 @@ impl LogThread {
 
     /// Writes what the segment was given. A filesystem that copies on write (btrfs) needs free
     /// space even for blocks that are allocated: the writer retries while the disk is full.
-    fn write(&mut self) -> Result<(), Ending> {
+    fn write(&mut self) -> Result<(), ExitReason> {
         while let Err(error) = self.segment.write() {
             if !is_full(&error) {
                 return Err(failed("write", &self.segment.path, &error));
             }
-            self.wait_for_room(&error)?;
+            self.wait_for_space(&error)?;
         }
         self.restore_while(LogFile::was_removed)?;
-        if self.shared.stuck.load(Ordering::Relaxed) {
-            self.shared.stuck.store(false, Ordering::Release);
+        if self.shared.is_out_of_space.load(Ordering::Relaxed) {
+            self.shared.is_out_of_space.store(false, Ordering::Release);
             log::info!("{DISK_HAS_SPACE} for the log again");
             (self.wake)();
         }
         Ok(())
     }
 
-    fn check_segment(&mut self) -> Result<(), Ending> {
+    fn check_segment(&mut self) -> Result<(), ExitReason> {
         self.restore_while(LogFile::was_replaced)?;
         while self.segment.file.was_truncated(&self.segment.path, self.segment.header.size) {
             match self.segment.restore_size() {
-                Err(error) if is_full(&error) => self.wait_for_room(&error)?,
+                Err(error) if is_full(&error) => self.wait_for_space(&error)?,
                 Err(error) => return Err(failed("restore", &self.segment.path, &error)),
                 Ok(()) => {
                     log::error!(
@@ -272,7 +287,7 @@ impl LogThread {
     fn restore_while(
         &mut self,
         is_lost: fn(&LogFile, &std::path::Path) -> bool,
-    ) -> Result<(), Ending> {
+    ) -> Result<(), ExitReason> {
         while is_lost(&self.segment.file, &self.segment.path) {
             match self.segment.file.restore(&self.segment.path) {
                 Ok(()) => log::error!(
@@ -280,11 +295,11 @@ impl LogThread {
                      directory from cleanup jobs)",
                     self.segment.path.display()
                 ),
-                Err(error) if is_full(&error) => self.wait_for_room(&error)?,
+                Err(error) if is_full(&error) => self.wait_for_space(&error)?,
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                     let cause = "its directory was removed; create it again, and the server saves its \
                                  state there";
-                    self.wait_for_room(&std::io::Error::other(cause))?;
+                    self.wait_for_space(&std::io::Error::other(cause))?;
                 }
                 Err(error) => return Err(failed("restore", &self.segment.path, &error)),
             }
@@ -292,11 +307,11 @@ impl LogThread {
         Ok(())
     }
 
-    fn wait_for_room(&mut self, error: &std::io::Error) -> Result<(), Ending> {
+    fn wait_for_space(&mut self, error: &std::io::Error) -> Result<(), ExitReason> {
         if is_full(error) {
             self.allocator.want_room();
         }
-        if !self.shared.stuck.swap(true, Ordering::AcqRel) {
+        if !self.shared.is_out_of_space.swap(true, Ordering::AcqRel) {
             let path = self.segment.path.display();
             log::error!("{DISK_FULL} to write the log file={path} error=\"{error}\"");
             (self.wake)();
@@ -305,7 +320,7 @@ impl LogThread {
         self.shared.busy.end();
         let state = self.shared.lock();
         if state.stop {
-            return Err(Ending::Stopped);
+            return Err(ExitReason::Stopped);
         }
         let start = Instant::now();
         drop(self.shared.work.wait_timeout(state, RETRY).expect("no thread panics with this lock"));
@@ -316,28 +331,30 @@ impl LogThread {
 
     /// Continues in the next segment, once the current one is durable: a record of the new one
     /// proves by its watermark that the old one was complete.
-    fn change_segment(&mut self, record_bytes: u64) -> Result<(), Ending> {
+    fn change_segment(&mut self, record_bytes: u64) -> Result<(), ExitReason> {
         let old = self.segment.header;
         self.check_segment()?;
         self.sync_now()?;
         self.shared.durable.store(self.synced.0, Ordering::Release);
         self.shared.free_bytes.store(0, Ordering::Release);
         (self.wake)();
+
         let size = super::segment::RECORDS_START + record_bytes;
         // Waiting for a segment does not count as a hung write.
         self.shared.busy.end();
-        let next = self.allocator.take(old.serial + 1, size).ok_or(Ending::Stopped)?;
+        let next = self.allocator.take(old.serial + 1, size).ok_or(ExitReason::Stopped)?;
         self.shared.busy.begin();
+
         let EmptySegment { path, file, header } = next;
         self.segment.change(path, file, header);
-        self.first_known = false;
+        self.has_records = false;
         self.allocator.request(header.serial + 1, next_size(header.size * 2));
         self.shared.reserve_bytes.store(reserve(&header), Ordering::Release);
         self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
         Ok(())
     }
 
-    fn sync(&mut self) -> Result<(), Ending> {
+    fn sync(&mut self) -> Result<(), ExitReason> {
         if self.force_sync {
             self.sync_now()?;
         } else {
@@ -347,25 +364,25 @@ impl LogThread {
         Ok(())
     }
 
-    fn sync_now(&mut self) -> Result<(), Ending> {
+    fn sync_now(&mut self) -> Result<(), ExitReason> {
         let start = Instant::now();
         self.waited = Duration::ZERO;
         self.write()?;
         self.segment.sync().map_err(|error| failed("write", &self.segment.path, &error))?;
         self.synced = self.copied;
         // Waiting for free space does not count as a slow sync.
-        let us = start.elapsed().saturating_sub(self.waited).as_micros() as u64;
+        let elapsed_us = start.elapsed().saturating_sub(self.waited).as_micros() as u64;
         self.shared.syncs.fetch_add(1, Ordering::Relaxed);
-        self.shared.sync_us.fetch_add(us, Ordering::Relaxed);
+        self.shared.sync_us.fetch_add(elapsed_us, Ordering::Relaxed);
         Ok(())
     }
 
     /// Ends a synced log with a record from which a scan knows that the last batch was durable.
-    fn leave_mark(&mut self) -> Result<(), Ending> {
+    fn write_mark(&mut self) -> Result<(), ExitReason> {
         let mut mark = Vec::new();
         record::draft(&mut mark, Kind::Mark, self.synced, &[]);
         let fits = mark.len() as u64 <= self.segment.free_bytes();
-        if fits && self.synced > self.marked && self.first_known {
+        if fits && self.synced > self.marked && self.has_records {
             let offset = self.segment.at();
             record::seal(&mut mark, self.segment.header.salt, offset, self.synced);
             self.append(&mark)?;
@@ -378,6 +395,6 @@ impl LogThread {
     }
 }
 
-fn failed(what: &str, path: &std::path::Path, error: &std::io::Error) -> Ending {
-    Ending::Failed(format!("cannot {what} {}: {error}", path.display()))
+fn failed(what: &str, path: &std::path::Path, error: &std::io::Error) -> ExitReason {
+    ExitReason::Failed(format!("cannot {what} {}: {error}", path.display()))
 }

@@ -76,7 +76,7 @@ impl Pace {
 }
 
 /// Spaces the writes of one segment's zeros.
-struct Pacer<'p> {
+struct ZeroFillPacer<'p> {
     pace: &'p Pace,
     size: u64,
     /// The log can use the segment without the remaining zeros.
@@ -86,10 +86,17 @@ struct Pacer<'p> {
     large_until: Instant,
 }
 
-impl Pacer<'_> {
-    fn new(pace: &Pace, size: u64, is_allocated: bool) -> Pacer<'_> {
+impl ZeroFillPacer<'_> {
+    fn new(pace: &Pace, size: u64, is_allocated: bool) -> ZeroFillPacer<'_> {
         let now = Instant::now();
-        Pacer { pace, size, is_allocated, piece_began: now, active_until: now, large_until: now }
+        ZeroFillPacer {
+            pace,
+            size,
+            is_allocated,
+            piece_began: now,
+            active_until: now,
+            large_until: now,
+        }
     }
 
     fn is_log_active(&mut self) -> bool {
@@ -104,20 +111,21 @@ impl Pacer<'_> {
         now < self.active_until && !self.pace.is_urgent()
     }
 
-    fn should_wait(&mut self, at: u64) -> bool {
-        let is_ahead = at * COMPLETE_AT_PERCENT > self.size * self.pace.used_percent.load(Relaxed)
+    fn should_wait(&mut self, offset: u64) -> bool {
+        let is_ahead = offset * COMPLETE_AT_PERCENT
+            > self.size * self.pace.used_percent.load(Relaxed)
             && !self.pace.is_hurried.load(Relaxed);
         self.is_log_active() && (is_ahead || Instant::now() < self.large_until)
     }
 
     /// Waits until the piece at this offset may be written, and returns its size. Returns `None` if the
     /// log takes the segment as it is.
-    fn next_piece(&mut self, at: u64) -> Option<usize> {
+    fn next_piece(&mut self, offset: u64) -> Option<usize> {
         if self.is_log_active() {
             std::thread::sleep(self.piece_began.elapsed());
         }
-        if at > 0 && self.is_allocated && self.pace.is_direct.load(Relaxed) {
-            while self.should_wait(at) {
+        if offset > 0 && self.is_allocated && self.pace.is_direct.load(Relaxed) {
+            while self.should_wait(offset) {
                 std::thread::sleep(PAUSE);
             }
             if self.pace.is_urgent() {
@@ -126,19 +134,19 @@ impl Pacer<'_> {
         }
         self.piece_began = Instant::now();
         let bytes = if self.is_log_active() { YIELDING_BYTES } else { ZEROS_BYTES };
-        Some((self.size - at).min(bytes as u64) as usize)
+        Some((self.size - offset).min(bytes as u64) as usize)
     }
 
     /// Calls `write` with the offset and size of each piece, and returns where they end.
     fn run(mut self, write: impl Fn(u64, usize) -> io::Result<()>) -> io::Result<u64> {
-        let mut at = 0;
-        while at < self.size
-            && let Some(bytes) = self.next_piece(at)
+        let mut offset = 0;
+        while offset < self.size
+            && let Some(bytes) = self.next_piece(offset)
         {
-            write(at, bytes)?;
-            at += bytes as u64;
+            write(offset, bytes)?;
+            offset += bytes as u64;
         }
-        Ok(at)
+        Ok(offset)
     }
 }
 
@@ -152,13 +160,14 @@ pub fn fill(path: &Path, header: &Header, pace: &Pace) -> io::Result<u64> {
     allocate(&file, header.size)?;
     // Where the filesystem cannot allocate ahead, only the zeros take the space.
     let is_allocated = file.metadata()?.len() == header.size;
-    let pacer = Pacer::new(pace, header.size, is_allocated);
-    let end = match open_direct(path).and_then(|direct| zeros_direct(&direct, pacer)) {
+    let pacer = ZeroFillPacer::new(pace, header.size, is_allocated);
+    let end = match open_direct(path).and_then(|direct| write_zeros_direct(&direct, pacer)) {
         Err(error) if is_refusal(&error) => {
-            zeros_cached(&file, Pacer::new(pace, header.size, false))?
+            write_zeros_cached(&file, ZeroFillPacer::new(pace, header.size, false))?
         }
         other => other?,
     };
+
     // A whole block, so that the kernel need not read it first.
     let mut first = [0u8; BLOCK_BYTES];
     first[..HEADER_BYTES].copy_from_slice(&header.encode());
@@ -174,19 +183,19 @@ fn open_direct(path: &Path) -> io::Result<File> {
 
 /// Writes zeros past the page cache, which saves allocating, filling and dropping its pages.
 /// Returns where they end.
-fn zeros_direct(file: &File, pacer: Pacer<'_>) -> io::Result<u64> {
+fn write_zeros_direct(file: &File, pacer: ZeroFillPacer<'_>) -> io::Result<u64> {
     // Never written and never freed, so it takes no memory.
     static ZEROS: LazyLock<Vec<u8>> = LazyLock::new(|| vec![0; ZEROS_BYTES + BLOCK_BYTES]);
     let zeros = &ZEROS[ZEROS.as_ptr().align_offset(BLOCK_BYTES)..];
-    pacer.run(|at, bytes| file.write_all_at(&zeros[..bytes], at))
+    pacer.run(|offset, bytes| file.write_all_at(&zeros[..bytes], offset))
 }
 
 /// Writes zeros through the page cache, a block at a time. The cache keeps the bytes of one call in
 /// one folio, and a sync writes whole folios: after larger calls, so would each sync of a record.
-fn zeros_cached(file: &File, pacer: Pacer<'_>) -> io::Result<u64> {
+fn write_zeros_cached(file: &File, pacer: ZeroFillPacer<'_>) -> io::Result<u64> {
     pacer.run(|from, bytes| {
-        for at in (from..from + bytes as u64).step_by(BLOCK_BYTES) {
-            file.write_all_at(&[0; BLOCK_BYTES], at)?;
+        for offset in (from..from + bytes as u64).step_by(BLOCK_BYTES) {
+            file.write_all_at(&[0; BLOCK_BYTES], offset)?;
         }
         file.sync_data()
     })
@@ -208,10 +217,10 @@ mod tests {
             fs::write(&path, vec![0xee; SIZE + 1]).unwrap();
             let cached = File::options().write(true).open(&path).unwrap();
             let pace = Pace::default();
-            let pacer = Pacer::new(&pace, SIZE as u64, true);
+            let pacer = ZeroFillPacer::new(&pace, SIZE as u64, true);
             let end = match open_direct(&path) {
-                Ok(file) if direct => zeros_direct(&file, pacer),
-                _ => zeros_cached(&cached, pacer),
+                Ok(file) if direct => write_zeros_direct(&file, pacer),
+                _ => write_zeros_cached(&cached, pacer),
             };
             let first_other = fs::read(&path).unwrap().iter().position(|byte| *byte != 0);
             assert_eq!((first_other, end.unwrap()), (Some(SIZE), SIZE as u64), "direct: {direct}");
@@ -221,7 +230,7 @@ mod tests {
     #[test]
     fn zeros_stay_just_ahead_of_an_active_log() {
         let pace = Pace::default();
-        let mut pacer = Pacer::new(&pace, 100 << 20, true);
+        let mut pacer = ZeroFillPacer::new(&pace, 100 << 20, true);
         assert!(!pacer.should_wait(99 << 20), "the log is idle");
         for (at_mib, waits) in [(49, false), (51, true)] {
             pace.on_write(100, true, 40);

@@ -34,13 +34,15 @@ pub fn load(
     dir: &mut DataDir,
     config: &Config,
 ) -> Result<(Recovered, LogPosition, Loaded), DiskError> {
-    let (began_ms, systemd) = (clock::now().mono_ms, Systemd::from_environment());
+    let began_ms = clock::now().mono_ms;
+    let systemd = Systemd::from_environment();
     let mut progress = systemd.progress(began_ms);
     let mut loading = Loading::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
-    let found = recover(dir, &mut loading)?;
-    for note in &found.notes {
+    let recovery = recover(dir, &mut loading)?;
+    for note in &recovery.notes {
         log::warn!("disk: {note}");
     }
+
     let replayed_bytes = loading.replayed_bytes;
     let snapshot_ms = loading.snapshot_end_ms.map_or(0, |end_ms| end_ms - began_ms);
     let without_acl = loading.loader.without_acl();
@@ -51,23 +53,28 @@ pub fn load(
             without_acl.len()
         );
     }
+
     let mut recovered = loading.loader.finish();
-    recovered.epochs = found.epochs;
+    recovered.epochs = recovery.epochs;
     if let Some((first, count)) = recovered.mismatches {
         log::warn!("{STORED_DIGEST_MISMATCH} first_zxid={first} txns={count}");
     }
     let took_ms = clock::now().mono_ms - began_ms;
     log::info!(
         "{DISK_RECOVERED} zxid={} snapshot={} txns={} znodes={} sessions={} took_ms={took_ms}",
-        found.last,
-        found.snapshot.map_or("none".to_owned(), |zxid| zxid.to_string()),
-        found.txns,
+        recovery.last,
+        recovery.snapshot.map_or("none".to_owned(), |zxid| zxid.to_string()),
+        recovery.txns,
         recovered.tree.len(),
         recovered.sessions.len(),
     );
     // A snapshot spares the next start a long replay.
-    let wants_snapshot = found.wants_snapshot || replayed_bytes > REPLAYED_BYTES_MAX;
-    Ok((recovered, found.log, Loaded { wants_snapshot, took_ms, snapshot_ms, txns: found.txns }))
+    let wants_snapshot = recovery.wants_snapshot || replayed_bytes > REPLAYED_BYTES_MAX;
+    Ok((
+        recovered,
+        recovery.log,
+        Loaded { wants_snapshot, took_ms, snapshot_ms, txns: recovery.txns },
+    ))
 }
 
 /// The state of a member whose log or snapshots are damaged: only its epochs.

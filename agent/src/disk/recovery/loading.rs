@@ -33,7 +33,7 @@ impl<'a> Loading<'a> {
         }
     }
 
-    fn add(&mut self, bytes: usize) {
+    fn report_progress(&mut self, bytes: usize) {
         if let Some(progress) = &mut self.progress {
             progress(bytes);
         }
@@ -42,7 +42,7 @@ impl<'a> Loading<'a> {
 
 impl Replay for Loading<'_> {
     fn pieces(&mut self, Batch { bytes, pieces, stock }: &mut Batch) -> Result<(), String> {
-        self.add(bytes.len());
+        self.report_progress(bytes.len());
         self.loader.pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), stock)
     }
 
@@ -61,7 +61,7 @@ impl Replay for Loading<'_> {
         acl_id: i64,
         stat: &StatPersisted,
     ) -> Result<(), String> {
-        self.add(path.len() + data.map_or(0, <[u8]>::len));
+        self.report_progress(path.len() + data.map_or(0, <[u8]>::len));
         self.loader.znode(path, data, acl_id, stat)
     }
 
@@ -79,7 +79,7 @@ impl Replay for Loading<'_> {
     }
 
     fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
-        self.add(bytes.len());
+        self.report_progress(bytes.len());
         self.replayed_bytes += bytes.len() as u64;
         if let Some(newest) = &mut self.newest_txn {
             bytes.clone_into(newest);

@@ -30,13 +30,13 @@ pub fn identity(folders: &Folders) -> Result<Identity> {
 
 /// An identity with the id in the newest snapshot or segment. `None` if no header can be read.
 pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
-    let of_snapshot = list_snapshots(&folders.data)?.iter().rev().find_map(|(_, path)| {
+    let snapshot_id = list_snapshots(&folders.data)?.iter().rev().find_map(|(_, path)| {
         Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.cluster())
     });
     let SegmentSet { segments, .. } = SegmentSet::list(&folders.logs)?;
-    let of_log = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.cluster));
+    let log_id = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.cluster));
     let created_ms = clock::now().wall_ms;
-    Ok(of_snapshot.or(of_log).map(|cluster| Identity {
+    Ok(snapshot_id.or(log_id).map(|cluster| Identity {
         cluster,
         created_ms,
         ..Identity::default()
@@ -63,6 +63,7 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     if !(lacks_identity || lacks_extent || lacks_epochs) {
         return Ok(());
     }
+
     let snapshot = list_snapshots(&folders.data)?.pop().map(|(zxid, _)| zxid);
     let SegmentSet { segments, .. } = SegmentSet::list(&folders.logs)?;
     let may_be_unmounted =
@@ -70,6 +71,7 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     if segments.is_empty() || may_be_unmounted {
         return Ok(());
     }
+
     let logged = segments.iter().rev().find_map(|segment| Some(segment.first?.zxid));
     let newest = snapshot.max(logged).unwrap_or(Zxid::ZERO).max(whole::stored_zxid(folders)?);
     let abstains =

@@ -23,16 +23,20 @@ const READ_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// When a file cannot be read, or was purged meanwhile.
-pub fn preload(folders: &Folders, coming: Option<Zxid>) -> Result<()> {
-    let snapshot = list_snapshots(&folders.data)?.pop().filter(|_| coming.is_none());
-    let base = coming.or(snapshot.as_ref().map(|(zxid, _)| *zxid));
+pub fn preload(folders: &Folders, pending_snapshot: Option<Zxid>) -> Result<()> {
+    let newest = list_snapshots(&folders.data)?.pop();
+    let snapshot = if pending_snapshot.is_none() { newest } else { None };
+    let base = pending_snapshot.or(snapshot.as_ref().map(|(zxid, _)| *zxid));
     for segment in SegmentSet::list(&folders.logs)?.above(base.unwrap_or(Zxid::ZERO)) {
-        read_whole(&segment.path)?;
+        read_into_cache(&segment.path)?;
     }
-    snapshot.map_or(Ok(()), |(_, path)| read_whole(&path))
+    if let Some((_, path)) = snapshot {
+        read_into_cache(&path)?;
+    }
+    Ok(())
 }
 
-fn read_whole(path: &Path) -> Result<()> {
+fn read_into_cache(path: &Path) -> Result<()> {
     let mut file = BufReader::with_capacity(READ_BYTES, File::open(path).context("open", path)?);
     io::copy(&mut file, &mut io::sink()).context("read", path).map(drop)
 }

@@ -69,6 +69,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         rewrite.perform(dir)?;
     }
     let cut = rewrite.and_then(Rewrite::cut);
+
     let folders = dir.folders();
     let set = SegmentSet::list(&folders.logs)?;
     // Only data on disk counts, so the files are synced before they are read. (After a failed write,
@@ -77,13 +78,15 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         open_for_writing(path)?.sync_data().context("sync", path)?;
     }
     sync_dir(&folders.logs).context("sync", &folders.logs)?;
+
     let replayed = replay_files(folders, dir.identity(), set, cut, None, replay, &mut notes)?;
     let ReplayedFiles { set, older, loaded, base, outcome, last } = replayed;
-    let FirstBase { base, wants_snapshot, epochs } = base;
+    let BaseState { base, wants_snapshot, epochs } = base;
     let SegmentSet { segments, unfinished } = set;
     if !wants_snapshot {
         notes.extend(zookeeper_files_warning(dir));
     }
+
     let is_torn = outcome.is_broken || unfinished.is_some();
     let has_skipped = list_snapshots(dir.data())?.pop().map(|(zxid, _)| zxid) > loaded;
     check_end(folders, last, stored_zxid(folders)?, is_torn || has_skipped)?;
@@ -98,9 +101,12 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         notes.push(format!("the log is cut to {cut} as the leader ordered, it ends at {last}"));
     }
     let epochs = proven_epochs(dir, last, stored.unwrap_or(epochs), &mut notes)?;
+
     // Everything is checked; only now do files change.
     Rewrite::forget_received(dir)?;
-    unfinished.as_deref().map_or(Ok(()), remove)?;
+    if let Some(path) = &unfinished {
+        remove(path)?;
+    }
     if wants_snapshot && dir.identity().imported_zxid.is_none() {
         dir.save_imported(base)?;
     }
@@ -108,7 +114,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         tail::save(dir, last);
         Extent::renew(dir.folders(), last, !segments.is_empty())?;
     }
-    let mut log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
+    let mut log = prepare_log(dir, segments, &outcome, base, cut, &mut notes)?;
     log.segments.splice(..0, older.iter().map(ListedSegment::info));
     if Some(epochs) != stored && epochs != Epochs::default() {
         save_epochs(&dir.epochs_path(), epochs)?;
@@ -139,6 +145,7 @@ pub fn read(
         loaded.map_err(|error| DiskError::Replay { path, detail: error.to_string() })?;
         return Ok((zxid, stored.unwrap_or_default()));
     }
+
     let cut = rewrite.and_then(Rewrite::cut);
     let set = SegmentSet::list(&dir.logs)?;
     let replayed = replay_files(dir, identity, set, cut, through, replay, &mut Vec::new())?;
@@ -153,7 +160,7 @@ struct ReplayedFiles {
     older: Vec<ListedSegment>,
     /// The snapshot of ours that was loaded.
     loaded: Option<Zxid>,
-    base: FirstBase,
+    base: BaseState,
     outcome: Outcome,
     last: Zxid,
 }
@@ -185,20 +192,20 @@ pub(super) fn load_base(
     cut: Option<Zxid>,
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
-) -> Result<(Option<Zxid>, FirstBase)> {
-    let mut unread = None;
-    let loaded = load_newest(&dir.data, identity.cluster, cut, replay, notes, &mut unread)?;
+) -> Result<(Option<Zxid>, BaseState)> {
+    let mut read_error = None;
+    let loaded = load_newest(&dir.data, identity.cluster, cut, replay, notes, &mut read_error)?;
     if let Some(gap) = gap.map(DiskError::from) {
         if loaded.and_then(|base| set.index_above(base)).is_none() {
-            return Err(unread.unwrap_or(gap));
+            return Err(read_error.unwrap_or(gap));
         }
         notes.push(format!("{}; {ONLY_HISTORY_LOST}", gap.cause()));
     }
     let base = match loaded {
-        Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },
+        Some(base) => BaseState { base, wants_snapshot: false, epochs: Epochs::default() },
         // A read error does not mean that the state is lost: another start may succeed.
-        None => first_base(dir, identity, set.began(), replay, notes)
-            .map_err(|refused| unread.unwrap_or(refused))?,
+        None => load_initial_state(dir, identity, set.began(), replay, notes)
+            .map_err(|refused| read_error.unwrap_or(refused))?,
     };
     Ok((loaded, base))
 }
@@ -218,7 +225,7 @@ fn load_newest(
     through: Option<Zxid>,
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
-    unread: &mut Option<DiskError>,
+    read_error: &mut Option<DiskError>,
 ) -> Result<Option<Zxid>> {
     let mut snapshots = list_snapshots(data)?;
     snapshots.retain(|(zxid, _)| through.is_none_or(|through| *zxid <= through));
@@ -229,7 +236,7 @@ fn load_newest(
             Err(detail) => {
                 notes.push(format!("snapshot {} is skipped: {detail}", path.display()));
                 if let SnapshotError::Io(error) = detail {
-                    *unread = Some(DiskError::Io { what: "read", path: path.clone(), error });
+                    *read_error = Some(DiskError::Io { what: "read", path: path.clone(), error });
                 }
                 damaged.get_or_insert(path);
                 replay.reset();
@@ -259,7 +266,7 @@ pub(crate) fn load_one(
 }
 
 /// The state the log begins at when there is no snapshot of ours.
-pub(super) struct FirstBase {
+pub(super) struct BaseState {
     pub base: Zxid,
     wants_snapshot: bool,
     /// The epochs from Apache's files.
@@ -267,42 +274,41 @@ pub(super) struct FirstBase {
 }
 
 /// Empty, or what Apache's server left, if the log begins there.
-fn first_base(
+fn load_initial_state(
     dir: &Folders,
     identity: &Identity,
     began: Option<Zxid>,
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
-) -> Result<FirstBase> {
+) -> Result<BaseState> {
     let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
-    let ours = began.is_some() || has_snapshots || identity.ended_import.is_some();
+    let has_own_data = began.is_some() || has_snapshots || identity.ended_import.is_some();
     let imported = identity.imported_zxid;
-    let mut found =
-        FirstBase { base: Zxid::ZERO, wants_snapshot: false, epochs: Epochs::default() };
-    if imported.is_some() || !ours {
-        let read = import(&dir.apache_data, &dir.apache_logs, replay)?;
-        if let Some(read) = read {
+    let mut state =
+        BaseState { base: Zxid::ZERO, wants_snapshot: false, epochs: Epochs::default() };
+    if imported.is_some() || !has_own_data {
+        if let Some(summary) = import(&dir.apache_data, &dir.apache_logs, replay)? {
             notes.push(format!(
                 "read the files of an Apache server in {} snapshot={} txns={} last={}; they stay \
                  as they are",
                 dir.apache_data.display(),
-                read.snapshot.unwrap_or(Zxid::ZERO),
-                read.txns,
-                read.last
+                summary.snapshot.unwrap_or(Zxid::ZERO),
+                summary.txns,
+                summary.last
             ));
-            notes.extend(read.notes);
-            found = FirstBase { base: read.last, wants_snapshot: true, epochs: read.epochs };
+            notes.extend(summary.notes);
+            state = BaseState { base: summary.last, wants_snapshot: true, epochs: summary.epochs };
         }
         match imported {
             None => {}
-            Some(zxid) if zxid == found.base => {}
+            Some(zxid) if zxid == state.base => {}
             Some(zxid) => {
                 return Err(DiskError::History {
                     detail: format!(
                         "the first start read {} up to {zxid}, now it ends at {}, and there is no \
                          snapshot of our own yet",
                         dir.apache_data.display(),
-                        found.base
+                        state.base
                     ),
                     remedy: format!(
                         "restore version-2 as it was, or move {} away to read it again and lose \
@@ -313,7 +319,8 @@ fn first_base(
             }
         }
     }
-    if ours && began != Some(found.base) {
+
+    if has_own_data && began != Some(state.base) {
         let detail = format!(
             "{} holds no snapshot that can be read, and the log does not begin at the first txn",
             dir.data.display()
@@ -322,12 +329,13 @@ fn first_base(
             "these files hold no complete state, so restore a snapshot from a copy, or use a \
                       backup"
                 .into();
-        return Err(match has_snapshots {
-            true => DiskError::Damaged { detail, remedy },
-            false => DiskError::History { detail, remedy },
+        return Err(if has_snapshots {
+            DiskError::Damaged { detail, remedy }
+        } else {
+            DiskError::History { detail, remedy }
         });
     }
-    Ok(found)
+    Ok(state)
 }
 
 /// After a migration, jobs that back up or remove ZooKeeper's directory no longer affect the data.
@@ -337,24 +345,24 @@ fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
         .filter_map(|path| ApacheFiles::list(path).ok()?.newest_name())
         .max();
     let imported = dir.identity().imported_zxid.or(dir.identity().ended_import);
-    let theirs = dir.apache_data().display();
-    let ours = dir.data().display();
+    let zookeeper_dir = dir.apache_data().display();
+    let agent_dir = dir.data().display();
     if newest > imported {
         return Some(format!(
-            "{theirs} holds files of an Apache server that are not part of this state and are not read; \
-             to start from them, move {ours} away"
+            "{zookeeper_dir} holds files of an Apache server that are not part of this state and are not read; \
+             to start from them, move {agent_dir} away"
         ));
     }
     let imported = imported?;
     if newest.is_none() {
         log::info!(
-            "disk: the data imported from {theirs} is now in {ours}; to start empty, run `zk-agent \
+            "disk: the data imported from {zookeeper_dir} is now in {agent_dir}; to start empty, run `zk-agent \
              set-aside`"
         );
         return None;
     }
     Some(format!(
-        "{theirs} is stale: it ends at {imported}, and the current data is in {ours}; make backups with \
+        "{zookeeper_dir} is stale: it ends at {imported}, and the current data is in {agent_dir}; make backups with \
          `zk-agent backup`, and remove the stale directory when you no longer need it"
     ))
 }
@@ -383,7 +391,7 @@ fn replay_log(
 }
 
 /// Wipes the bytes after the end, retires unused segments, and returns where the log continues.
-fn settle(
+fn prepare_log(
     dir: &DataDir,
     mut segments: Vec<ListedSegment>,
     outcome: &Outcome,
@@ -391,10 +399,11 @@ fn settle(
     cut: Option<Zxid>,
     notes: &mut Vec<String>,
 ) -> Result<LogPosition> {
-    let (dir_path, cluster) = (dir.logs().to_owned(), dir.identity().cluster);
-    let site = SegmentDir { dir: dir_path, cluster, force_sync: true };
+    let cluster = dir.identity().cluster;
+    let segment_dir = SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true };
     let end = outcome.end.expect("replay_log gives one to every log");
     let last = outcome.last.unwrap_or(base).max(base);
+
     // The newest is retired first, and all before the wipe: after a crash at any point the next
     // start finds a log without holes and with the same end.
     let later = segments.split_off(segments.len().min(end.index + 1));
@@ -408,15 +417,14 @@ fn settle(
         }
     }
     sync_dir(dir.logs()).context("sync", dir.logs())?;
+
     let mut current = None;
     let mut kept = Vec::new();
     for (index, segment) in segments.into_iter().enumerate() {
-        if index == end.index && end.dirty {
-            wipe_after(&segment, end.offset)?;
-        }
         let path = &segment.path;
         if index == end.index {
             if end.dirty {
+                wipe_after(&segment, end.offset)?;
                 let what = match cut {
                     None => "an unfinished batch after it, never acknowledged, was wiped",
                     Some(_) => "what followed it was wiped",
@@ -440,10 +448,11 @@ fn settle(
         }
         kept.push(segment.info());
     }
+
     let spares = list_spares(dir.logs())?;
     Ok(LogPosition {
         folders: Some(dir.folders().clone()),
-        site,
+        site: segment_dir,
         base,
         last,
         current,
@@ -456,20 +465,20 @@ fn settle(
 /// knows that the log is being cut here and is not damaged.
 fn wipe_after(segment: &ListedSegment, offset: u64) -> Result<()> {
     let ListedSegment { path, size, .. } = segment;
-    let behind = segment.open()?.part().head_at(offset)?.map_or(offset, |record| record.end);
+    let record_end = segment.open()?.part().head_at(offset)?.map_or(offset, |record| record.end);
     let file = open_for_writing(path)?;
-    wipe(&file, behind, *size).context("wipe the end of", path)?;
-    wipe(&file, offset, behind).context("wipe the end of", path)
+    wipe(&file, record_end, *size).context("wipe the end of", path)?;
+    wipe(&file, offset, record_end).context("wipe the end of", path)
 }
 
 /// Overwrites everything from an offset on with zeros, durably.
 pub(crate) fn wipe(file: &File, from: u64, size: u64) -> std::io::Result<()> {
     let zeros = vec![0u8; 1 << 20];
-    let mut at = from;
-    while at < size {
-        let bytes = (size - at).min(zeros.len() as u64);
-        file.write_all_at(&zeros[..bytes as usize], at)?;
-        at += bytes;
+    let mut offset = from;
+    while offset < size {
+        let bytes = (size - offset).min(zeros.len() as u64);
+        file.write_all_at(&zeros[..bytes as usize], offset)?;
+        offset += bytes;
     }
     file.sync_data()
 }

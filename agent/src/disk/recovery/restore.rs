@@ -29,6 +29,7 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
     }
     loading.loader.snapshot_end(Zxid::ZERO)?;
     let mut state = loading.loader.finish();
+
     // Snapshots before 3.9, and those of `zk-agent backup`, have their zxid only in their name.
     let mut last =
         summary.last_zxid.max(summary.digest.map(|(zxid, _)| zxid)).unwrap_or(Zxid::ZERO);
@@ -57,12 +58,15 @@ pub(crate) fn write_snapshot(
     cluster: u128,
 ) -> io::Result<()> {
     let mut file = SnapshotFile::create_as(path, state.tree.last_zxid(), cluster)?;
-    let (mut written, mut piece, mut is_last) = (Ok(()), Vec::new(), false);
+    let mut written = Ok(());
+    let mut piece = Vec::new();
+    let mut is_last = false;
     let mut put = |bytes: &[u8]| {
         if written.is_ok() {
             written = file.piece(bytes);
         }
     };
+
     state.tree.snapshot_begin(state.sessions.iter().map(|(id, ms)| (*id, *ms)), &mut put);
     while !is_last {
         is_last = state.tree.snapshot_slice(PIECE_BYTES, &mut piece);
@@ -71,6 +75,7 @@ pub(crate) fn write_snapshot(
     }
     state.tree.snapshot_end(&mut piece);
     put(&piece);
+
     match written {
         Ok(()) => file.finish(),
         Err(error) => {

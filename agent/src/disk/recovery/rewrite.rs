@@ -65,16 +65,13 @@ impl Rewrite {
     pub(super) fn load_in(data: &Path) -> Result<Option<Rewrite>> {
         let path = data.join(REWRITE);
         let Some(text) = read(&path)? else { return Ok(None) };
-        let refuse = |detail: String| DiskError::Identity { path: path.clone(), detail };
-        let fields = Fields::parse(&text, TITLE, REMEDY).map_err(refuse)?;
-        let zxid = Zxid(fields.number("zxid", 16).map_err(refuse)?);
+        let fields = Fields::parse(&path, &text, TITLE, REMEDY)?;
+        let zxid = Zxid(fields.number("zxid", 16)?);
         match fields.get("kind") {
             Some("cut") => Ok(Some(Rewrite::Cut(zxid))),
             Some("replace") => Ok(Some(Rewrite::Replace(zxid))),
-            Some("repair") => {
-                Ok(Some(Rewrite::Repair(zxid, fields.number("time_ms", 10).map_err(refuse)?)))
-            }
-            other => Err(refuse(format!("kind={other:?} is not known; {REMEDY}"))),
+            Some("repair") => Ok(Some(Rewrite::Repair(zxid, fields.number("time_ms", 10)?))),
+            other => Err(fields.damaged(&format!("kind={other:?} is not known"))),
         }
     }
 
@@ -83,7 +80,7 @@ impl Rewrite {
     /// # Errors
     /// An error of the operating system.
     pub fn can_cut(dir: &DataDir, zxid: Zxid) -> Result<bool> {
-        if list_snapshots(dir.data())?.iter().any(|(stands, _)| *stands <= zxid) {
+        if list_snapshots(dir.data())?.iter().any(|(snapshot, _)| *snapshot <= zxid) {
             return Ok(true);
         }
         if dir.identity().imported_zxid.is_some_and(|imported| imported > zxid) {
@@ -127,14 +124,15 @@ impl Rewrite {
     /// As [`Rewrite::perform`], but keeps the history up to the transaction `committed`.
     fn perform_keeping(self, dir: &mut DataDir, committed: Option<Zxid>) -> Result<()> {
         let (Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = self else { return Ok(()) };
-        let (received, place) = (received_path(dir.data()), snapshot_path(dir.data(), zxid));
+        let received = received_path(dir.data());
+        let destination = snapshot_path(dir.data(), zxid);
         // When this step is repeated, the file has its new name already.
-        let found = if exists(&received)? { &received } else { &place };
-        if !looks_complete(found) {
+        let replacement = if exists(&received)? { &received } else { &destination };
+        if !looks_complete(replacement) {
             return Err(DiskError::History {
                 detail: format!(
                     "{} is to replace all data of this server and is missing or not complete",
-                    found.display()
+                    replacement.display()
                 ),
                 remedy: format!(
                     "restore it from a copy, or remove {} to start from the data before",
@@ -142,8 +140,9 @@ impl Rewrite {
                 ),
             });
         }
+
         Extent::renew(dir.folders(), zxid, false)?;
-        if *found == received {
+        if *replacement == received {
             if let Some(committed) = committed {
                 self.keep_history(dir, committed.min(zxid))?;
             }
@@ -151,9 +150,10 @@ impl Rewrite {
             if let Rewrite::Repair(_, time_ms) = self {
                 keep_damaged(dir, &dated(DAMAGED_PREFIX, time_ms))?;
             }
-            fs::rename(&received, &place).context("rename", &received)?;
+            fs::rename(&received, &destination).context("rename", &received)?;
             sync_dir(dir.data()).context("sync", dir.data())?;
         }
+
         dir.end_import()?;
         remove_snapshots(dir, |other| other != zxid)?;
         for (serial, path) in list_segments(dir.logs())? {
@@ -175,8 +175,10 @@ impl Rewrite {
         if list_past(dir.folders())?.last().is_some_and(|newest| newest.through >= through) {
             return Ok(());
         }
+
         let mut segments = set.segments.iter();
-        let newest = segments.rposition(|segment| segment.after().is_some_and(|it| it < through));
+        let newest =
+            segments.rposition(|segment| segment.after().is_some_and(|after| after < through));
         let Some(newest) = newest else { return Ok(()) };
         let snapshots = snapshots.iter().filter(|(zxid, _)| *zxid < through).map(|(_, path)| path);
         let segments = set.segments[..=newest].iter().map(|segment| &segment.path);
@@ -221,8 +223,10 @@ fn keep_damaged(dir: &DataDir, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn remove_snapshots(dir: &DataDir, goes: impl Fn(Zxid) -> bool) -> Result<()> {
-    for (_, path) in list_snapshots(dir.data())?.into_iter().filter(|(zxid, _)| goes(*zxid)) {
+fn remove_snapshots(dir: &DataDir, should_remove: impl Fn(Zxid) -> bool) -> Result<()> {
+    for (_, path) in
+        list_snapshots(dir.data())?.into_iter().filter(|(zxid, _)| should_remove(*zxid))
+    {
         fs::remove_file(&path).context("remove", &path)?;
     }
     sync_dir(dir.data()).context("sync", dir.data())
@@ -272,12 +276,11 @@ fn install(
     rewrite.save(dir)?;
     rewrite.perform_keeping(dir, committed)?;
     rewrite.finish(dir)?;
-    let (logs, cluster) = (dir.logs().to_owned(), dir.identity().cluster);
+    let cluster = dir.identity().cluster;
     let spares = list_spares(dir.logs())?;
-    let site = SegmentDir { dir: logs, cluster, force_sync: true };
     Ok(LogPosition {
         folders: Some(dir.folders().clone()),
-        site,
+        site: SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true },
         base: zxid,
         last: zxid,
         current: None,
@@ -298,7 +301,7 @@ mod tests {
     use crate::disk::testing::{Collect, Log, assert_txns, recover_all};
     use crate::testing::PATIENCE;
 
-    fn names(dir: &DataDir) -> Vec<i64> {
+    fn snapshot_zxids(dir: &DataDir) -> Vec<i64> {
         list_snapshots(dir.data()).unwrap().into_iter().map(|(zxid, _)| zxid.0).collect()
     }
 
@@ -318,8 +321,8 @@ mod tests {
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             if damaged > 0 {
                 let file = fs::File::options().write(true).open(&path).unwrap();
-                let at = (8 + damaged) as u64 * 5_048;
-                std::os::unix::fs::FileExt::write_all_at(&file, &[0; 9_000], at).unwrap();
+                let offset = (8 + damaged) as u64 * 5_048;
+                std::os::unix::fs::FileExt::write_all_at(&file, &[0; 9_000], offset).unwrap();
             }
             drop(dir);
             let (dir, recovery, state) = recover_all(test.path()).unwrap();
@@ -344,13 +347,14 @@ mod tests {
         files
     }
 
-    fn change(path: &Path, at: u64, bytes: &[u8]) {
+    fn overwrite(path: &Path, offset: u64, bytes: &[u8]) {
         let file = fs::File::options().write(true).open(path).unwrap();
-        std::os::unix::fs::FileExt::write_all_at(&file, bytes, at).unwrap();
+        std::os::unix::fs::FileExt::write_all_at(&file, bytes, offset).unwrap();
     }
 
     fn offset_of(segment: &Path, wanted: Zxid) -> u64 {
-        let (segment, mut found) = (SegmentFile::open(segment).unwrap().unwrap(), None);
+        let segment = SegmentFile::open(segment).unwrap().unwrap();
+        let mut found = None;
         scan_log(&[segment.part()], None, &mut |_, offset, zxid, _| {
             found = found.or((zxid == wanted).then_some(offset));
             Ok(())
@@ -372,7 +376,7 @@ mod tests {
             let cluster = dir.identity().cluster;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
-            change(&path, 4096 + damaged * 5_040 + 100, &[0xff; 3]);
+            overwrite(&path, 4096 + damaged * 5_040 + 100, &[0xff; 3]);
             Rewrite::Cut(Zxid(8)).save(&dir).unwrap();
             let before = files(dir.logs());
             drop(dir);
@@ -416,10 +420,10 @@ mod tests {
             let end = fs::metadata(&first).unwrap().len();
             match step {
                 // Pages after the first record to be removed, in any order.
-                3 => change(&first, record + 3 * 5_040, &[0; 20_000]),
+                3 => overwrite(&first, record + 3 * 5_040, &[0; 20_000]),
                 4 => {
-                    change(&first, record + 5_040, &vec![0; (end - record - 5_040) as usize]);
-                    change(&first, record + 600, &[0; 512]);
+                    overwrite(&first, record + 5_040, &vec![0; (end - record - 5_040) as usize]);
+                    overwrite(&first, record + 600, &[0; 512]);
                 }
                 _ => {}
             }
@@ -505,9 +509,16 @@ mod tests {
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
             assert!(!received_path(dir.data()).exists(), "step {step}");
             match step {
-                0 => assert_eq!((recovery.last, names(&dir)), (Zxid(20), vec![15])),
-                4 => assert_eq!((recovery.last, names(&dir)), (Zxid(zxid.0 + 4), vec![zxid.0])),
-                _ => assert_eq!((recovery.last, names(&dir)), (zxid, vec![zxid.0]), "step {step}"),
+                0 => assert_eq!((recovery.last, snapshot_zxids(&dir)), (Zxid(20), vec![15])),
+                4 => assert_eq!(
+                    (recovery.last, snapshot_zxids(&dir)),
+                    (Zxid(zxid.0 + 4), vec![zxid.0])
+                ),
+                _ => assert_eq!(
+                    (recovery.last, snapshot_zxids(&dir)),
+                    (zxid, vec![zxid.0]),
+                    "step {step}"
+                ),
             }
         }
     }
@@ -528,14 +539,16 @@ mod tests {
                 std::thread::sleep(Duration::from_millis(1));
             }
             drop(log);
-            let (zxid, name) = (Zxid(20), dated(DAMAGED_PREFIX, 0));
+            let zxid = Zxid(20);
+            let name = dated(DAMAGED_PREFIX, 0);
             fs::write(snapshot_path(dir.data(), zxid), "damaged").unwrap();
-            change(&list_segments(dir.logs()).unwrap()[0].1, 4400, &[0xff; 3]);
+            overwrite(&list_segments(dir.logs()).unwrap()[0].1, 4400, &[0xff; 3]);
             let before = files(dir.data());
             let error = crate::disk::recover(&mut dir, &mut Collect::default()).unwrap_err();
             assert!(error.is_damage() && !error.cause().contains("--cut"), "{error}");
             assert!(files(dir.data()) == before);
-            let (received, cluster) = (received_path(dir.data()), dir.identity().cluster);
+            let received = received_path(dir.data());
+            let cluster = dir.identity().cluster;
             SnapshotFile::create_as(received, zxid, cluster).unwrap().finish().unwrap();
             Rewrite::Repair(zxid, 0).save(&dir).unwrap();
             match step {

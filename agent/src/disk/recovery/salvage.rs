@@ -22,7 +22,9 @@ pub fn salvage(folders: &Folders, replay: &mut dyn Replay) -> Result<Zxid> {
     let identity = identity(folders).or_else(|error| implied_identity(folders)?.ok_or(error))?;
     let set = SegmentSet::list(&folders.logs)?;
     set.check_owner(identity.cluster)?;
-    let mut last = load_base(folders, &identity, &set, None, None, replay, &mut Vec::new())?.1.base;
+    let (_, state) = load_base(folders, &identity, &set, None, None, replay, &mut Vec::new())?;
+    let mut last = state.base;
+
     let mut is_new_run = true;
     set.read(last, &mut |item| {
         let LogItem::Txn(head, txn) = item else {

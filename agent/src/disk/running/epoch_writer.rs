@@ -24,7 +24,7 @@ pub struct EpochWriter {
     /// Epochs that wait for free space, and when to try again.
     waiting: Option<(Epochs, Instant)>,
     /// The full disk has been logged.
-    logged: bool,
+    has_logged_full_disk: bool,
     /// What the file contains. `None` during a write.
     saved: Option<Epochs>,
 }
@@ -34,7 +34,15 @@ impl EpochWriter {
     pub fn new(path: PathBuf, wake: Wake) -> Result<EpochWriter> {
         let pool = Pool::new("zk-epochs", 1, &wake);
         let saved = load_epochs(&path)?;
-        Ok(EpochWriter { saved, path, pool, inline: None, wake, waiting: None, logged: false })
+        Ok(EpochWriter {
+            saved,
+            path,
+            pool,
+            inline: None,
+            wake,
+            waiting: None,
+            has_logged_full_disk: false,
+        })
     }
 
     /// Starts to replace the epochs durably; one call at a time.
@@ -51,19 +59,20 @@ impl EpochWriter {
     /// Returns the epochs once they are on disk, or the error. Call it at least once a second: it
     /// also starts the next attempt on a full disk.
     pub fn next_report(&mut self) -> Option<Result<Epochs>> {
-        if let Some((epochs, _)) = self.waiting.take_if(|(_, at)| *at <= Instant::now()) {
+        if let Some((epochs, _)) = self.waiting.take_if(|(_, retry_at)| *retry_at <= Instant::now())
+        {
             self.save(epochs);
         }
         match self.inline.take().or_else(|| self.pool.next_result())? {
             (epochs, Ok(())) => {
-                if std::mem::take(&mut self.logged) {
+                if std::mem::take(&mut self.has_logged_full_disk) {
                     log::info!("disk: has_room_again for=epochs");
                 }
                 self.saved = Some(epochs);
                 Some(Ok(epochs))
             }
             (epochs, Err(error)) if error.is_full() => {
-                self.wait_for_room(epochs, &error);
+                self.wait_for_space(epochs, &error);
                 None
             }
             (_, Err(error)) => Some(Err(error)),
@@ -78,8 +87,8 @@ impl EpochWriter {
         }
     }
 
-    fn wait_for_room(&mut self, epochs: Epochs, error: &DiskError) {
-        if !std::mem::replace(&mut self.logged, true) {
+    fn wait_for_space(&mut self, epochs: Epochs, error: &DiskError) {
+        if !std::mem::replace(&mut self.has_logged_full_disk, true) {
             log::error!(
                 "disk: waits_for_room for=epochs accepted={} current={} error=\"{error}\" (this server \
                  takes no part in the new epoch until they are written; free some space)",

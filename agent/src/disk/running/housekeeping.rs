@@ -31,9 +31,9 @@ impl SteadyClock {
         SteadyClock { offset_ms: now.wall_ms - now.mono_ms, agreed_ms: now.mono_ms }
     }
 
-    fn wall_ms(&mut self, now: Now, patience_ms: i64) -> i64 {
+    fn wall_ms(&mut self, now: Now, accept_after_ms: i64) -> i64 {
         let step_ms = now.wall_ms - now.mono_ms - self.offset_ms;
-        if step_ms.abs() <= STEP_MS_MAX || now.mono_ms - self.agreed_ms >= patience_ms {
+        if step_ms.abs() <= STEP_MS_MAX || now.mono_ms - self.agreed_ms >= accept_after_ms {
             *self = SteadyClock::new(now);
         }
         now.wall_ms.min(now.mono_ms + self.offset_ms)
@@ -44,11 +44,11 @@ impl SteadyClock {
 pub struct Housekeeping {
     pub retention: Retention,
     clock: SteadyClock,
-    small_files: BTreeSet<PathBuf>,
+    metadata_files: BTreeSet<PathBuf>,
     /// The small files that have existed since startup.
     seen: BTreeSet<PathBuf>,
     /// The result of the last purge.
-    kept: Kept,
+    last_purge: Kept,
     has_failed: bool,
     lacked_files: bool,
     warn_at_ms: i64,
@@ -56,15 +56,15 @@ pub struct Housekeeping {
 
 impl Housekeeping {
     pub fn new(folders: &Folders, retention: Retention) -> Housekeeping {
-        let of_data = [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS]
+        let data_files = [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS]
             .map(|name| folders.data.join(name));
-        let of_log = [IDENTITY, LOCK, GENERATION].map(|name| folders.logs.join(name));
+        let log_files = [IDENTITY, LOCK, GENERATION].map(|name| folders.logs.join(name));
         Housekeeping {
             retention,
             clock: SteadyClock::new(clock::now()),
-            small_files: of_data.into_iter().chain(of_log).collect(),
+            metadata_files: data_files.into_iter().chain(log_files).collect(),
             seen: BTreeSet::new(),
-            kept: Kept::default(),
+            last_purge: Kept::default(),
             has_failed: false,
             lacked_files: false,
             warn_at_ms: i64::MIN,
@@ -72,41 +72,45 @@ impl Housekeeping {
     }
 
     /// Purges, and logs what has changed since the last time.
-    pub fn purge(&mut self, room: Room) -> Kept {
+    pub fn purge(&mut self, free_space: Room) -> Kept {
         let now = clock::now();
         let wall_ms = self.clock.wall_ms(now, self.retention.history.age_ms);
-        let purged = self.retention.purge(room, wall_ms);
+        let purged = self.retention.purge(free_space, wall_ms);
         if let Err(error) = &purged
             && !self.has_failed
         {
             log::warn!("disk: {error}");
         }
         self.has_failed = purged.is_err();
-        let kept = purged.unwrap_or_default();
-        if kept.is_shortened && now.mono_ms >= self.warn_at_ms {
+
+        let outcome = purged.unwrap_or_default();
+        if outcome.is_shortened && now.mono_ms >= self.warn_at_ms {
             self.warn_at_ms = now.mono_ms + WARNING_PAUSE_MS;
             log::warn!("{HISTORY_SHORTENED} (the disk is nearly full, or a quota is used up)");
         }
-        if kept.is_incomplete && !self.kept.is_incomplete {
+        if outcome.is_incomplete && !self.last_purge.is_incomplete {
             log::error!(
                 "{FILES_REMOVED} (the next start would lack a snapshot or a log segment, so the \
                  server writes a new snapshot; exclude the data directory from cleanup jobs)"
             );
         }
-        self.kept = kept.clone();
-        kept
+        self.last_purge = outcome.clone();
+        outcome
     }
 
     /// Whether another program has removed one of the files beside the snapshots and segments.
-    pub fn lacks_small_files(&mut self) -> bool {
+    pub fn lacks_metadata_files(&mut self) -> bool {
         let mut missing = Vec::new();
-        for path in &self.small_files {
+        for path in &self.metadata_files {
             match path.try_exists() {
-                Ok(true) => _ = self.seen.insert(path.clone()),
+                Ok(true) => {
+                    self.seen.insert(path.clone());
+                }
                 Ok(false) if self.seen.contains(path) => missing.push(path),
                 _ => {}
             }
         }
+
         if !missing.is_empty() && !self.lacked_files {
             log::error!(
                 "{FILES_REMOVED} files={missing:?} (the server writes them again; exclude the data \

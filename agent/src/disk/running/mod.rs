@@ -61,7 +61,7 @@ pub enum DiskReport {
 }
 
 /// The log of a running server.
-enum Log {
+enum LogState {
     /// It takes txns.
     Open(LogWriter),
     /// The files are damaged, and stay as they are until a received database replaces them.
@@ -74,15 +74,15 @@ enum Log {
     Failed(Option<String>),
 }
 
-impl Log {
+impl LogState {
     fn writer(&self) -> Option<&LogWriter> {
-        if let Log::Open(writer) = self { Some(writer) } else { None }
+        if let LogState::Open(writer) = self { Some(writer) } else { None }
     }
 }
 
 /// Work on the loop's thread, which is repeated every second while the disk is full.
 #[derive(Clone, Copy, Debug)]
-enum Chore {
+enum BlockingTask {
     /// Save the id of the ensemble. Until then only this process and the other servers have it.
     Cluster(Cluster),
     /// Cut the log and load the state again.
@@ -91,12 +91,12 @@ enum Chore {
     Replace(Zxid),
 }
 
-impl Chore {
+impl BlockingTask {
     fn name(self) -> &'static str {
         match self {
-            Chore::Cluster(_) => "id_of_the_ensemble",
-            Chore::Reload(_) => "cut_of_the_log",
-            Chore::Replace(_) => "received_database",
+            BlockingTask::Cluster(_) => "id_of_the_ensemble",
+            BlockingTask::Reload(_) => "cut_of_the_log",
+            BlockingTask::Replace(_) => "received_database",
         }
     }
 }
@@ -104,7 +104,7 @@ impl Chore {
 /// The disk's threads, as the loop sees them.
 pub struct Disk {
     dir: DataDir,
-    log: Log,
+    log: LogState,
     /// Takes the pieces of snapshots.
     pub snapshots: SnapshotWriter,
     pub schedule: SnapshotSchedule,
@@ -119,8 +119,8 @@ pub struct Disk {
     /// The folder of the files that were kept last.
     pub aside: Option<PathBuf>,
     /// While set, appended txns are not handed to the log writer, and epochs wait in `epochs_held`.
-    held: bool,
-    epochs_held: Option<Epochs>,
+    defers_writes: bool,
+    deferred_epochs: Option<Epochs>,
     /// Reads the log for learners; started with the first request.
     reader: Option<Worker<CatchUpReader>>,
     /// Reads the files of the next start.
@@ -129,13 +129,13 @@ pub struct Disk {
     reports: Vec<Report>,
     /// The log's statistics at the last check, and the sync time between two checks that is logged, in
     /// µs.
-    seen: LogStats,
+    last_stats: LogStats,
     slow_sync_us: u64,
     slow_syncs: u64,
     /// Reports of this type itself, which go before those of the threads.
-    own: VecDeque<DiskReport>,
+    local_reports: VecDeque<DiskReport>,
     /// Chores that wait for free space, and when to try again.
-    later: VecDeque<(Chore, Instant)>,
+    retries: VecDeque<(BlockingTask, Instant)>,
     options: SnapshotOptions,
     force_sync: bool,
     wake: Wake,
@@ -170,6 +170,7 @@ impl Disk {
             housekeeping: Housekeeping::new(dir.folders(), retention),
         };
         let snapshots = SnapshotWriter::start(options.clone(), wake);
+
         let mut disk = Disk {
             snapshots: snapshots.context("start a thread for", dir.data())?,
             epochs: EpochWriter::new(dir.epochs_path(), Arc::clone(wake))?,
@@ -180,55 +181,59 @@ impl Disk {
             sets_aside: false,
             aside: None,
             dir,
-            log: Log::Damaged,
-            held: false,
-            epochs_held: None,
+            log: LogState::Damaged,
+            defers_writes: false,
+            deferred_epochs: None,
             reader: None,
             preloader: Pool::new("zk-preload", 1, wake),
             reports: Vec::new(),
-            seen: LogStats::default(),
+            last_stats: LogStats::default(),
             slow_sync_us: (settings.disk.sync_warning_ms as u64).saturating_mul(1000),
             slow_syncs: 0,
-            own: VecDeque::new(),
-            later: VecDeque::new(),
+            local_reports: VecDeque::new(),
+            retries: VecDeque::new(),
             options,
             force_sync: settings.disk.sync,
             wake: Arc::clone(wake),
             config,
         };
-        position.map_or(Ok(()), |position| disk.open_log(position))?;
+        if let Some(position) = position {
+            disk.open_log(position)?;
+        }
         Ok(disk)
     }
 
     /// Adds a txn to the current batch of the log.
     #[inline]
     pub fn append(&mut self, zxid: Zxid, txn: &[u8]) {
-        if let Log::Open(log) = &mut self.log {
+        if let LogState::Open(log) = &mut self.log {
             log.append(zxid, txn);
             self.schedule.on_logged(1, bytes_for(txn.len()));
         }
     }
 
-    fn is_held(&self) -> bool {
-        self.held || self.provenance.is_urgent()
+    fn are_writes_deferred(&self) -> bool {
+        self.defers_writes || self.provenance.is_urgent()
     }
 
     /// Hands the batch to the log writer, and epochs to theirs, unless they are held.
     pub fn submit(&mut self) {
         if !self.provenance.is_idle()
-            && !matches!(self.log, Log::Failed(_))
+            && !matches!(self.log, LogState::Failed(_))
             && let Err(error) = self.provenance.advance()
         {
             self.fail(error.to_string());
-            return (self.wake)();
-        }
-        if self.is_held() {
+            (self.wake)();
             return;
         }
-        if let Log::Open(log) = &mut self.log {
+
+        if self.are_writes_deferred() {
+            return;
+        }
+        if let LogState::Open(log) = &mut self.log {
             log.submit();
         }
-        if let Some(epochs) = self.epochs_held.take() {
+        if let Some(epochs) = self.deferred_epochs.take() {
             self.epochs.save(epochs);
         }
     }
@@ -251,9 +256,9 @@ impl Disk {
 
     /// Holds back, or releases, all later txns and epochs, while a file that must be on disk
     /// before them waits for free space. Earlier txns are not held.
-    pub fn hold(&mut self, on: bool) {
+    pub fn hold(&mut self, defer: bool) {
         self.submit();
-        self.held = on;
+        self.defers_writes = defer;
         self.submit();
     }
 
@@ -265,16 +270,16 @@ impl Disk {
     /// Takes the next report, if there is one.
     pub fn next_report(&mut self) -> Option<DiskReport> {
         let report = match self.log {
-            Log::Failed(_) => None,
+            LogState::Failed(_) => None,
             _ => {
-                let done = self.try_again();
-                self.own.extend(done);
-                self.own.pop_front().or_else(|| self.next_of_threads())
+                let done = self.retry_if_due();
+                self.local_reports.extend(done);
+                self.local_reports.pop_front().or_else(|| self.next_thread_report())
             }
         };
         // Taking the report may have failed the disk.
         match &mut self.log {
-            Log::Failed(reason) => {
+            LogState::Failed(reason) => {
                 reason.take().map(|error| DiskReport::Log(Report::Failed { error }))
             }
             _ => report,
@@ -283,29 +288,30 @@ impl Disk {
 
     /// Saves the epochs; answered by [`DiskReport::EpochsSaved`].
     pub fn save_epochs(&mut self, epochs: Epochs) {
-        match self.is_held() {
-            true => self.epochs_held = Some(epochs),
-            false => self.epochs.save(epochs),
+        if self.are_writes_deferred() {
+            self.deferred_epochs = Some(epochs);
+        } else {
+            self.epochs.save(epochs);
         }
     }
 
     /// Saves the id of the ensemble. Waits for the disk, which happens once.
     pub fn save_cluster(&mut self, cluster: Cluster) {
         // A newer id replaces one that is waiting.
-        self.later.retain(|(task, _)| !matches!(task, Chore::Cluster(_)));
-        self.perform(Chore::Cluster(cluster), false);
+        self.retries.retain(|(task, _)| !matches!(task, BlockingTask::Cluster(_)));
+        self.perform(BlockingTask::Cluster(cluster), false);
     }
 
     /// Cuts the log and loads the state again. Waits for the disk; no client is served then.
     pub fn reload(&mut self, cut: Option<Zxid>) {
         self.sets_aside = false;
-        if matches!(self.log, Log::Closed | Log::Failed(_)) {
+        if matches!(self.log, LogState::Closed | LogState::Failed(_)) {
             return;
         }
         match self.close_log() {
             Ok(()) => {
-                let report = self.perform(Chore::Reload(cut), false);
-                self.own.extend(report);
+                let report = self.perform(BlockingTask::Reload(cut), false);
+                self.local_reports.extend(report);
             }
             Err(error) => self.fail(error),
         }
@@ -327,7 +333,11 @@ impl Disk {
                 reader.order(Ask { peer, after, through, bytes_max, free_bytes });
             }
             None => {
-                self.own.push_back(DiskReport::LogRead(Answer { peer, after, piece: None }));
+                self.local_reports.push_back(DiskReport::LogRead(Answer {
+                    peer,
+                    after,
+                    piece: None,
+                }));
                 (self.wake)();
             }
         }
@@ -335,14 +345,17 @@ impl Disk {
 
     /// Begins to bring the files of the next start into the page cache.
     pub fn preload(&mut self) {
-        let (folders, coming) = (self.dir.folders().clone(), self.snapshots.running());
-        self.preloader.run(move || preload(&folders, coming)).unwrap_or_else(not_preloaded);
+        let folders = self.dir.folders().clone();
+        let pending_snapshot = self.snapshots.running();
+        if let Err(error) = self.preloader.run(move || preload(&folders, pending_snapshot)) {
+            log_preload_failure(error);
+        }
     }
 
     /// Whether those files are still being read.
     pub fn is_preloading(&mut self) -> bool {
         if let Some(Err(error)) = self.preloader.next_result() {
-            not_preloaded(error);
+            log_preload_failure(error);
         }
         self.preloader.pending() > 0
     }
@@ -364,7 +377,7 @@ impl Disk {
 
     /// The log's statistics when its last reports were taken.
     pub fn log_stats(&self) -> LogStats {
-        self.seen
+        self.last_stats
     }
 
     /// How often a slow sync was logged.
@@ -382,26 +395,33 @@ impl Disk {
                 .and_then(|()| self.replace(zxid))
                 .map_err(|error| error.to_string())
         });
-        replaced.map_err(|error| self.fail(error)).is_ok()
+        if let Err(error) = replaced {
+            self.fail(error);
+            return false;
+        }
+        true
     }
 
     /// From now on nothing is written, and only this reason is reported.
     fn fail(&mut self, error: String) {
-        if !matches!(self.log, Log::Failed(_)) {
-            self.log = Log::Failed(Some(error));
+        if !matches!(self.log, LogState::Failed(_)) {
+            self.log = LogState::Failed(Some(error));
         }
     }
 
     /// The next report of one of the threads.
-    fn next_of_threads(&mut self) -> Option<DiskReport> {
-        if matches!(self.log, Log::Closed) {
+    fn next_thread_report(&mut self) -> Option<DiskReport> {
+        if matches!(self.log, LogState::Closed) {
             return None;
         }
-        if let (Log::Open(log), true) = (&mut self.log, self.reports.is_empty()) {
+        if self.reports.is_empty()
+            && let LogState::Open(log) = &mut self.log
+        {
             log.take_reports(&mut self.reports);
             let stats = log.stats();
             self.warn_of_slow_syncs(stats);
         }
+
         if let Some(saved) = self.epochs.next_report() {
             return match saved {
                 Ok(epochs) => Some(DiskReport::EpochsSaved(epochs)),
@@ -414,7 +434,9 @@ impl Disk {
         if let Some(answer) = self.reader.as_ref().and_then(Worker::next_report) {
             return Some(DiskReport::LogRead(answer));
         }
-        let failure = match (!self.reports.is_empty()).then(|| self.reports.remove(0)) {
+
+        let log_report = if self.reports.is_empty() { None } else { Some(self.reports.remove(0)) };
+        let failure = match log_report {
             Some(Report::Failed { error }) => error,
             Some(report) => return Some(DiskReport::Log(report)),
             None => match self.snapshots.next_end(self.log.writer())? {
@@ -424,7 +446,7 @@ impl Disk {
                     return Some(DiskReport::SnapshotTaken(zxid));
                 }
                 SnapshotEnd::Received(zxid) => match self.close_log() {
-                    Ok(()) => return self.perform(Chore::Replace(zxid), false),
+                    Ok(()) => return self.perform(BlockingTask::Replace(zxid), false),
                     Err(error) => error,
                 },
             },
@@ -438,8 +460,8 @@ impl Disk {
         self.reports.clear();
         // The new history may have other txns at the same zxids.
         self.reader = None;
-        match std::mem::replace(&mut self.log, Log::Closed) {
-            Log::Open(writer) => self.close_writer(writer),
+        match std::mem::replace(&mut self.log, LogState::Closed) {
+            LogState::Open(writer) => self.close_writer(writer),
             other => {
                 self.log = other;
                 Ok(())
@@ -451,59 +473,61 @@ impl Disk {
     fn close_writer(&mut self, mut writer: LogWriter) -> Result<(), String> {
         // On a full disk the txns stay held. Another error is reported with the next attempt.
         let _written = self.provenance.flush();
-        if self.is_held() {
+        if self.are_writes_deferred() {
             writer.discard();
         }
         writer.close()
     }
 
     /// Retries the chore that waits for free space, when that is due.
-    fn try_again(&mut self) -> Option<DiskReport> {
-        let (_, at) = self.later.front()?;
-        if *at > Instant::now() {
+    fn retry_if_due(&mut self) -> Option<DiskReport> {
+        let (_, retry_at) = self.retries.front()?;
+        if *retry_at > Instant::now() {
             return None;
         }
-        let (task, _) = self.later.pop_front()?;
+        let (task, _) = self.retries.pop_front()?;
         self.perform(task, true)
     }
 
     /// Does it now, or later if there is no free space on the disk. `again`: it was tried before.
-    fn perform(&mut self, task: Chore, again: bool) -> Option<DiskReport> {
-        let done = match task {
-            Chore::Cluster(cluster) => {
+    fn perform(&mut self, task: BlockingTask, is_retry: bool) -> Option<DiskReport> {
+        let result = match task {
+            BlockingTask::Cluster(cluster) => {
                 self.dir.save_ensemble(cluster.id, cluster.agreed).map(|()| None)
             }
-            Chore::Reload(cut) => {
-                self.load_anew(cut).map(|state| Some(DiskReport::Reloaded(Box::new(state))))
+            BlockingTask::Reload(cut) => {
+                self.reload_state(cut).map(|state| Some(DiskReport::Reloaded(Box::new(state))))
             }
-            Chore::Replace(zxid) => {
+            BlockingTask::Replace(zxid) => {
                 self.replace(zxid).map(|()| Some(DiskReport::SnapshotTaken(zxid)))
             }
         };
-        match done {
+
+        match result {
             Ok(report) => {
-                if again {
+                if is_retry {
                     log::info!("disk: has_room_again for={}", task.name());
                 }
                 report
             }
             Err(error) if error.is_full() => {
-                if !again {
+                if !is_retry {
                     log::error!(
                         "disk: waits_for_room for={} error=\"{error}\" (it is tried again every second; \
                          free some space)",
                         task.name()
                     );
                 }
-                self.later.push_back((task, Instant::now() + RETRY));
+                self.retries.push_back((task, Instant::now() + RETRY));
                 None
             }
             Err(error) => {
                 // A cut by hand would take txns from a member that it has acknowledged.
-                self.fail(match error.is_damage() && self.config.ensemble.is_some() {
-                    true => error.cause() + "; the next start repairs this member, or says why not",
-                    false => error.to_string(),
-                });
+                if error.is_damage() && self.config.ensemble.is_some() {
+                    self.fail(error.cause() + "; the next start repairs this member if possible");
+                } else {
+                    self.fail(error.to_string());
+                }
                 (self.wake)();
                 None
             }
@@ -513,8 +537,8 @@ impl Disk {
     fn open_log(&mut self, position: LogPosition) -> Result<(), DiskError> {
         self.snapshots.keep(position.base);
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
-        self.seen = log.stats();
-        self.log = Log::Open(log);
+        self.last_stats = log.stats();
+        self.log = LogState::Open(log);
         self.snapshots.want_purge(self.options.housekeeping.retention.history);
         self.expects_snapshot = false;
         Ok(())
@@ -528,7 +552,8 @@ impl Disk {
         };
         let position = if self.sets_aside {
             // Except in a repair, the old files may belong to another history.
-            let committed = stored.filter(|it| it.repair.is_some()).map(|it| it.floor);
+            let committed =
+                stored.filter(|stored| stored.repair.is_some()).map(|stored| stored.floor);
             let (position, folder) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
             log::warn!("disk: set_aside folder={}", folder.display());
             self.sets_aside = false;
@@ -552,9 +577,9 @@ impl Disk {
         Ok(())
     }
 
-    fn load_anew(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
+    fn reload_state(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
         self.end_snapshots()?;
-        if matches!(self.log, Log::Damaged) {
+        if matches!(self.log, LogState::Damaged) {
             return without_data(&self.dir, &self.config);
         }
         if let Some(cut) = cut
@@ -568,19 +593,19 @@ impl Disk {
     }
 
     fn warn_of_slow_syncs(&mut self, stats: LogStats) {
-        let took_us = stats.sync_us - self.seen.sync_us;
+        let took_us = stats.sync_us - self.last_stats.sync_us;
         if took_us > self.slow_sync_us {
-            let syncs = stats.syncs - self.seen.syncs;
+            let syncs = stats.syncs - self.last_stats.syncs;
             self.slow_syncs += 1;
             log::warn!("{SLOW_SYNC} took_ms={} syncs={syncs}", took_us / 1000);
         }
-        self.seen = stats;
+        self.last_stats = stats;
     }
 }
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        if let Log::Open(writer) = std::mem::replace(&mut self.log, Log::Closed)
+        if let LogState::Open(writer) = std::mem::replace(&mut self.log, LogState::Closed)
             && let Err(error) = self.close_writer(writer)
         {
             log::error!("disk: log_not_closed error={error:?}");
@@ -589,6 +614,6 @@ impl Drop for Disk {
 }
 
 /// Such a failure only makes the next start slower.
-fn not_preloaded(error: impl std::fmt::Display) {
+fn log_preload_failure(error: impl std::fmt::Display) {
     log::info!("disk: not_preloaded error=\"{error}\"");
 }

@@ -13,38 +13,38 @@ use crate::worker::{Task, Wake, Worker};
 
 /// Files with their newest contents.
 #[derive(Clone, Default)]
-struct Files {
+struct PendingFiles {
     contents: BTreeMap<&'static str, Vec<u8>>,
     /// Txns and epochs wait for them.
     is_urgent: bool,
 }
 
 #[derive(Clone)]
-struct Folder(PathBuf);
+struct ProvenanceTask(PathBuf);
 
-impl Folder {
-    fn write(&self, files: &Files) -> Result<()> {
+impl ProvenanceTask {
+    fn write(&self, files: &PendingFiles) -> Result<()> {
         files.contents.iter().try_for_each(|(name, bytes)| replace(&self.0.join(name), bytes))
     }
 }
 
-impl Task for Folder {
-    type Order = Files;
+impl Task for ProvenanceTask {
+    type Order = PendingFiles;
     type Report = Result<()>;
 
-    fn on_order(&mut self, files: Files) -> Option<Result<()>> {
+    fn on_order(&mut self, files: PendingFiles) -> Option<Result<()>> {
         Some(self.write(&files))
     }
 }
 
 /// The loop's handle of the thread.
 pub struct ProvenanceWriter {
-    folder: Folder,
+    task: ProvenanceTask,
     /// Started with the first write.
-    thread: Option<Worker<Folder>>,
+    thread: Option<Worker<ProvenanceTask>>,
     wake: Wake,
-    running: Option<Files>,
-    waiting: Option<Files>,
+    running: Option<PendingFiles>,
+    waiting: Option<PendingFiles>,
     /// The newest contents of both files, in case they are removed.
     newest: BTreeMap<&'static str, Vec<u8>>,
     /// The disk is full: when to try again.
@@ -62,7 +62,7 @@ impl ProvenanceWriter {
             }
         }
         Ok(ProvenanceWriter {
-            folder: Folder(dir),
+            task: ProvenanceTask(dir),
             thread: None,
             wake,
             running: None,
@@ -102,16 +102,23 @@ impl ProvenanceWriter {
     /// # Errors
     /// An error of the operating system other than a full disk.
     pub fn advance(&mut self) -> Result<()> {
-        if let Some(result) = self.thread.as_ref().and_then(Worker::next_report) {
-            self.on_written(result).or_else(|error| error.is_full().then_some(()).ok_or(error))?;
+        if let Some(result) = self.thread.as_ref().and_then(Worker::next_report)
+            && let Err(error) = self.on_written(result)
+            && !error.is_full()
+        {
+            return Err(error);
         }
-        let is_due = self.running.is_none() && self.retry_at.is_none_or(|at| at <= Instant::now());
-        if let Some(files) = self.waiting.take_if(|_| is_due) {
-            let start = || Worker::start("zk-provenance", self.folder.clone(), &self.wake);
-            let thread = self.thread.take().map_or_else(start, Ok);
-            self.thread
-                .insert(thread.context("start a thread for", &self.folder.0)?)
-                .order(files.clone());
+
+        let is_due = self.running.is_none()
+            && self.retry_at.is_none_or(|retry_at| retry_at <= Instant::now());
+        if is_due && let Some(files) = self.waiting.take() {
+            let thread = match self.thread.take() {
+                Some(thread) => thread,
+                None => Worker::start("zk-provenance", self.task.clone(), &self.wake)
+                    .context("start a thread for", &self.task.0)?,
+            };
+            thread.order(files.clone());
+            self.thread = Some(thread);
             self.running = Some(files);
         }
         Ok(())
@@ -126,13 +133,13 @@ impl ProvenanceWriter {
             self.on_written(thread.wait_for_report())?;
         }
         let Some(files) = self.waiting.take() else { return Ok(()) };
-        let result = self.folder.write(self.running.insert(files));
+        let result = self.task.write(self.running.insert(files));
         self.on_written(result)
     }
 
     fn on_written(&mut self, result: Result<()>) -> Result<()> {
-        let (mut files, was_full) =
-            (self.running.take().unwrap_or_default(), self.retry_at.take().is_some());
+        let mut files = self.running.take().unwrap_or_default();
+        let was_full = self.retry_at.take().is_some();
         match &result {
             Ok(()) if was_full => log::info!("disk: has_room_again for=provenance"),
             Ok(()) => {}
@@ -145,7 +152,8 @@ impl ProvenanceWriter {
                 let newer = self.waiting.take().unwrap_or_default();
                 files.contents.extend(newer.contents);
                 files.is_urgent |= newer.is_urgent;
-                (self.waiting, self.retry_at) = (Some(files), Some(Instant::now() + RETRY));
+                self.waiting = Some(files);
+                self.retry_at = Some(Instant::now() + RETRY);
             }
         }
         result

@@ -86,18 +86,18 @@ impl SnapshotSchedule {
 
     /// Must not be called while a snapshot runs.
     #[inline]
-    pub fn due(&mut self, kept: &Kept, now_ms: i64) -> Option<SnapshotReason> {
+    pub fn due(&mut self, last_purge: &Kept, now_ms: i64) -> Option<SnapshotReason> {
         if self.is_failing() {
             return None;
         }
-        if kept.is_incomplete && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS {
+        if last_purge.is_incomplete && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS {
             return Some(SnapshotReason::FilesRemoved);
         }
-        let needs_space = kept.snapshot_interval_bytes.is_some_and(|interval| {
-            self.bytes >= interval / 100 * self.percent || kept.releasable_bytes > interval
+        let needs_space = last_purge.snapshot_interval_bytes.is_some_and(|interval| {
+            self.bytes >= interval / 100 * self.percent || last_purge.releasable_bytes > interval
         });
         let is_long = self.txns_max.is_some_and(|max| self.txns > max * self.percent / 100)
-            && (self.bytes >= LOG_BYTES_MIN.max(kept.snapshot_bytes / 2)
+            && (self.bytes >= LOG_BYTES_MIN.max(last_purge.snapshot_bytes / 2)
                 || now_ms >= *self.waits_since_ms.get_or_insert(now_ms) + WAIT_MS_MAX);
         (needs_space || is_long).then_some(SnapshotReason::LogLength)
     }
@@ -121,18 +121,18 @@ mod tests {
             (20, 10, 0, 10, true),
         ] {
             let snapshot_interval_bytes = Some(interval_mib << 20);
-            let kept =
+            let last_purge =
                 Kept { snapshot_bytes: 200 << 20, snapshot_interval_bytes, ..Kept::default() };
             let mut schedule = SnapshotSchedule::new(Some(100_000), 1);
             schedule.on_logged(txns, log_mib << 20);
-            schedule.due(&kept, 0);
+            schedule.due(&last_purge, 0);
             assert_eq!(
-                schedule.due(&kept, later_ms).is_some(),
+                schedule.due(&last_purge, later_ms).is_some(),
                 is_due,
                 "{txns} {log_mib} {later_ms}"
             );
             schedule.on_begun(later_ms, 0);
-            assert_eq!(schedule.due(&kept, later_ms), None);
+            assert_eq!(schedule.due(&last_purge, later_ms), None);
         }
     }
 }

@@ -29,7 +29,7 @@ const POOLED_BYTES_MAX: usize = 1 << 20;
 const NICE: i32 = 10;
 /// Time between two checks of the free space and the files.
 const CHECK_MS: i64 = 1000;
-const MAKE_ROOM_PAUSE_MS: i64 = 100;
+const FREE_SPACE_PAUSE_MS: i64 = 100;
 
 /// How snapshots are written and kept.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ pub enum SnapshotEnd {
 
 /// The one place in the shell that knows whether a snapshot runs.
 #[derive(PartialEq, Eq)]
-enum Stage {
+enum SnapshotStage {
     Idle,
     /// The core has more pieces.
     Writing,
@@ -64,8 +64,8 @@ enum Stage {
 
 /// The loop's handle of the snapshot thread. Dropping it abandons an unfinished snapshot.
 pub struct SnapshotWriter {
-    worker: Worker<Writing>,
-    stage: Stage,
+    worker: Worker<SnapshotTask>,
+    stage: SnapshotStage,
     /// The zxid of the snapshot that began last.
     zxid: Zxid,
     /// Counts snapshots. The thread may still finish an abandoned one; that report is ignored.
@@ -75,16 +75,16 @@ pub struct SnapshotWriter {
     /// The result of the last purge.
     kept: Kept,
     /// A purge with these limits is still to be ordered.
-    wanted: Option<HistoryLimits>,
+    pending_limits: Option<HistoryLimits>,
     check_at_ms: i64,
     is_checking: bool,
-    make_room_at_ms: i64,
-    lacks_small_files: bool,
+    free_space_at_ms: i64,
+    lacks_metadata_files: bool,
     /// The next pieces are written slowly, so that the log is not delayed.
     pub yields: bool,
 }
 
-enum Order {
+enum SnapshotCommand {
     Begin {
         zxid: Zxid,
         received: bool,
@@ -102,10 +102,10 @@ enum Order {
     /// Purge, and look for removed files.
     Check,
     /// Purge, because a segment did not fit.
-    MakeRoom,
+    FreeSpace,
 }
 
-struct Report {
+struct SnapshotReport {
     /// The buffer of a piece that was written.
     buffer: Option<Vec<u8>>,
     /// The end of a snapshot, with its number.
@@ -113,7 +113,7 @@ struct Report {
     /// What a purge has left.
     kept: Option<Kept>,
     /// Set after a check.
-    lacks_small_files: Option<bool>,
+    lacks_metadata_files: Option<bool>,
 }
 
 impl SnapshotWriter {
@@ -122,22 +122,21 @@ impl SnapshotWriter {
     /// # Errors
     /// When no thread can be started.
     pub fn start(options: SnapshotOptions, wake: &Wake) -> io::Result<SnapshotWriter> {
-        let task = Writing { options, file: None, number: 0 };
+        let task = SnapshotTask { options, file: None, number: 0 };
         let worker = Worker::start("zk-snapshot", task, wake)?;
-        let (stage, pool) = (Stage::Idle, Vec::new());
         Ok(SnapshotWriter {
             worker,
-            stage,
+            stage: SnapshotStage::Idle,
             zxid: Zxid::ZERO,
             number: 0,
             queued_bytes: 0,
-            pool,
+            pool: Vec::new(),
             kept: Kept::default(),
-            wanted: None,
+            pending_limits: None,
             check_at_ms: i64::MIN,
             is_checking: false,
-            make_room_at_ms: i64::MIN,
-            lacks_small_files: false,
+            free_space_at_ms: i64::MIN,
+            lacks_metadata_files: false,
             yields: false,
         })
     }
@@ -146,21 +145,23 @@ impl SnapshotWriter {
     #[inline]
     pub fn wanted_bytes(&self) -> usize {
         match self.stage {
-            Stage::Writing => QUEUE_BYTES_MAX.saturating_sub(self.queued_bytes),
-            Stage::Idle | Stage::Finishing => 0,
+            SnapshotStage::Writing => QUEUE_BYTES_MAX.saturating_sub(self.queued_bytes),
+            SnapshotStage::Idle | SnapshotStage::Finishing => 0,
         }
     }
 
     /// The zxid of the snapshot that is being written.
     pub fn running(&self) -> Option<Zxid> {
-        (self.stage != Stage::Idle).then_some(self.zxid)
+        (self.stage != SnapshotStage::Idle).then_some(self.zxid)
     }
 
     /// Begins a snapshot at `zxid`, and abandons an unfinished one. `received`: it is a database
     /// from the leader, which gets a file of its own and causes no purge.
     pub fn begin(&mut self, zxid: Zxid, received: bool) {
-        (self.stage, self.zxid, self.number) = (Stage::Writing, zxid, self.number + 1);
-        self.worker.order(Order::Begin { zxid, received, number: self.number });
+        self.stage = SnapshotStage::Writing;
+        self.zxid = zxid;
+        self.number += 1;
+        self.worker.order(SnapshotCommand::Begin { zxid, received, number: self.number });
     }
 
     /// Adds a piece. After the `last` one, [`SnapshotWriter::next_end`] will have a result.
@@ -168,17 +169,18 @@ impl SnapshotWriter {
         self.queued_bytes += bytes.len();
         let mut buffer = self.pool.pop().unwrap_or_default();
         buffer.extend_from_slice(bytes);
-        self.worker.order(Order::Piece { buffer, yields: self.yields });
-        if last && self.stage == Stage::Writing {
-            self.stage = Stage::Finishing;
-            self.worker.order(Order::Finish);
+        self.worker.order(SnapshotCommand::Piece { buffer, yields: self.yields });
+        if last && self.stage == SnapshotStage::Writing {
+            self.stage = SnapshotStage::Finishing;
+            self.worker.order(SnapshotCommand::Finish);
         }
     }
 
     /// Abandons the running snapshot; no result follows.
     pub fn abandon(&mut self) {
-        (self.stage, self.number) = (Stage::Idle, self.number + 1);
-        self.worker.order(Order::Abandon);
+        self.stage = SnapshotStage::Idle;
+        self.number += 1;
+        self.worker.order(SnapshotCommand::Abandon);
     }
 
     /// The result of the last purge.
@@ -194,51 +196,54 @@ impl SnapshotWriter {
 
     /// Keeps the state that was loaded from all purges, until the next snapshot is taken.
     pub fn keep(&self, loaded: Zxid) {
-        self.worker.order(Order::Keep(loaded));
+        self.worker.order(SnapshotCommand::Keep(loaded));
     }
 
     /// Asks for a purge, because the files or the limits have changed.
     pub fn want_purge(&mut self, limits: HistoryLimits) {
-        self.wanted = Some(limits);
+        self.pending_limits = Some(limits);
     }
 
     /// Orders a purge if one is due. None may follow the end of a received database in the queue: the
     /// loop then replaces all files.
     #[inline]
     pub fn purge_if_due(&mut self, log: &LogWriter, now_ms: i64) {
-        if self.stage == Stage::Finishing {
+        if self.stage == SnapshotStage::Finishing {
             return;
         }
         self.kept.is_incomplete |= self.kept.newest < log.lost_through();
-        if let Some(limits) = self.wanted.take() {
-            self.worker.order(Order::Purge(limits));
+        if let Some(limits) = self.pending_limits.take() {
+            self.worker.order(SnapshotCommand::Purge(limits));
         }
         // The result makes the log try again at once, so the next purge for room must wait.
-        if now_ms >= self.make_room_at_ms && log.take_need_for_room() {
-            self.make_room_at_ms = now_ms + MAKE_ROOM_PAUSE_MS;
-            self.worker.order(Order::MakeRoom);
+        if now_ms >= self.free_space_at_ms && log.take_need_for_room() {
+            self.free_space_at_ms = now_ms + FREE_SPACE_PAUSE_MS;
+            self.worker.order(SnapshotCommand::FreeSpace);
         } else if now_ms >= self.check_at_ms && !self.is_checking {
             self.check_at_ms = now_ms + CHECK_MS;
             self.is_checking = true;
-            self.worker.order(Order::Check);
+            self.worker.order(SnapshotCommand::Check);
         }
     }
 
     /// Returns true once for each check that has missed a small file.
     #[inline]
-    pub fn take_lack_of_small_files(&mut self) -> bool {
-        std::mem::take(&mut self.lacks_small_files)
+    pub fn take_lacks_metadata_files(&mut self) -> bool {
+        std::mem::take(&mut self.lacks_metadata_files)
     }
 
     /// Takes back the buffers of written pieces, lets the log follow each purge, and returns the end of
     /// the running snapshot.
     pub fn next_end(&mut self, log: Option<&LogWriter>) -> Option<SnapshotEnd> {
         loop {
-            let Report { buffer, end, kept, lacks_small_files } = self.worker.next_report()?;
-            if let Some(lacks_small_files) = lacks_small_files {
+            let SnapshotReport { buffer, end, kept, lacks_metadata_files } =
+                self.worker.next_report()?;
+            if let Some(lacks_metadata_files) = lacks_metadata_files {
                 self.is_checking = false;
-                self.lacks_small_files = lacks_small_files;
-                log.into_iter().for_each(LogWriter::check_files);
+                self.lacks_metadata_files = lacks_metadata_files;
+                if let Some(log) = log {
+                    log.check_files();
+                }
             }
             if let (Some(kept), Some(log)) = (kept, log) {
                 if kept.log.through != self.kept.log.through
@@ -250,6 +255,7 @@ impl SnapshotWriter {
                 log.purge(kept.log);
                 self.kept = kept;
             }
+
             if let Some(mut buffer) = buffer {
                 self.queued_bytes -= buffer.len();
                 buffer.clear();
@@ -257,8 +263,9 @@ impl SnapshotWriter {
                     self.pool.push(buffer);
                 }
             }
+
             if let Some((_, end)) = end.filter(|(number, _)| *number == self.number) {
-                self.stage = Stage::Idle;
+                self.stage = SnapshotStage::Idle;
                 return Some(end);
             }
         }
@@ -266,47 +273,51 @@ impl SnapshotWriter {
 }
 
 /// The task of the thread.
-struct Writing {
+struct SnapshotTask {
     options: SnapshotOptions,
     /// The unfinished file, its zxid, and whether it is a received database.
     file: Option<(SnapshotFile, Zxid, bool)>,
     number: u64,
 }
 
-impl Task for Writing {
-    type Order = Order;
-    type Report = Report;
+impl Task for SnapshotTask {
+    type Order = SnapshotCommand;
+    type Report = SnapshotReport;
 
-    fn on_order(&mut self, order: Order) -> Option<Report> {
+    fn on_order(&mut self, order: SnapshotCommand) -> Option<SnapshotReport> {
         let written = self.write(&order);
-        let room = match (&order, &written) {
-            (Order::MakeRoom, _) => Some(Room::None),
+        let free_space = match (&order, &written) {
+            (SnapshotCommand::FreeSpace, _) => Some(Room::None),
             (_, Err(error)) if is_full(error) => Some(Room::None),
-            (Order::Purge(_) | Order::Check, _) | (_, Ok(Some(SnapshotEnd::Taken(_)))) => {
-                Some(Room::Reported)
-            }
+            (SnapshotCommand::Purge(_) | SnapshotCommand::Check, _)
+            | (_, Ok(Some(SnapshotEnd::Taken(_)))) => Some(Room::Reported),
             _ => None,
         };
+
         let end = written.unwrap_or_else(|error| {
             self.discard();
             let dir = self.options.dir.display();
             Some(SnapshotEnd::Failed(format!("cannot write a snapshot in {dir}: {error}")))
         });
         let housekeeping = &mut self.options.housekeeping;
-        Some(Report {
-            kept: room.map(|room| housekeeping.purge(room)),
-            lacks_small_files: matches!(order, Order::Check)
-                .then(|| housekeeping.lacks_small_files()),
-            buffer: if let Order::Piece { buffer, .. } = order { Some(buffer) } else { None },
+        Some(SnapshotReport {
+            kept: free_space.map(|free_space| housekeeping.purge(free_space)),
+            lacks_metadata_files: matches!(order, SnapshotCommand::Check)
+                .then(|| housekeeping.lacks_metadata_files()),
+            buffer: if let SnapshotCommand::Piece { buffer, .. } = order {
+                Some(buffer)
+            } else {
+                None
+            },
             end: end.map(|end| (self.number, end)),
         })
     }
 }
 
-impl Writing {
-    fn write(&mut self, order: &Order) -> io::Result<Option<SnapshotEnd>> {
+impl SnapshotTask {
+    fn write(&mut self, order: &SnapshotCommand) -> io::Result<Option<SnapshotEnd>> {
         match *order {
-            Order::Begin { zxid, received, number } => {
+            SnapshotCommand::Begin { zxid, received, number } => {
                 // The steps add up, so only the thread's first snapshot takes them.
                 if self.number == 0 {
                     lower_thread_priority(NICE);
@@ -317,17 +328,17 @@ impl Writing {
                 let path = if received { received_path(dir) } else { snapshot_path(dir, zxid) };
                 self.file = Some((SnapshotFile::create_as(path, zxid, *cluster)?, zxid, received));
             }
-            Order::Piece { ref buffer, yields } => {
+            SnapshotCommand::Piece { ref buffer, yields } => {
                 if let Some((file, _, received)) = &mut self.file {
                     file.yields = yields && !*received;
                     file.piece(buffer)?;
                 }
             }
-            Order::Finish => return self.finish(),
-            Order::Abandon => self.discard(),
-            Order::Keep(loaded) => self.options.housekeeping.retention.trust(loaded),
-            Order::Purge(limits) => self.options.housekeeping.retention.history = limits,
-            Order::Check | Order::MakeRoom => {}
+            SnapshotCommand::Finish => return self.finish(),
+            SnapshotCommand::Abandon => self.discard(),
+            SnapshotCommand::Keep(loaded) => self.options.housekeeping.retention.trust(loaded),
+            SnapshotCommand::Purge(limits) => self.options.housekeeping.retention.history = limits,
+            SnapshotCommand::Check | SnapshotCommand::FreeSpace => {}
         }
         Ok(None)
     }
@@ -335,10 +346,11 @@ impl Writing {
     fn finish(&mut self) -> io::Result<Option<SnapshotEnd>> {
         let Some((file, zxid, received)) = self.file.take() else { return Ok(None) };
         file.finish()?;
-        if !received {
-            self.options.housekeeping.retention.trust(zxid);
+        if received {
+            return Ok(Some(SnapshotEnd::Received(zxid)));
         }
-        Ok(Some(if received { SnapshotEnd::Received(zxid) } else { SnapshotEnd::Taken(zxid) }))
+        self.options.housekeeping.retention.trust(zxid);
+        Ok(Some(SnapshotEnd::Taken(zxid)))
     }
 
     fn discard(&mut self) {
@@ -348,7 +360,7 @@ impl Writing {
     }
 }
 
-impl Drop for Writing {
+impl Drop for SnapshotTask {
     fn drop(&mut self) {
         self.discard();
     }

@@ -1,6 +1,6 @@
 //! The calls with which the loop keeps the data directory within its space budget, and complete.
 
-use super::{Disk, Log};
+use super::{Disk, LogState};
 use crate::disk::log::zeros::ACTIVE_AFTER_WRITE;
 use crate::settings::HistoryLimits;
 
@@ -14,15 +14,15 @@ impl Disk {
     /// Orders a purge when one is due, and restores the small files that the last one has missed.
     #[inline]
     pub fn purge_if_due(&mut self, now_ms: i64) {
-        let Log::Open(log) = &self.log else { return };
+        let LogState::Open(log) = &self.log else { return };
         self.snapshots.purge_if_due(log, now_ms);
-        if self.snapshots.take_lack_of_small_files() {
-            self.restore_small_files();
+        if self.snapshots.take_lacks_metadata_files() {
+            self.restore_metadata_files();
         }
     }
 
     #[cold]
-    fn restore_small_files(&mut self) {
+    fn restore_metadata_files(&mut self) {
         match self.dir.restore_removed_files().and_then(|()| self.epochs.restore_removed_file()) {
             Ok(()) => self.provenance.restore_removed_files(),
             // The loss has been logged, and the next check tries again.
@@ -35,7 +35,7 @@ impl Disk {
     pub fn expect_snapshot(&mut self, is_coming: bool) {
         let is_expected = is_coming && self.snapshots.kept().snapshot_interval_bytes.is_some();
         if is_expected != self.expects_snapshot
-            && let Log::Open(log) = &self.log
+            && let LogState::Open(log) = &self.log
         {
             self.expects_snapshot = is_expected;
             log.expect_snapshot(is_expected);
@@ -45,7 +45,7 @@ impl Disk {
     /// Whether the log has recently been synced, so that background writes should yield to it.
     pub fn is_log_active(&mut self, now_ms: i64) -> bool {
         let (syncs, until_ms) = &mut self.activity;
-        if std::mem::replace(syncs, self.seen.syncs) != self.seen.syncs {
+        if std::mem::replace(syncs, self.last_stats.syncs) != self.last_stats.syncs {
             *until_ms = now_ms + ACTIVE_AFTER_WRITE.as_millis() as i64;
         }
         now_ms < *until_ms

@@ -22,7 +22,9 @@ pub fn each_piece(
 ) -> Result<(), SnapshotError> {
     let wake: Wake = Arc::new(|| ());
     let worker = Worker::start("zk-snap-read", reader, &wake)?;
-    (0..BATCHES).for_each(|_| worker.order(Batch::default()));
+    for _ in 0..BATCHES {
+        worker.order(Batch::default());
+    }
     while let Some(mut batch) = worker.wait_for_report()? {
         replay.pieces(&mut batch).map_err(SnapshotError::Refused)?;
         worker.order(batch);

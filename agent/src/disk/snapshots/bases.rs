@@ -28,10 +28,12 @@ pub fn choose(older: &[Base], needed_ms: i64, limits: HistoryLimits, now_ms: i64
     if limits.age_ms == 0 || limits.bytes_max == 0 {
         return Vec::new();
     }
-    let rests = (0..older.len()).map(|first| &older[first..]);
-    let fresh = rests.filter(|rest| now_ms < expiry_ms(rest, needed_ms, limits));
-    let mut spread = fresh.map(|rest| spread(rest, limits));
-    spread.find(|bases| bytes(bases) <= limits.bytes_max).unwrap_or_default()
+    (0..older.len())
+        .map(|first| &older[first..])
+        .filter(|candidates| now_ms < expiry_ms(candidates, needed_ms, limits))
+        .map(|candidates| thin_out(candidates, limits))
+        .find(|bases| bytes(bases) <= limits.bytes_max)
+        .unwrap_or_default()
 }
 
 /// When the first base may go, because the next state is old enough.
@@ -41,10 +43,11 @@ fn expiry_ms(bases: &[Base], needed_ms: i64, limits: HistoryLimits) -> i64 {
 
 /// The room that these bases take with their log.
 pub fn bytes(bases: &[Base]) -> u64 {
-    bases.iter().map(|base| base.file_bytes).chain(bases.first().map(|it| it.log_bytes)).sum()
+    let snapshot_bytes: u64 = bases.iter().map(|base| base.file_bytes).sum();
+    snapshot_bytes + bases.first().map_or(0, |oldest| oldest.log_bytes)
 }
 
-fn spread(all: &[Base], limits: HistoryLimits) -> Vec<Base> {
+fn thin_out(all: &[Base], limits: HistoryLimits) -> Vec<Base> {
     let mut kept = all.to_vec();
     kept.dedup_by(|next, last| {
         !next.follows_gap
@@ -65,8 +68,11 @@ mod tests {
     fn the_history_stays_within_its_limits_and_reaches_one_of_them() {
         let limits = HistoryLimits { age_ms: 1000, bytes_max: 1000 };
         for seed in 0..200 {
-            let (mut rng, mut bases, mut now_ms) = (Rng::new(seed), Vec::new(), 0);
-            let (step_ms, step_bytes) = (10 + rng.below(40), rng.below(50));
+            let mut rng = Rng::new(seed);
+            let mut bases: Vec<Base> = Vec::new();
+            let mut now_ms = 0;
+            let step_ms = 10 + rng.below(40);
+            let step_bytes = rng.below(50);
             for zxid in 0..500 {
                 bases.push(Base {
                     zxid: Zxid(zxid),
@@ -77,9 +83,12 @@ mod tests {
                 });
                 now_ms += rng.below(step_ms) as i64;
                 let written = rng.below(step_bytes);
-                bases.iter_mut().for_each(|base| base.log_bytes += written);
+                for base in &mut bases {
+                    base.log_bytes += written;
+                }
                 bases = choose(&bases, now_ms, limits, now_ms);
-                let (reach_ms, bytes) = (now_ms - bases[0].time_ms, bytes(&bases));
+                let reach_ms = now_ms - bases[0].time_ms;
+                let bytes = bytes(&bases);
                 assert!(bytes <= 1000 && reach_ms <= 1300 && bases.len() <= 10, "seed {seed}");
                 assert!(reach_ms >= now_ms.min(1000) || bytes >= 690, "seed {seed}: {bases:?}");
             }

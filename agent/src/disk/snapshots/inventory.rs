@@ -41,7 +41,8 @@ impl FileChain {
         for (zxid, path) in snapshots.iter().filter(|(_, path)| looks_complete(path)) {
             let Ok(file) = path.metadata() else { continue };
             // A clock that was behind must not make a snapshot older than its predecessor.
-            let time_ms = modified_ms(&file).max(states.last().map_or(i64::MIN, |it| it.time_ms));
+            let time_ms =
+                modified_ms(&file).max(states.last().map_or(i64::MIN, |previous| previous.time_ms));
             let follows_gap = states.is_empty() && log.began() != Some(Zxid::ZERO);
             states.push(Base {
                 zxid: *zxid,
@@ -65,8 +66,8 @@ impl FileChain {
     /// Whether segments with transactions above `base` were removed or truncated.
     pub fn lacks_log_above(&self, base: Zxid) -> bool {
         let needed = self.log.above(base);
-        let begins_later =
-            needed.first().and_then(|it| it.first).is_some_and(|it| !it.resumes_by(base));
+        let first_record = needed.first().and_then(|segment| segment.first);
+        let begins_later = first_record.is_some_and(|record| !record.resumes_by(base));
         begins_later
             || needed.windows(2).any(|pair| {
                 pair[0].serial + 1 != pair[1].serial
@@ -101,7 +102,7 @@ impl Inventory {
         if files != self.files {
             let past = list_past(folders)?.into_iter();
             self.past = past
-                .map(|it| FileChain::read(it.snapshots, &it.segments, Some(it.through)))
+                .map(|chain| FileChain::read(chain.snapshots, &chain.segments, Some(chain.through)))
                 .collect();
             self.current = FileChain::read(
                 list_snapshots(&folders.data)?,

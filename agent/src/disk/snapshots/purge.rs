@@ -105,11 +105,11 @@ impl Retention {
     ///
     /// # Errors
     /// When a directory cannot be read or synced, or a file not removed.
-    pub fn purge(&mut self, room: Room, now_ms: i64) -> Result<Kept> {
+    pub fn purge(&mut self, free_space: Room, now_ms: i64) -> Result<Kept> {
         self.inventory.refresh(&self.folders)?;
-        let budget = self.budget(room);
+        let budget = self.budget(free_space);
         let (wanted, history_count, required_from) = self.wanted_states(&budget, now_ms);
-        let mut first = if room == Room::None { history_count } else { 0 };
+        let mut first = if free_space == Room::None { history_count } else { 0 };
         while first < required_from {
             let margin = if first < history_count { Margin::Generous } else { Margin::Reserve };
             if budget.slack(self.usage(&wanted[first..]), margin).is_some() {
@@ -117,14 +117,16 @@ impl Retention {
             }
             first += 1;
         }
+
         let kept = &wanted[first..];
         let history = &wanted[first.min(history_count)..history_count];
         let through = kept.first().map_or(Zxid::ZERO, |oldest| oldest.zxid);
         if let Some(needed) = kept.get(history.len()) {
             self.remove(through, |zxid| {
-                zxid < needed.zxid && history.iter().all(|it| it.zxid != zxid)
+                zxid < needed.zxid && history.iter().all(|base| base.zxid != zxid)
             })?;
         }
+
         let current = &self.inventory.current;
         let newest = current.states.last().map_or(self.origin, |state| state.zxid);
         let is_short = budget.slack(self.usage(kept), Margin::Reserve).is_none();
@@ -132,7 +134,7 @@ impl Retention {
         Ok(Kept {
             log: Release {
                 through,
-                has_surplus: room == Room::Reported && first < required_from,
+                has_surplus: free_space == Room::Reported && first < required_from,
                 spare_bytes: self.spare_bytes(&budget, kept, history),
                 segment_bytes_max: budget.segment_bytes(),
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
@@ -149,20 +151,25 @@ impl Retention {
         })
     }
 
-    fn budget(&self, room: Room) -> SpaceBudget {
+    fn budget(&self, free_space: Room) -> SpaceBudget {
         let Folders { data, logs, .. } = &self.folders;
         let volume = |dir: &Path| {
             // Some filesystems report no size. They count as large until a write fails.
             let reported = space(dir).ok().filter(|(_, size_bytes)| *size_bytes > 0);
             let (free_bytes, size_bytes) = reported.unwrap_or((u64::MAX, u64::MAX));
-            Volume { free_bytes: if room == Room::None { 0 } else { free_bytes }, size_bytes }
+            Volume { free_bytes: if free_space == Room::None { 0 } else { free_bytes }, size_bytes }
         };
         let device = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
         SpaceBudget {
             log_volume: volume(logs),
             data_volume: (device(data) != device(logs)).then(|| volume(data)),
             used: self.inventory.used,
-            snapshot_bytes: self.inventory.current.states.last().map_or(0, |it| it.file_bytes),
+            snapshot_bytes: self
+                .inventory
+                .current
+                .states
+                .last()
+                .map_or(0, |newest| newest.file_bytes),
             snapshots_required: match self.snapshots {
                 SnapshotsKept::Configured(count) => Some(count),
                 SnapshotsKept::Default | SnapshotsKept::All => None,
@@ -175,7 +182,7 @@ impl Retention {
     fn wanted_states(&self, budget: &SpaceBudget, now_ms: i64) -> (Vec<Base>, usize, usize) {
         let inventory = &self.inventory;
         let mut states =
-            Vec::from_iter(inventory.chains().flat_map(|it| it.states.iter().copied()));
+            Vec::from_iter(inventory.chains().flat_map(|chain| chain.states.iter().copied()));
         let mut current_count = inventory.current.states.len();
         let began = inventory.chains().find_map(|chain| chain.log.began());
         if began.map_or(states.is_empty(), |began| began == Zxid::ZERO) {
@@ -186,6 +193,7 @@ impl Retention {
             );
             current_count += usize::from(inventory.past.is_empty());
         }
+
         let (wanted_count, required_count) = match self.snapshots {
             _ if current_count == 0 => return (states, 0, 0),
             SnapshotsKept::All => return (states, 0, 0),
@@ -198,6 +206,7 @@ impl Retention {
         let surplus_count = newest_from(required_count) - newest_from(wanted_count);
         let for_recovery = states.split_off(newest_from(wanted_count));
         let needed = for_recovery[0];
+
         let needed_bytes = inventory.log_bytes_above(needed.zxid);
         for state in &mut states {
             state.log_bytes = inventory.log_bytes_above(state.zxid).saturating_sub(needed_bytes);
@@ -216,7 +225,7 @@ impl Retention {
             snapshot_bytes: kept.iter().map(|state| state.file_bytes).sum(),
             log_bytes: self
                 .inventory
-                .log_bytes_above(kept.first().map_or(Zxid::ZERO, |it| it.zxid)),
+                .log_bytes_above(kept.first().map_or(Zxid::ZERO, |oldest| oldest.zxid)),
         }
     }
 
@@ -234,26 +243,35 @@ impl Retention {
 
     /// Snapshots go first and durably, because none may outlive the log that follows it. The current log
     /// is left to its allocator.
-    fn remove(&self, through: Zxid, goes: impl Fn(Zxid) -> bool) -> Result<()> {
-        let snapshots = self.inventory.chains().flat_map(|chain| &chain.snapshots);
-        snapshots.filter(|(zxid, _)| goes(*zxid)).try_for_each(|(_, path)| remove(path))?;
-        let mut segments = self.inventory.past.iter().flat_map(|chain| chain.split_at(through).0);
-        segments.try_for_each(|segment| remove(&segment.path))
+    fn remove(&self, through: Zxid, should_remove: impl Fn(Zxid) -> bool) -> Result<()> {
+        for (zxid, path) in self.inventory.chains().flat_map(|chain| &chain.snapshots) {
+            if should_remove(*zxid) {
+                remove(path)?;
+            }
+        }
+        for segment in self.inventory.past.iter().flat_map(|chain| chain.split_at(through).0) {
+            remove(&segment.path)?;
+        }
+        Ok(())
     }
 
     fn obstacles(&self) -> Option<String> {
         let Folders { data, logs, apache_data, apache_logs, .. } = &self.folders;
         let entries = [data, logs].into_iter().flat_map(fs::read_dir).flatten().flatten();
         let set_aside = entries.filter(|entry| {
-            SET_ASIDE_PREFIXES.iter().any(|it| entry.file_name().to_string_lossy().starts_with(it))
+            SET_ASIDE_PREFIXES
+                .iter()
+                .any(|prefix| entry.file_name().to_string_lossy().starts_with(prefix))
         });
         let mut paths: BTreeSet<_> = set_aside.map(|entry| entry.path()).collect();
         if !self.inventory.current.states.is_empty() {
             paths.extend([apache_data.clone(), apache_logs.clone()]);
         }
+
         let mut obstacles = Vec::new();
         for path in paths {
-            let mib = (dir_bytes(&path) + path.metadata().map_or(0, |it| it.len())) >> 20;
+            let mib =
+                (dir_bytes(&path) + path.metadata().map_or(0, |metadata| metadata.len())) >> 20;
             if mib > 0 {
                 obstacles.push(format!("{path:?} takes {mib} MiB until you remove it"));
             }
@@ -276,7 +294,7 @@ mod tests {
     use crate::disk::directory::layout::{list_snapshots, snapshot_path};
 
     /// Writes a snapshot whose time in seconds is its zxid.
-    fn take(dir: &DataDir, zxid: i64) {
+    fn write_snapshot(dir: &DataDir, zxid: i64) {
         let mut file = SnapshotFile::create(dir.data(), Zxid(zxid), 1).unwrap();
         file.piece(b"state").unwrap();
         file.finish().unwrap();
@@ -284,8 +302,8 @@ mod tests {
         fs::File::open(snapshot_path(dir.data(), Zxid(zxid))).unwrap().set_modified(time).unwrap();
     }
 
-    fn left(dir: &DataDir) -> Vec<i64> {
-        list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect()
+    fn snapshot_zxids(dir: &DataDir) -> Vec<i64> {
+        list_snapshots(dir.data()).unwrap().iter().map(|snapshot| snapshot.0.0).collect()
     }
 
     #[test]
@@ -295,12 +313,12 @@ mod tests {
         let mut retention = Retention::new(&dir, SnapshotsKept::Default, HistoryLimits::default());
         let mut purge = || retention.purge(Room::Reported, 0).unwrap().log.through;
         for zxid in 1..=6 {
-            take(&dir, zxid);
+            write_snapshot(&dir, zxid);
             assert_eq!(purge(), Zxid(if zxid < 3 { 1 } else { zxid - 2 }));
         }
         fs::write(snapshot_path(dir.data(), Zxid(7)), b"not a snapshot").unwrap();
         assert_eq!(purge(), Zxid(4));
-        assert_eq!(left(&dir), [4, 5, 6, 7]);
+        assert_eq!(snapshot_zxids(&dir), [4, 5, 6, 7]);
     }
 
     #[test]
@@ -308,7 +326,9 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
         let limits = HistoryLimits { age_ms: 12_000, bytes_max: 1 << 20 };
-        (1..=15).for_each(|zxid| take(&dir, zxid));
+        for zxid in 1..=15 {
+            write_snapshot(&dir, zxid);
+        }
         for (room, now_ms, expected) in [
             (Room::Reported, 13_000, &[1, 4, 7, 10, 13, 14, 15][..]),
             (Room::Reported, 15_999, &[1, 4, 7, 10, 13, 14, 15]),
@@ -318,7 +338,7 @@ mod tests {
             let kept = Retention::new(&dir, SnapshotsKept::Configured(3), limits)
                 .purge(room, now_ms)
                 .unwrap();
-            assert_eq!(left(&dir), expected);
+            assert_eq!(snapshot_zxids(&dir), expected);
             assert_eq!(
                 (kept.log.through.0, kept.begins_ms),
                 (expected[0], Some(expected[0] * 1000))
@@ -332,7 +352,9 @@ mod tests {
     fn only_default_retention_yields_and_the_obstacles_are_named() {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
-        (1..=6).for_each(|zxid| take(&dir, zxid));
+        for zxid in 1..=6 {
+            write_snapshot(&dir, zxid);
+        }
         fs::write(dir.logs().join("cut-log-1"), vec![0; 1 << 20]).unwrap();
         for (snapshots, count, obstacle) in [
             (SnapshotsKept::All, 6, "purgeInterval"),
@@ -342,7 +364,7 @@ mod tests {
             let kept =
                 Retention::new(&dir, snapshots, HistoryLimits::default()).purge(Room::None, 0);
             assert!(kept.unwrap().obstacles.unwrap().contains(obstacle), "{snapshots:?}");
-            assert_eq!((left(&dir).len(), left(&dir).pop()), (count, Some(6)));
+            assert_eq!((snapshot_zxids(&dir).len(), snapshot_zxids(&dir).pop()), (count, Some(6)));
         }
     }
 
@@ -350,13 +372,15 @@ mod tests {
     fn the_loaded_snapshot_stays_however_many_newer_ones_look_complete() {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
-        (1..=6).for_each(|zxid| take(&dir, zxid));
+        for zxid in 1..=6 {
+            write_snapshot(&dir, zxid);
+        }
         let mut retention =
             Retention::new(&dir, SnapshotsKept::Configured(3), HistoryLimits::default());
         for (loaded, through) in [(0, 0), (2, 2), (6, 4)] {
             retention.trust(Zxid(loaded));
             assert_eq!(retention.purge(Room::None, 0).unwrap().log.through, Zxid(through));
-            assert_eq!(left(&dir)[0], through.max(1));
+            assert_eq!(snapshot_zxids(&dir)[0], through.max(1));
         }
     }
 }

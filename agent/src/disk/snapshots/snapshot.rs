@@ -48,8 +48,8 @@ pub struct SnapshotFile {
     salt: u64,
     pieces: u64,
     raw_bytes: u64,
-    at: u64,
-    paced: u64,
+    offset: u64,
+    flushed_offset: u64,
     /// While set, the file goes to the disk in small pieces with pauses, so that the log is not delayed.
     pub yields: bool,
 }
@@ -78,6 +78,7 @@ impl SnapshotFile {
         header[32..48].copy_from_slice(&cluster.to_le_bytes());
         let crc = crc32c::crc32c(&header[..48]);
         header[48..].copy_from_slice(&crc.to_le_bytes());
+
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, File::create(&temporary)?);
         out.write_all(&header)?;
         Ok(SnapshotFile {
@@ -88,8 +89,8 @@ impl SnapshotFile {
             salt,
             pieces: 0,
             raw_bytes: 0,
-            at: HEADER_BYTES as u64,
-            paced: 0,
+            offset: HEADER_BYTES as u64,
+            flushed_offset: 0,
             yields: false,
         })
     }
@@ -106,7 +107,7 @@ impl SnapshotFile {
         if raw.is_empty() {
             return Ok(());
         }
-        self.put(raw.len() as u32, raw.len() as u32, raw)?;
+        self.write_frame(raw.len() as u32, raw.len() as u32, raw)?;
         self.pieces += 1;
         self.raw_bytes += raw.len() as u64;
         self.pace()
@@ -135,14 +136,14 @@ impl SnapshotFile {
         trailer[8..16].copy_from_slice(&self.raw_bytes.to_le_bytes());
         trailer[16..24].copy_from_slice(&self.zxid.0.to_le_bytes());
         trailer[24..].copy_from_slice(END);
-        self.put(0, TRAILER_BYTES as u32, &trailer)?;
+        self.write_frame(0, TRAILER_BYTES as u32, &trailer)?;
         self.out.flush()?;
         self.out.get_ref().sync_all()?;
         fs::rename(&self.temporary, &self.path)?;
         sync_dir(self.path.parent().expect("a file of ours has a directory"))
     }
 
-    fn put(&mut self, stored: u32, raw: u32, bytes: &[u8]) -> io::Result<()> {
+    fn write_frame(&mut self, stored: u32, raw: u32, bytes: &[u8]) -> io::Result<()> {
         let mut head = [0u8; PIECE_HEAD_BYTES];
         head[..4].copy_from_slice(&stored.to_le_bytes());
         head[4..8].copy_from_slice(&raw.to_le_bytes());
@@ -150,42 +151,43 @@ impl SnapshotFile {
         head[8..].copy_from_slice(&crc.to_le_bytes());
         self.out.write_all(&head)?;
         self.out.write_all(bytes)?;
-        self.at += (PIECE_HEAD_BYTES + bytes.len()) as u64;
+        self.offset += (PIECE_HEAD_BYTES + bytes.len()) as u64;
         Ok(())
     }
 
     /// Pushes a portion to the disk, and waits for the one before.
     fn pace(&mut self) -> io::Result<()> {
-        while self.yields && self.at - self.paced >= YIELDING_BYTES as u64 {
+        while self.yields && self.offset - self.flushed_offset >= YIELDING_BYTES as u64 {
             self.out.flush()?;
             let began = std::time::Instant::now();
             // Whole pages only, because a page that is still being filled would be written twice.
-            self.paced -= self.paced % YIELDING_BYTES as u64;
-            finish_writeback(self.out.get_ref(), self.paced, YIELDING_BYTES as u64)?;
-            self.paced += YIELDING_BYTES as u64;
+            self.flushed_offset -= self.flushed_offset % YIELDING_BYTES as u64;
+            finish_writeback(self.out.get_ref(), self.flushed_offset, YIELDING_BYTES as u64)?;
+            self.flushed_offset += YIELDING_BYTES as u64;
             std::thread::sleep(began.elapsed());
         }
-        if self.at - self.paced < PACE_BYTES {
+
+        if self.offset - self.flushed_offset < PACE_BYTES {
             return Ok(());
         }
         self.out.flush()?;
         let file = self.out.get_ref();
-        start_writeback(file, self.paced, self.at - self.paced)?;
-        if let Some(before) = self.paced.checked_sub(PACE_BYTES) {
+        start_writeback(file, self.flushed_offset, self.offset - self.flushed_offset)?;
+        if let Some(before) = self.flushed_offset.checked_sub(PACE_BYTES) {
             // Written pages stay in the page cache: the next start reads them from there.
             finish_writeback(file, before, PACE_BYTES)?;
         }
-        self.paced = self.at;
+        self.flushed_offset = self.offset;
         Ok(())
     }
 }
 
 fn crc_of(salt: u64, index: u64, lengths: &[u8], bytes: &[u8]) -> u32 {
-    let mut place = [0u8; 24];
-    place[..8].copy_from_slice(&salt.to_le_bytes());
-    place[8..16].copy_from_slice(&index.to_le_bytes());
-    place[16..].copy_from_slice(lengths);
-    crc32c::crc32c_append(crc32c::crc32c(&place), bytes)
+    let mut prefix = [0u8; 24];
+    prefix[..8].copy_from_slice(&salt.to_le_bytes());
+    prefix[8..16].copy_from_slice(&index.to_le_bytes());
+    prefix[16..].copy_from_slice(lengths);
+    crc32c::crc32c_append(crc32c::crc32c(&prefix), bytes)
 }
 
 /// Why a snapshot cannot be read.
@@ -229,7 +231,7 @@ pub struct SnapshotReader<'a> {
     salt: u64,
     cluster: u128,
     compressed: bool,
-    at: u64,
+    offset: u64,
     pieces: u64,
     raw_bytes: u64,
     unpacked: Vec<u8>,
@@ -243,18 +245,21 @@ impl<'a> SnapshotReader<'a> {
     /// When there is none, or a damaged one.
     pub fn new(source: impl Source + 'a) -> Result<SnapshotReader<'a>, SnapshotError> {
         let mut window = Window::new(source)?;
-        let bad = |detail: &str| SnapshotError::Bad { offset: 0, detail: detail.to_owned() };
-        let header = window.view(0, HEADER_BYTES)?.ok_or_else(|| bad("too short for a header"))?;
+        let corrupt = |detail: &str| SnapshotError::Bad { offset: 0, detail: detail.to_owned() };
+        let header =
+            window.view(0, HEADER_BYTES)?.ok_or_else(|| corrupt("too short for a header"))?;
         if &header[..8] != MAGIC {
-            return Err(bad("this is not a snapshot: the first eight bytes are wrong"));
+            return Err(corrupt("this is not a snapshot: the first eight bytes are wrong"));
         }
         if u32_at(header, 48) != crc32c::crc32c(&header[..48]) {
-            return Err(bad("the crc of the header does not match"));
+            return Err(corrupt("the crc of the header does not match"));
         }
-        let (format, flags) = (u32_at(header, 8), u32_at(header, 12));
+        let format = u32_at(header, 8);
+        let flags = u32_at(header, 12);
         if format != FORMAT || flags & !FLAG_SNAPPY != 0 {
-            return Err(bad("this format is not known to this version"));
+            return Err(corrupt("this format is not known to this version"));
         }
+
         let zxid = Zxid(u64_at(header, 16) as i64);
         let salt = u64_at(header, 24);
         let cluster = u128::from_le_bytes(header[32..48].try_into().expect("sixteen bytes"));
@@ -264,7 +269,7 @@ impl<'a> SnapshotReader<'a> {
             salt,
             cluster,
             compressed: flags & FLAG_SNAPPY != 0,
-            at: HEADER_BYTES as u64,
+            offset: HEADER_BYTES as u64,
             pieces: 0,
             raw_bytes: 0,
             unpacked: Vec::new(),
@@ -301,7 +306,7 @@ impl<'a> SnapshotReader<'a> {
 
     /// Bytes read and bytes in the file, for progress.
     pub fn progress(&self) -> (u64, u64) {
-        (self.at, self.window.size())
+        (self.offset, self.window.size())
     }
 
     /// The next piece; `None` once the trailer was found complete and in its place.
@@ -312,47 +317,53 @@ impl<'a> SnapshotReader<'a> {
         if self.ended {
             return Ok(None);
         }
-        let at = self.at;
-        let bad = |detail: String| SnapshotError::Bad { offset: at, detail };
-        let ends = || bad("the file ends too early".to_owned());
-        let head = self.window.view(at, PIECE_HEAD_BYTES)?.ok_or_else(ends)?;
-        let (stored, raw, crc) = (u32_at(head, 0), u32_at(head, 4), u32_at(head, 8));
+
+        let offset = self.offset;
+        let corrupt = |detail: String| SnapshotError::Bad { offset, detail };
+        let truncated = || corrupt("the file ends too early".to_owned());
+        let head = self.window.view(offset, PIECE_HEAD_BYTES)?.ok_or_else(truncated)?;
+        let stored = u32_at(head, 0);
+        let raw = u32_at(head, 4);
+        let crc = u32_at(head, 8);
         let mut lengths = [0u8; 8];
         lengths.copy_from_slice(&head[..8]);
-        let last = stored == 0;
-        let bytes = if last { TRAILER_BYTES } else { stored as usize };
-        let body_at = at + PIECE_HEAD_BYTES as u64;
+        let is_trailer = stored == 0;
+        let bytes = if is_trailer { TRAILER_BYTES } else { stored as usize };
+
+        let body_offset = offset + PIECE_HEAD_BYTES as u64;
         let size = self.window.size();
-        let body = self.window.view(body_at, bytes)?.ok_or_else(ends)?;
+        let body = self.window.view(body_offset, bytes)?.ok_or_else(truncated)?;
         if crc != crc_of(self.salt, self.pieces, &lengths, body) {
-            return Err(bad("the crc does not match".to_owned()));
+            return Err(corrupt("the crc does not match".to_owned()));
         }
-        self.at = body_at + bytes as u64;
-        if last {
-            let fits = u64_at(body, 0) == self.pieces
+        self.offset = body_offset + bytes as u64;
+
+        if is_trailer {
+            let is_valid = u64_at(body, 0) == self.pieces
                 && u64_at(body, 8) == self.raw_bytes
                 && u64_at(body, 16) == self.zxid.0 as u64
                 && &body[24..] == END
-                && self.at == size;
+                && self.offset == size;
             self.ended = true;
-            return if fits {
+            return if is_valid {
                 Ok(None)
             } else {
-                Err(bad("the trailer does not match the file".to_owned()))
+                Err(corrupt("the trailer does not match the file".to_owned()))
             };
         }
+
         self.pieces += 1;
         self.raw_bytes += u64::from(raw);
         if !self.compressed {
             return Ok(Some(body));
         }
         if raw as usize > PIECE_BYTES_MAX {
-            return Err(bad(format!("a piece of {raw} bytes")));
+            return Err(corrupt(format!("a piece of {raw} bytes")));
         }
         self.unpacked.resize(raw as usize, 0);
         match snap::raw::Decoder::new().decompress(body, &mut self.unpacked) {
             Ok(bytes) if bytes == raw as usize => Ok(Some(&self.unpacked)),
-            _ => Err(bad("the piece cannot be uncompressed".to_owned())),
+            _ => Err(corrupt("the piece cannot be uncompressed".to_owned())),
         }
     }
 }
@@ -362,8 +373,8 @@ pub fn looks_complete(path: &Path) -> bool {
     let check = || -> Result<bool, SnapshotError> {
         let mut reader = SnapshotReader::new(MappedFile::open(path)?)?;
         let bytes = PIECE_HEAD_BYTES + TRAILER_BYTES;
-        let Some(at) = reader.window.size().checked_sub(bytes as u64) else { return Ok(false) };
-        let Some(end) = reader.window.view(at, bytes)? else { return Ok(false) };
+        let Some(offset) = reader.window.size().checked_sub(bytes as u64) else { return Ok(false) };
+        let Some(end) = reader.window.view(offset, bytes)? else { return Ok(false) };
         let pieces = u64_at(end, PIECE_HEAD_BYTES);
         let crc = crc_of(reader.salt, pieces, &end[..8], &end[PIECE_HEAD_BYTES..]);
         Ok(u32_at(end, 0) == 0 && u32_at(end, 8) == crc && end.ends_with(END))
@@ -410,8 +421,9 @@ mod tests {
         let test = tempfile::tempdir().unwrap();
         let mut file = SnapshotFile::create(test.path(), Zxid(1), 3).unwrap();
         let packed = snap::raw::Encoder::new().compress_vec(&[7; 5000]).unwrap();
-        file.put(packed.len() as u32, 5000, &packed).unwrap();
-        (file.pieces, file.raw_bytes) = (1, 5000);
+        file.write_frame(packed.len() as u32, 5000, &packed).unwrap();
+        file.pieces = 1;
+        file.raw_bytes = 5000;
         file.finish().unwrap();
         let mut bytes = fs::read(snapshot_path(test.path(), Zxid(1))).unwrap();
         bytes[12] = FLAG_SNAPPY as u8;
@@ -439,7 +451,8 @@ mod tests {
     fn pieces_cannot_change_places() {
         let bytes = write(&[b"piece one", b"piece two"]);
         let mut swapped = bytes.clone();
-        let (first, second) = (HEADER_BYTES, HEADER_BYTES + PIECE_HEAD_BYTES + 9);
+        let first = HEADER_BYTES;
+        let second = HEADER_BYTES + PIECE_HEAD_BYTES + 9;
         swapped[first..second].copy_from_slice(&bytes[second..second + 21]);
         swapped[second..second + 21].copy_from_slice(&bytes[first..second]);
         assert!(read(&swapped).is_err());
