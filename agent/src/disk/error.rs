@@ -1,61 +1,55 @@
-//! Errors of the disk, worded for operators.
+//! Defines storage errors and the messages that operators see for them.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-/// Exit code after a failed write, sync or page fault: the disk cannot be trusted (`EX_IOERR`). A
-/// restart may help.
+/// The exit code after a failed write, sync or memory-mapped read (`EX_IOERR`). The disk cannot be
+/// trusted, but a restart may help.
 pub const EXIT_DISK: i32 = crate::sys::map::EXIT_IO;
 
-/// Exit code while another process holds the directory: a restart may find it free.
+/// The exit code if another process has locked the directory. A later restart may succeed.
 pub const EXIT_LOCKED: i32 = 1;
 
-/// Exit code when the data is refused as it is: a restart changes nothing, an operator must look
-/// (`EX_CONFIG`).
+/// The exit code if the stored data is rejected (`EX_CONFIG`). Restarting does not help until an
+/// operator has fixed the problem.
 pub const EXIT_REFUSED: i32 = 78;
 
-/// Why the data directory cannot be used.
+/// An error from an operation on the data directory.
 #[derive(Debug)]
 pub enum DiskError {
-    /// The operating system refused something.
+    /// A system call failed.
     Io {
-        /// What was tried, as in "cannot {what} PATH".
+        /// The failed action, which completes the message "cannot {what} PATH".
         what: &'static str,
-        /// On which file or directory.
         path: PathBuf,
-        /// The error of the operating system.
         error: io::Error,
     },
-    /// Another process holds the directory.
+    /// Another process has locked the directory.
     Locked {
         /// The lock file.
         path: PathBuf,
     },
-    /// The directory belongs to another server or version, or a text file in it is invalid.
+    /// The directory belongs to another server or version, or one of its metadata files is invalid.
     Identity {
-        /// The file concerned.
         path: PathBuf,
-        /// What is wrong and what to do.
+        /// A description of the problem, including the suggested fix.
         detail: String,
     },
-    /// Bytes that had been durable are not what was written.
+    /// Data that was durably written has since been corrupted.
     Corrupt {
-        /// The file.
         path: PathBuf,
         /// The offset of the damaged record or piece.
         offset: u64,
-        /// Everything up to this zxid is fine.
+        /// The last transaction before the damage.
         last_good: Zxid,
-        /// What is wrong with it.
         detail: String,
     },
-    /// The files do not make one history.
+    /// Files are missing or contradict each other.
     History {
-        /// What is missing or contradicts.
         detail: String,
-        /// What an operator can do.
+        /// The suggested fix.
         remedy: String,
     },
     /// An operator's command cannot be carried out, for example because an argument is wrong.
@@ -64,24 +58,23 @@ pub enum DiskError {
         /// The suggested fix.
         remedy: String,
     },
-    /// Our segments or snapshots are damaged so that they make no history.
+    /// The segments or snapshots are so damaged that the state cannot be rebuilt.
     Damaged {
-        /// What is damaged.
         detail: String,
-        /// What the operator of a standalone server can do.
+        /// The suggested fix for a standalone server.
         remedy: String,
     },
-    /// The core refused the data.
+    /// The core rejected the stored data.
     Replay {
-        /// The file that it came from.
+        /// The file that contains the rejected data.
         path: PathBuf,
-        /// The core's reason.
+        /// The reason that the core gave.
         detail: String,
     },
 }
 
 impl DiskError {
-    /// The exit code for a process that ends because of this.
+    /// Returns the exit code for a process that fails with this error.
     pub fn exit_code(&self) -> i32 {
         match self {
             DiskError::Io { .. } => EXIT_DISK,
@@ -90,18 +83,21 @@ impl DiskError {
         }
     }
 
-    /// Whether the disk is merely full, so that the operation may be tried again.
+    /// Returns whether the disk is full, in which case the operation can be retried.
     pub fn is_full(&self) -> bool {
         matches!(self, DiskError::Io { error, .. } if crate::sys::file::is_full(error))
     }
 
-    /// Whether a file does not exist, for example because it has just been purged.
+    /// Returns whether a file was not found, for example because it has just been purged.
     pub fn is_missing_file(&self) -> bool {
         matches!(self, DiskError::Io { error, .. } if error.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Whether our log or snapshots are damaged, which a member may repair from the leader. False for
-    /// identity, epochs, Apache's files, errors of the disk, and folders that are incomplete or mixed up.
+    /// Returns whether the log or the snapshots are damaged, which a member can repair by fetching
+    /// the leader's data.
+    ///
+    /// This excludes I/O errors, incomplete or mismatched directories, and damage to metadata files
+    /// or ZooKeeper's files.
     pub fn is_damage(&self) -> bool {
         match self {
             DiskError::Corrupt { path, .. } | DiskError::Replay { path, .. } => is_segment(path),
@@ -110,7 +106,8 @@ impl DiskError {
         }
     }
 
-    /// What is wrong, without the remedy. [`DiskError::Identity`] keeps its own, which suits any server.
+    /// Describes the problem without suggesting a fix. The exception is
+    /// [`DiskError::InvalidMetadata`], whose advice applies to any server.
     pub fn cause(&self) -> String {
         match self {
             DiskError::Io { what, path, error } => {
@@ -147,7 +144,7 @@ impl std::fmt::Display for DiskError {
         f.write_str(&self.cause())?;
         match self {
             DiskError::Locked { .. } => f.write_str("; stop it or set another dataDir"),
-            // Only our own segments can be cut; Apache's files are never changed.
+            // Only zk-agent's segments can be truncated. ZooKeeper's files are never modified.
             DiskError::Corrupt { path, offset, .. } if is_segment(path) => write!(
                 f,
                 "; restore the file from a copy, or give up what follows with `zk-agent log --cut \
@@ -167,12 +164,11 @@ impl std::fmt::Display for DiskError {
 
 impl std::error::Error for DiskError {}
 
-/// A result with a [`DiskError`].
 pub type Result<T> = std::result::Result<T, DiskError>;
 
-/// Adds to an I/O error what was tried on which file.
+/// Adds the failed action and the file path to an I/O error.
 pub(crate) trait Context<T> {
-    /// `what` completes "cannot {what} PATH".
+    /// Wraps the error so that its message reads "cannot {what} PATH".
     fn context(self, what: &'static str, path: &Path) -> Result<T>;
 }
 

@@ -1,6 +1,7 @@
-//! Makes, copies, moves and removes files durably. Each step can be repeated after an interruption.
+//! Creates, copies, moves and removes files durably. Every operation can safely be repeated after
+//! an interruption.
 //!
-//! What root makes here belongs to the owner of the directory that holds it.
+//! If the process runs as root, new files get the same owner as their parent directory.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -10,10 +11,10 @@ use std::path::{Path, PathBuf};
 use super::error::{Context, DiskError, Result};
 use crate::sys::file::sync_dir;
 
-/// What the name of an unfinished file begins with.
+/// The file name prefix of files that are still being written.
 pub const TEMPORARY_PREFIX: &str = "tmp-";
 
-/// The name a file has while it is written.
+/// Returns the path under which a file is written before it is renamed to `path`.
 pub fn temporary_path(path: &Path) -> PathBuf {
     let name = path.file_name().expect("a file of ours has a name").to_string_lossy();
     path.with_file_name(format!("{TEMPORARY_PREFIX}{name}"))
@@ -27,12 +28,13 @@ fn sync_parent(path: &Path) -> Result<()> {
     sync_dir(parent(path)).context("sync", parent(path))
 }
 
-/// Whether it exists. An error of the disk is not taken for a missing file.
+/// Returns whether `path` exists. Unlike [`Path::exists`], this reports I/O errors.
 pub(crate) fn exists(path: &Path) -> Result<bool> {
     path.try_exists().context("find", path)
 }
 
-/// The names of the files of a directory, sorted, without folders. A missing directory is empty.
+/// Returns the sorted names of the files in `dir`, excluding subdirectories. A missing directory is
+/// treated as empty.
 pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -49,7 +51,8 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// The user and group of a path, if root runs this and the path is another user's.
+/// Returns the user and group that own `path`, if the process runs as root and the owner is not
+/// root.
 fn other_owner(path: &Path) -> Result<Option<(u32, u32)>> {
     if !nix::unistd::geteuid().is_root() {
         return Ok(None);
@@ -58,17 +61,17 @@ fn other_owner(path: &Path) -> Result<Option<(u32, u32)>> {
     Ok((metadata.uid() != 0).then(|| (metadata.uid(), metadata.gid())))
 }
 
-/// As root, gives `path` to the owner of `model`.
+/// Gives `path` the same owner as `model`. Does nothing unless the process runs as root.
 pub(crate) fn own_like(path: &Path, model: &Path) -> Result<()> {
     let Some((user, group)) = other_owner(model)? else { return Ok(()) };
     match lchown(path, Some(user), Some(group)) {
-        // In a container or on NFS, root may be an ordinary user.
+        // In a container or on NFS, root may not be allowed to change ownership.
         Err(error) if matches!(error.raw_os_error(), Some(libc::EPERM | libc::EINVAL)) => Ok(()),
         other => other.context("change the owner of", path),
     }
 }
 
-/// Durably creates a directory and its missing parents, which belong to the caller.
+/// Durably creates a directory and its missing parents, all owned by the current user.
 pub(crate) fn create_dirs(dir: &Path) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let missing: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
@@ -76,7 +79,7 @@ pub(crate) fn create_dirs(dir: &Path) -> io::Result<()> {
     missing.into_iter().try_for_each(|created| sync_dir(parent(created)))
 }
 
-/// Makes a directory and its parents, where they are missing.
+/// Durably creates a directory and its missing parents. The directory gets its parent's owner.
 pub(crate) fn make_dir(dir: &Path) -> Result<()> {
     if dir.is_dir() {
         return Ok(());
@@ -86,13 +89,13 @@ pub(crate) fn make_dir(dir: &Path) -> Result<()> {
     sync_parent(dir)
 }
 
-/// Replaces a file: temporary name in the same directory, sync, rename, directory sync.
-/// A failure leaves no temporary file behind.
+/// Replaces a file atomically and durably, by writing a temporary file and renaming it. The
+/// temporary file is removed on failure.
 pub(crate) fn write(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> Result<()> {
     write_with_mode(path, 0o666, fill)
 }
 
-/// Like [`write`], but creates the file with `mode`, less the umask.
+/// Like [`write()`], but creates the file with the permissions `mode`, subject to the umask.
 pub(crate) fn write_with_mode(
     path: &Path,
     mode: u32,
@@ -102,7 +105,7 @@ pub(crate) fn write_with_mode(
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(mode);
     if other_owner(parent(path))?.is_some() {
-        // That user could lead root to any file by a link.
+        // The directory's owner could otherwise use a symlink to make root overwrite any file.
         options.custom_flags(libc::O_NOFOLLOW);
     }
 
@@ -111,13 +114,13 @@ pub(crate) fn write_with_mode(
         .and_then(|()| fill(&mut file).context("write", &temporary))
         .and_then(|()| publish(&file, path));
     if written.is_err() && !temporary.is_symlink() {
-        // The first error is the one to report.
+        // Ignore a failed cleanup, because the original error is more useful.
         let _ = fs::remove_file(&temporary);
     }
     written
 }
 
-/// Durably gives a complete file, which was written at its [`temporary_path`], the name `path`.
+/// Syncs a file that was written at its [`temporary_path`], and durably renames it to `path`.
 pub(crate) fn publish(file: &File, path: &Path) -> Result<()> {
     let temporary = temporary_path(path);
     file.sync_all().context("sync", &temporary)?;
@@ -125,7 +128,7 @@ pub(crate) fn publish(file: &File, path: &Path) -> Result<()> {
     sync_parent(path)
 }
 
-/// Copies a file with its mode, if it exists.
+/// Copies a file and its permissions. Does nothing if the file does not exist.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
     let mut source = match File::open(from) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -145,7 +148,8 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// Moves the chosen files into another directory, which is made for them; also to another filesystem.
+/// Moves the matching files into the directory `to`, which is created if necessary and may be on
+/// another filesystem.
 pub(crate) fn move_all(from: &Path, to: &Path, should_move: impl Fn(&str) -> bool) -> Result<()> {
     for name in names(from)?.iter().filter(|name| should_move(name)) {
         make_dir(to)?;
@@ -159,7 +163,7 @@ pub(crate) fn move_all(from: &Path, to: &Path, should_move: impl Fn(&str) -> boo
             other => other.context("move", &old)?,
         }
     }
-    // Also when nothing was left to move: an earlier attempt may have ended before its syncs.
+    // Sync even if nothing was moved, because an earlier attempt may have stopped before syncing.
     for dir in [to, from] {
         if exists(dir)? {
             sync_dir(dir).context("sync", dir)?;
@@ -168,7 +172,7 @@ pub(crate) fn move_all(from: &Path, to: &Path, should_move: impl Fn(&str) -> boo
     Ok(())
 }
 
-/// Returns the operating system's error, for a caller that names the file itself.
+/// Unwraps the underlying I/O error, for callers that add the file name themselves.
 pub(crate) fn io_error(error: DiskError) -> io::Error {
     match error {
         DiskError::Io { error, .. } => error,

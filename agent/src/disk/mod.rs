@@ -1,10 +1,10 @@
-//! The disk: the files of txns and snapshots, and how they are written and read back.
+//! The storage layer, which writes and reads the transaction log and snapshots.
 //!
-//! `agent/src/disk/README.md` describes the formats. Nothing is acknowledged before the sync that covers it; a
-//! failed sync is fatal. Txns and pieces of snapshots are plain bytes here: only `apache` looks
-//! into them.
+//! `agent/src/disk/README.md` describes the file formats. No write is acknowledged before it is
+//! synced, and a failed sync is fatal. Transactions and snapshot pieces are opaque bytes in every
+//! module except `apache`.
 //!
-//! A module uses only those that are declared above it.
+//! Each module may use only the modules declared before it.
 
 pub mod error;
 pub mod files;

@@ -1,39 +1,42 @@
-//! The interface between the files and the core's loader, which tools and tests replace.
+//! Defines the interface through which stored data reaches the core's loader, a tool or a test.
 
 use std::ops::Range;
 
 use zk_core::tree::stock::Stock;
 use zk_wire::{StatPersisted, Zxid};
 
-/// Consecutive pieces of one of our snapshots.
+/// Consecutive pieces of a zk-agent snapshot.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// All of them.
+    /// The concatenated pieces.
     pub bytes: Vec<u8>,
-    /// Where each of them is in `bytes`.
+    /// The range of each piece within `bytes`.
     pub pieces: Vec<Range<usize>>,
-    /// Memory for their znodes.
+    /// Preallocated memory for the znodes in these pieces.
     pub stock: Stock,
 }
 
-/// Receives the state that is read from the files. A method that is not implemented ignores its
-/// input. An error is one line about the invalid input.
+/// Receives the state that is read from disk. The default methods ignore their input. Errors are
+/// one-line descriptions of invalid input.
 pub trait Replay {
-    /// The next pieces of one of our snapshots.
+    /// Receives the next pieces of a zk-agent snapshot.
     fn pieces(&mut self, _batch: &mut Batch) -> Result<(), String> {
         Ok(())
     }
 
-    /// A session of an Apache snapshot.
+    /// Receives a session from a ZooKeeper snapshot.
     fn session(&mut self, _id: i64, _timeout_ms: i32) {}
 
-    /// An entry of the ACL table of an Apache snapshot; the list is a jute `vector<ACL>`.
+    /// Receives an entry from a ZooKeeper snapshot's ACL table. The list is a Jute `vector<ACL>`.
     fn acl(&mut self, _id: i64, _list: &[u8]) -> Result<(), String> {
         Ok(())
     }
 
-    /// A znode of an Apache snapshot, parents first; the root has the empty path. The ACL id is -1
-    /// for `world:anyone` with all permissions; any other is defined by `acl` or by a later txn.
+    /// Receives a znode from a ZooKeeper snapshot. Parents come before their children, and the root
+    /// has an empty path.
+    ///
+    /// An ACL ID of -1 grants all permissions to `world:anyone`. Other IDs are defined by `acl` or
+    /// by a later transaction.
     fn znode(
         &mut self,
         _path: &str,
@@ -44,17 +47,18 @@ pub trait Replay {
         Ok(())
     }
 
-    /// An Apache snapshot may contain effects of txns up to this one, so earlier digests differ.
+    /// Sets the zxid from which digests can be compared. A ZooKeeper snapshot may already include
+    /// changes up to that zxid, so earlier digests do not match.
     fn compare_digests_from(&mut self, _zxid: Zxid) {}
 
-    /// The snapshot, ours or Apache's, is complete.
+    /// Signals the end of a snapshot in either format.
     fn snapshot_end(&mut self, _zxid: Zxid) -> Result<(), String> {
         Ok(())
     }
 
-    /// Discards everything: the snapshot was damaged, and an older one follows.
+    /// Discards everything received from a damaged snapshot, before an older one is tried.
     fn reset(&mut self) {}
 
-    /// The next txn after the snapshot: header, record and digest.
+    /// Receives the next transaction after the snapshot, including its header and digest.
     fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String>;
 }

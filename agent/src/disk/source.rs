@@ -1,5 +1,8 @@
-//! Random access to the log and to snapshots: a memory-mapped file, or an image of one in a test.
-//! Bytes are copied into a [`Window`] before they are checked, because a file may change meanwhile.
+//! Provides random access to segments and snapshots, using memory-mapped files or in-memory test
+//! data.
+//!
+//! Bytes are copied into a [`ReadWindow`] before they are verified, because a file may change
+//! concurrently.
 
 use std::fs::File;
 use std::io;
@@ -10,53 +13,43 @@ use std::sync::OnceLock;
 use crate::sys::file::{never_read_ahead, will_read};
 use crate::sys::map::Map;
 
-/// Bytes read at once.
+/// The default size of each read.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Reads up to this size, such as that of a header, do not use the map: one call is cheaper.
+/// Reads up to this size bypass the memory map, because a single system call is cheaper.
 const UNMAPPED_BYTES_MAX: usize = 4096;
-/// Bytes that the kernel is asked to fetch ahead.
+/// The number of bytes that the kernel is asked to read ahead.
 const AHEAD_BYTES: u64 = 4 << 20;
 
-/// Something with a length that can be read at any offset.
+/// A sequence of bytes that can be read at any offset.
 pub trait Source: Send + Sync {
-    /// Bytes in it.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Returns the total size in bytes.
     fn size(&self) -> io::Result<u64>;
 
-    /// Fills the buffer from an offset on.
+    /// Fills `into` with the bytes that start at `offset`.
     ///
     /// # Errors
-    /// An error of the operating system; `UnexpectedEof` when there are too few bytes.
+    /// Returns `UnexpectedEof` if the range extends past the end.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
 }
 
-/// A file that is read through a read-only memory map, which is made at the first long read.
+/// A file that is read through a read-only memory map. The map is created on the first large read.
 pub struct MappedFile {
-    /// Where it was opened.
     pub path: PathBuf,
-    /// The open file.
     pub file: File,
     map: OnceLock<Option<Map>>,
     reads_ahead: bool,
 }
 
 impl MappedFile {
-    /// Opens a file for reading.
-    ///
-    /// # Errors
-    /// Those of `open`.
     pub fn open(path: &Path) -> io::Result<MappedFile> {
         Ok(MappedFile::new(File::open(path)?, path))
     }
 
-    /// Wraps a file that was opened at `path`.
     pub fn new(file: File, path: &Path) -> MappedFile {
         MappedFile { path: path.to_owned(), file, map: OnceLock::new(), reads_ahead: true }
     }
 
-    /// From now on, the kernel is asked only for the bytes that are being read.
+    /// Disables read-ahead, so that the kernel fetches only the requested bytes.
     pub fn limit_read_ahead(&mut self) {
         self.reads_ahead = false;
         never_read_ahead(&self.file);
@@ -69,13 +62,13 @@ impl Source for MappedFile {
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        // Long reads are sequential: the disk can fetch the next bytes meanwhile. The hint walks all
-        // cached pages of its range, so it is repeated only when half of that has been read.
+        // Large reads are sequential, so ask the kernel to prefetch. The hint walks all cached
+        // pages in its range, so it is repeated only after half of that range has been read.
         let end = offset + into.len() as u64;
         let half = AHEAD_BYTES / 2;
         let is_first = self.map.get().is_none();
         if !self.reads_ahead {
-            // Pages that are already requested start no read-ahead when they are touched.
+            // Accessing pages that were requested explicitly does not trigger read-ahead.
             will_read(&self.file, offset, into.len() as u64);
         } else if into.len() >= CHUNK_BYTES / 2 && (is_first || offset / half != end / half) {
             will_read(&self.file, end, AHEAD_BYTES);
@@ -87,7 +80,7 @@ impl Source for MappedFile {
         {
             return Ok(());
         }
-        // Where the map fails, `pread` either succeeds or returns the exact error.
+        // If the mapped read failed, `pread` either succeeds or returns the exact error.
         Source::read_at(&self.file, offset, into)
     }
 }
@@ -128,7 +121,7 @@ impl Source for Vec<u8> {
     }
 }
 
-/// A buffer that moves over a source, mostly forwards.
+/// A sliding buffer over a [`ByteSource`], optimized for reading forward.
 pub struct Window<'a> {
     source: Box<dyn Source + 'a>,
     size: u64,
@@ -138,33 +131,24 @@ pub struct Window<'a> {
 }
 
 impl<'a> Window<'a> {
-    /// Begins with an empty buffer.
-    ///
-    /// # Errors
-    /// When the size cannot be read.
     pub fn new(source: impl Source + 'a) -> io::Result<Window<'a>> {
         Window::with_chunks(source, CHUNK_BYTES)
     }
 
-    /// As [`Window::new`], but reads less at once, to get a single record.
-    ///
-    /// # Errors
-    /// When the size cannot be read.
+    /// Like [`Self::new`], but with a custom read size. A small size is faster for reading a single
+    /// record.
     pub fn with_chunks(source: impl Source + 'a, chunk_bytes: usize) -> io::Result<Window<'a>> {
         let size = source.size()?;
         Ok(Window { source: Box::new(source), size, chunk_bytes, start: 0, buffer: Vec::new() })
     }
 
-    /// Bytes of the source.
+    /// Returns the size of the source in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// The bytes of a range; `None` when it reaches beyond the end. Never allocates more than the
-    /// source holds.
-    ///
-    /// # Errors
-    /// An error while reading.
+    /// Returns the bytes in the given range, or `None` if the range extends past the end. The
+    /// buffer never grows larger than the source.
     pub fn view(&mut self, offset: u64, bytes: usize) -> io::Result<Option<&[u8]>> {
         let Some(end) = offset.checked_add(bytes as u64).filter(|end| *end <= self.size) else {
             return Ok(None);
@@ -177,7 +161,7 @@ impl<'a> Window<'a> {
             self.buffer.copy_within(from.., 0);
             let length = (bytes.max(self.chunk_bytes) as u64).min(self.size - offset);
             self.buffer.resize(length as usize, 0);
-            // If the read fails, the buffer counts as empty.
+            // Invalidate the buffer first, in case the read fails.
             self.start = u64::MAX - length;
             self.source.read_at(offset + kept as u64, &mut self.buffer[kept..])?;
             self.start = offset;

@@ -1,4 +1,4 @@
-//! Shared by the disk's tests: a state made of lists, and a log to write to.
+//! Shared utilities for the storage tests.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
@@ -11,12 +11,12 @@ use super::replay::{Batch, Replay};
 use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
 use crate::testing::PATIENCE;
 
-/// Wakes nothing.
+/// Returns a wake callback that does nothing.
 pub fn no_wake() -> crate::worker::Wake {
     std::sync::Arc::new(|| ())
 }
 
-/// Keeps everything it is handed.
+/// A replay target that records everything it receives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Collect {
     pub pieces: Vec<Vec<u8>>,
@@ -73,7 +73,7 @@ impl Replay for Collect {
     }
 }
 
-/// Recovers a directory into lists.
+/// Opens and recovers a data directory, and collects its contents.
 pub fn recover_all(path: &Path) -> Result<(DataDir, Recovery, Collect), DiskError> {
     let mut dir = DataDir::open(path, None, 1, 0)?;
     let mut state = Collect::default();
@@ -81,7 +81,7 @@ pub fn recover_all(path: &Path) -> Result<(DataDir, Recovery, Collect), DiskErro
     Ok((dir, recovery, state))
 }
 
-/// A writer whose wake-ups can be waited for.
+/// A log writer with methods that block until a report arrives.
 pub struct Log {
     pub writer: LogWriter,
     wakes: Receiver<()>,
@@ -92,14 +92,13 @@ impl Log {
         Log::start_at(recovery.log)
     }
 
-    /// Starts it anywhere.
     pub fn start_at(position: LogPosition) -> Log {
         let (sender, wakes) = channel();
         let wake = std::sync::Arc::new(move || sender.send(()).unwrap_or(()));
         Log { writer: LogWriter::start(position, true, wake).unwrap(), wakes }
     }
 
-    /// Waits for a report that fits.
+    /// Waits for a report that matches `predicate`.
     pub fn wait(&mut self, predicate: impl Fn(&Report) -> bool) -> Report {
         let deadline = Instant::now() + PATIENCE;
         let mut reports = Vec::new();
@@ -113,7 +112,7 @@ impl Log {
         }
     }
 
-    /// Waits until a txn is durable and keeps all reports until then.
+    /// Waits until the transaction `last` is durable, and collects all reports along the way.
     pub fn wait_durable_into(&mut self, last: i64, reports: &mut Vec<Report>) {
         let deadline = Instant::now() + PATIENCE;
         let done = |report: &Report| matches!(report, Report::Durable(zxid) if zxid.0 >= last);
@@ -127,7 +126,7 @@ impl Log {
         }
     }
 
-    /// Appends a turn's txns and waits until they are durable.
+    /// Appends one batch of transactions and waits until they are durable.
     pub fn write(&mut self, zxids: std::ops::RangeInclusive<i64>, txn_bytes: usize) {
         let last = Zxid(*zxids.end());
         for zxid in zxids {
@@ -137,31 +136,32 @@ impl Log {
         self.wait_durable(last.0);
     }
 
-    /// Waits until a txn is durable.
+    /// Waits until the transaction `last` is durable.
     pub fn wait_durable(&mut self, last: i64) {
         self.wait(|report| matches!(report, Report::Durable(zxid) if zxid.0 >= last));
     }
 }
 
-/// Bytes from hex digits; white space is skipped.
+/// Decodes hex digits, ignoring whitespace.
 pub fn unhex(text: &str) -> Vec<u8> {
     let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(16)).collect();
     digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect()
 }
 
-/// The bytes of a test txn.
+/// Returns deterministic test data for the transaction `zxid`.
 pub fn txn(zxid: i64, bytes: usize) -> Vec<u8> {
     (0..bytes).map(|i| (zxid as usize * 31 + i) as u8).collect()
 }
 
-/// Checks that the state holds exactly the txns of a range.
+/// Asserts that `state` contains exactly the transactions in `zxids`.
 pub fn assert_txns(state: &Collect, zxids: std::ops::RangeInclusive<i64>, txn_bytes: usize) {
     let expected: Vec<(Zxid, Vec<u8>)> = zxids.map(|z| (Zxid(z), txn(z, txn_bytes))).collect();
     assert!(state.txns == expected, "{} txns instead of {}", state.txns.len(), expected.len());
 }
 
-/// A folder beside the build, for tests of direct writes. The temporary directory may be a tmpfs, which
-/// takes none of them or all, depending on the kernel.
+/// Creates a temporary directory next to the test executable, for tests of direct I/O. The system's
+/// temporary directory may be a tmpfs, which either rejects or accepts all direct writes, depending
+/// on the kernel.
 pub fn dir_on_disk() -> tempfile::TempDir {
     tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap()
 }

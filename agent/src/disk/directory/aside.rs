@@ -1,8 +1,8 @@
-//! Sets all data of a server aside, and puts prepared files in its place if there are any.
+//! Sets a server's data aside, and optionally installs new files in its place.
 //!
-//! The files move into `zk-agent/aside-TIME/` of their own directory, so they stay on their
-//! filesystem. Nothing removes that folder. The intent is saved first in the file `set-aside`, and
-//! the next process that locks the directory finishes it.
+//! The old files move into `zk-agent/aside-TIME/` under their own directory, so they stay on the
+//! same filesystem. The server never deletes them. The intent is first saved in the `set-aside`
+//! file, so that the next process to lock the directory can finish an interrupted operation.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,16 +15,19 @@ use crate::disk::files::{exists, make_dir, move_all, names, remove};
 
 const PREFIX: &str = "aside-";
 const INTENT: &str = "set-aside";
-/// The folder of the new files, until they are in place.
+/// The directory in which new files are staged before they are installed.
 pub const PREPARED: &str = "prepared";
 const TITLE: &str = "zk-agent set-aside";
 const REMEDY: &str = "remove the file, and repeat the command that was interrupted";
 
-/// Leaves a server without data; `myid` stays. Returns the folder below `data_dir` that has the old
-/// files, or `None` if there were none. Those of `log_dir` get a folder of the same name there.
+/// Sets aside all of a server's data except `myid`.
+///
+/// Returns the subdirectory of `data_dir` that contains the old files, or `None` if there were no
+/// files. The files in `log_dir` move to a subdirectory of `log_dir` with the same name.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while the directory is open, also in this process.
+/// Returns [`DiskError::Locked`](crate::disk::DiskError::Locked) if the directory is in use, even
+/// by this process.
 pub fn set_aside(data_dir: &Path, log_dir: Option<&Path>, wall_ms: i64) -> Result<Option<PathBuf>> {
     let folders = Folders::new(data_dir, log_dir);
     let _locks = folders.lock()?;
@@ -32,8 +35,9 @@ pub fn set_aside(data_dir: &Path, log_dir: Option<&Path>, wall_ms: i64) -> Resul
     Ok(exchange(&folders, wall_ms, |_| Ok(()))?.or(earlier))
 }
 
-/// As [`set_aside`] in locked folders without an unfinished intent. `prepare` first writes the new
-/// files into the folder that it gets.
+/// Sets the data aside and installs the files that `prepare` writes to the given staging directory.
+///
+/// The caller must have locked the directories and finished any earlier operation.
 pub(crate) fn exchange(
     folders: &Folders,
     wall_ms: i64,
@@ -54,12 +58,13 @@ fn save_intent(folders: &Folders, time_ms: i64, step: &str) -> Result<()> {
     replace(&folders.data.join(INTENT), &seal(format!("{TITLE}\ntime_ms={time_ms}\nstep={step}\n")))
 }
 
-/// Whether an exchange was interrupted.
+/// Returns whether an operation to set the data aside was interrupted.
 pub fn is_unfinished(folders: &Folders) -> Result<bool> {
     exists(&folders.data.join(INTENT))
 }
 
-/// Carries out the saved intent in locked folders. Returns the folder that has got old files.
+/// Carries out the saved intent, if any, and returns the directory that received the old files. The
+/// caller must have locked the directories.
 pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
     let path = folders.data.join(INTENT);
     let Some(text) = read(&path)? else { return Ok(None) };
@@ -76,11 +81,11 @@ pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
                 make_dir(aside)?;
             }
             move_all(zookeeper_dir, &aside.join(APACHES), |_| true)?;
-            // A mount point stays, and does no harm while it is empty.
+            // A mount point cannot be removed, but an empty one is harmless.
             let _ = fs::remove_dir(zookeeper_dir);
             move_all(agent_dir, aside, |name| name != LOCK && name != INTENT)?;
         }
-        // With this file the emptied member would vote at once.
+        // The `initialize` file would let the member vote immediately, although it has no data.
         move_all(&folders.log_dir, &logs, |name| name == "initialize")?;
         save_intent(folders, time_ms, "in")?;
     }
@@ -94,7 +99,7 @@ pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
     Ok([data, logs].into_iter().find(|aside| aside.is_dir()))
 }
 
-/// Finds the separate log of a data directory, or of a directory that was set aside in one.
+/// Finds the separate log directory that belongs to a data directory or an `aside-TIME` directory.
 pub fn log_dir_of(dir: &Path) -> Option<PathBuf> {
     let data = Folders::named(dir, None).data.canonicalize().ok()?;
     if names(&data).ok()?.iter().any(|name| name.starts_with(LOG_PREFIX)) {

@@ -1,15 +1,17 @@
-//! What a server has stored at least, so that a start can tell all of its files from a part of them.
+//! Records how far a server's log reaches, so that missing or outdated files are detected at
+//! startup.
 //!
 //! ```text
 //! <dataDir>/zk-agent/extent                <dataLogDir>/zk-agent/generation
-//! generation=<hex>   new at each rewrite   generation=<hex>   the same
-//! zxid=0x100000002   was durable
-//! has_log=1          a segment was made
-//! log_dir=/log       only if it is another place
-//! mount_depth=2      of the log's file system
+//! generation=<hex>   new at each rewrite   generation=<hex>   the same value
+//! zxid=0x100000002   known to be durable
+//! has_log=1          a segment has been created
+//! log_dir=/log       only if it differs from dataDir
+//! mount_depth=2      the depth of the log's mount point
 //! ```
-//! Each file is one sector and is overwritten in place, which needs no free space. `zxid` is raised only
-//! after the log is durable, so that needs no sync. Older releases have neither file and ignore both.
+//! Each file is one sector long and is overwritten in place, which requires no free space. `zxid`
+//! is a lower bound that only advances after the log is durable, so updating it needs no sync.
+//! Older releases neither write nor read these files.
 
 use std::fs::File;
 use std::io;
@@ -28,53 +30,53 @@ use crate::disk::files::{exists, remove};
 use crate::sys::file::random_u64;
 use crate::worker::{Task, Wake, Worker};
 
-/// The file beside the snapshots.
+/// The name of the extent file, which is stored with the snapshots.
 pub const EXTENT: &str = "extent";
-/// The file beside the log.
+/// The name of the generation file, which is stored with the log.
 pub const GENERATION: &str = "generation";
-/// An empty file beside a log that the operator has cut, until the next start.
+/// The name of an empty marker file that exists from a `zk-agent log --cut` until the next startup.
 pub const WAS_CUT: &str = "was-cut";
 
 const TITLE: &str = "zk-agent extent";
-/// How long the file lags behind the log at most, unless its disk is slow.
+/// The maximum time by which the extent file lags behind the log, unless its disk is slow.
 const RECORD_EVERY: Duration = Duration::from_millis(20);
-/// With the usual `syncLimit`, a member whose disk stalls for longer stops serving.
+/// The maximum wait for the log. With the default `syncLimit`, a member whose disk stalls for
+/// longer than this stops serving clients.
 const LOG_WAIT_MAX: Duration = Duration::from_secs(15);
 const SECTOR_BYTES: usize = 512;
-/// A longer `dataLogDir` is not recorded; `move-data` must be given it.
+/// The maximum length of a recorded `dataLogDir`. A longer path must be passed to `move-data`
+/// explicitly.
 const PATH_BYTES_MAX: usize = 384;
 
-/// The content of the file `extent`.
+/// The contents of the `extent` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extent {
-    /// Tells a log from its copies that were made before the history changed.
+    /// A random ID that distinguishes the log from copies made before it was last rewritten.
     pub generation: u64,
-    /// The history reaches at least this far.
+    /// A lower bound for the last durable transaction.
     pub zxid: Zxid,
-    /// The log has a segment.
+    /// Whether a log segment has been created.
     pub has_log: bool,
-    /// Where the log was. No refusal depends on it, so that directories can be moved whole.
+    /// The last known `dataLogDir`. A mismatch never prevents startup, so that operators can move
+    /// entire directories.
     pub log_dir: Option<PathBuf>,
-    /// The number of path components in the mount point of the log's file system; 0 if unknown.
+    /// The number of path components in the mount point of the log's filesystem, or 0 if unknown.
     pub mount_depth: usize,
 }
 
 impl Extent {
-    /// Reads it from our data folder; `None` when it is missing or damaged.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Reads the extent file in `data`. Returns `None` if the file is missing or damaged.
     pub fn load(data: &Path) -> Result<Option<Extent>> {
         let path = data.join(EXTENT);
         Ok(read(&path)?.and_then(|text| Extent::decode(&path, &text)))
     }
 
-    /// Saves it durably in our data folder.
+    /// Durably writes the extent file in `data`.
     pub(crate) fn save(&self, data: &Path) -> Result<()> {
         overwrite(&data.join(EXTENT), &self.encode())
     }
 
-    /// Saves both files durably, with the place of the log.
+    /// Records the log's current location, and durably writes the extent and generation files.
     pub(crate) fn save_in(&mut self, folders: &Folders) -> Result<()> {
         self.log_dir =
             if folders.is_split() { std::path::absolute(&folders.log_dir).ok() } else { None };
@@ -86,7 +88,7 @@ impl Extent {
         overwrite(&folders.logs.join(GENERATION), &encode_sector(self.generation, ""))
     }
 
-    /// Begins a new generation, whose history ends at `zxid`.
+    /// Starts a new generation whose last transaction is `zxid`.
     pub(crate) fn renew(folders: &Folders, zxid: Zxid, has_log: bool) -> Result<()> {
         let generation = random_u64().context("draw an id for", &folders.logs)?;
         Extent { generation, zxid, has_log, ..Extent::default() }.save_in(folders)
@@ -113,8 +115,8 @@ impl Extent {
     }
 }
 
-/// Counts the path components of the mount point that contains `path`. The number drops when that file
-/// system is not mounted, and stays the same when another disk is mounted in its place.
+/// Counts the path components of the mount point that contains `path`. The count drops if that
+/// filesystem is not mounted, and stays the same if another disk is mounted in its place.
 pub(super) fn mount_depth(path: &Path) -> usize {
     let Some(existing) = path.ancestors().find_map(|dir| dir.canonicalize().ok()) else { return 0 };
     let device_of = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
@@ -123,18 +125,21 @@ pub(super) fn mount_depth(path: &Path) -> usize {
     mount_point.map_or(0, |dir| dir.components().count())
 }
 
-/// Waits until a running server's log contains `applied`, because a member may answer a write before its
-/// own disk has it. If the wait times out, reading the log reports the missing transactions.
+/// Waits until a running server's log contains `applied`.
+///
+/// A member may reply to a write before the write has reached its own disk. If the wait times out,
+/// the missing transactions are reported when the log is read.
 pub fn wait_until_logged(folders: &Folders, applied: Zxid) {
     let began = Instant::now();
     let lags = || matches!(Extent::load(&folders.data), Ok(Some(extent)) if extent.zxid < applied);
-    // The first zxid of an epoch belongs to no transaction.
+    // No transaction has a counter of 0, so there is nothing to wait for in that case.
     while applied.counter() != 0 && lags() && began.elapsed() < LOG_WAIT_MAX {
         std::thread::sleep(RECORD_EVERY / 2);
     }
 }
 
-/// The generation of the log in this folder; `None` when its file is missing or damaged.
+/// Returns the generation of the log in `logs`, or `None` if the generation file is missing or
+/// damaged.
 pub(crate) fn generation_of(logs: &Path) -> Result<Option<u64>> {
     let path = logs.join(GENERATION);
     let Some(text) = read(&path)? else { return Ok(None) };
@@ -162,8 +167,8 @@ fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
     file.write_all_at(sector, 0).and_then(|()| file.sync_data()).context("write", path)
 }
 
-/// Raises the extent while the log grows. It has a thread, so that the log never waits for the disk of
-/// the snapshots.
+/// Updates the extent file as the log grows. It uses its own thread so that the log writer never
+/// waits for the snapshot disk.
 pub(crate) struct Recorder {
     worker: Worker<ExtentTask>,
     progress: Arc<DurableProgress>,
@@ -171,7 +176,7 @@ pub(crate) struct Recorder {
 
 struct DurableProgress {
     zxid: AtomicI64,
-    /// The thread will look at `zxid` again without an order.
+    /// Whether the thread will read `zxid` again without being woken.
     is_awake: AtomicBool,
 }
 
@@ -190,8 +195,8 @@ struct ExtentTask {
 }
 
 impl Recorder {
-    /// Records that the log has a segment and ends at `zxid`. `None` on a full disk, where a server
-    /// starts all the same.
+    /// Records that the log has a segment and ends at `zxid`, and starts the thread. Returns `None`
+    /// if the disk is full, which must not prevent the server from starting.
     pub(crate) fn start(folders: &Folders, zxid: Zxid) -> Result<Option<Recorder>> {
         let mut extent =
             Extent { zxid, has_log: true, ..Extent::load(&folders.data)?.unwrap_or_default() };
@@ -219,7 +224,7 @@ impl Recorder {
         Ok(Some(Recorder { worker: worker.context("start a thread for", &path)?, progress }))
     }
 
-    /// Has a durable zxid recorded soon, at the latest when this is dropped.
+    /// Schedules a durable zxid to be recorded. Dropping the recorder flushes the last value.
     pub(crate) fn record(&self, zxid: Zxid) {
         if self.progress.zxid.swap(zxid.0, SeqCst) != zxid.0
             && !self.progress.is_awake.swap(true, SeqCst)
@@ -228,7 +233,7 @@ impl Recorder {
         }
     }
 
-    /// Writes both files again, if another program has removed either.
+    /// Recreates the extent and generation files if another program has removed either of them.
     pub(crate) fn restore_removed_files(&self) {
         self.worker.order(ExtentCommand::Restore);
     }
@@ -282,7 +287,7 @@ impl ExtentTask {
         if std::mem::replace(&mut self.extent.zxid, zxid) == zxid {
             return;
         }
-        // After a failure the older zxid stays, which is still true.
+        // If the write fails, the file keeps an older zxid, which is still a valid lower bound.
         let written = self.file.write_all_at(&self.extent.encode(), 0);
         if let Err(error) = &written
             && !self.has_failed

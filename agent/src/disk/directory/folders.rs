@@ -1,4 +1,4 @@
-//! The folders that `dataDir` and `dataLogDir` lead to, and their locks.
+//! Resolves and locks the subdirectories of `dataDir` and `dataLogDir`.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -8,15 +8,15 @@ use crate::disk::files::{make_dir, names, own_like};
 use crate::sys::date::Date;
 use crate::sys::file::{FileLock, try_lock};
 
-/// The name of our folder in both directories.
+/// The name of zk-agent's subdirectory in both `dataDir` and `dataLogDir`.
 pub const OURS: &str = "zk-agent";
-/// The name of the folder of Apache's server.
+/// The name of ZooKeeper's subdirectory.
 pub const APACHES: &str = "version-2";
-/// What the name of a segment begins with.
+/// The file name prefix of log segments.
 pub const LOG_PREFIX: &str = "log-";
-/// What the name of a snapshot begins with.
+/// The file name prefix of snapshots.
 pub const SNAPSHOT_PREFIX: &str = "snapshot-";
-/// The name of the file that is locked.
+/// The name of the lock file.
 pub const LOCK: &str = "lock";
 /// The name of the file that identifies a data directory.
 pub const IDENTITY: &str = "identity";
@@ -27,25 +27,25 @@ pub const REWRITE: &str = "rewrite";
 /// The name of a snapshot that is about to replace all of the server's data.
 pub const RECEIVED: &str = "received";
 
-/// Where the files of one server are.
+/// The directories that contain one server's files.
 #[derive(Clone, Debug)]
 pub struct Folders {
-    /// As in zoo.cfg.
+    /// The configured `dataDir`.
     pub data_dir: PathBuf,
-    /// As in zoo.cfg, or `data_dir`.
+    /// The configured `dataLogDir`, which defaults to `dataDir`.
     pub log_dir: PathBuf,
-    /// Our snapshots and small files.
+    /// The directory for zk-agent's snapshots and metadata files.
     pub data: PathBuf,
-    /// Our log.
+    /// The directory for zk-agent's log segments.
     pub logs: PathBuf,
-    /// Apache's snapshots and epoch files.
+    /// The directory for ZooKeeper's snapshots and epoch files.
     pub apache_data: PathBuf,
-    /// Apache's logs.
+    /// The directory for ZooKeeper's transaction logs.
     pub apache_logs: PathBuf,
 }
 
 impl Folders {
-    /// The folders of a server; `log_dir` is `data_dir` when not set.
+    /// Derives the paths from a server's settings. `log_dir` defaults to `data_dir`.
     pub fn new(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
         let log_dir = log_dir.unwrap_or(data_dir);
         Folders {
@@ -58,8 +58,8 @@ impl Folders {
         }
     }
 
-    /// As [`Folders::new`], for tools that read: a path may also hold the files itself, as a folder
-    /// that was set aside does.
+    /// Derives the paths for read-only tools. Unlike [`Self::new`], this also accepts a directory
+    /// that contains the files directly, such as an `aside-TIME` directory.
     pub fn named(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
         let mut paths = Folders::new(data_dir, log_dir);
         for (dir, agent_dir, zookeeper_dir) in [
@@ -85,15 +85,15 @@ impl Folders {
         self.data.join(EPOCHS)
     }
 
-    /// Whether the log has a folder of its own.
+    /// Returns whether the log and the snapshots are in different directories.
     pub fn is_split(&self) -> bool {
         !is_same(&self.data, &self.logs)
     }
 
-    /// Makes our folders where they are missing, and locks them.
+    /// Locks zk-agent's directories, creating them if necessary.
     ///
     /// # Errors
-    /// [`DiskError::Locked`] at once when another process has one.
+    /// Returns [`DiskError::Locked`] without waiting if another process holds either lock.
     pub fn lock(&self) -> Result<Vec<FileLock>> {
         let mut locks = vec![lock(&self.data)?];
         if self.is_split() {
@@ -106,7 +106,8 @@ impl Folders {
         Ok(locks)
     }
 
-    /// The first time from `wall_ms` on whose [`dated`] name is free in both folders.
+    /// Returns the first time at or after `wall_ms` whose [`timestamped_name`] is unused in both
+    /// directories.
     pub fn free_time(&self, prefix: &str, mut wall_ms: i64) -> i64 {
         while [&self.data, &self.logs].iter().any(|dir| dir.join(dated(prefix, wall_ms)).exists()) {
             wall_ms += 1000;
@@ -115,7 +116,7 @@ impl Folders {
     }
 }
 
-/// The number in the name of one of our files, which consists of this prefix and 16 hex digits.
+/// Parses the number in a file name that consists of `prefix` and 16 hex digits.
 pub fn number_in(name: &str, prefix: &str) -> Option<u64> {
     let digits = name.strip_prefix(prefix).filter(|digits| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok()
@@ -127,18 +128,18 @@ fn contains_data_files(dir: &Path) -> bool {
     dir.join(IDENTITY).is_file() || names(dir).is_ok_and(|names| names.iter().any(is_data_file))
 }
 
-/// A name such as `damaged-20260706T100101Z`.
+/// Returns a name such as `damaged-20260706T100101Z`.
 pub fn dated(prefix: &str, wall_ms: i64) -> String {
     format!("{prefix}{}", Date::from_ms(wall_ms).seconds().replace(['-', ':'], ""))
 }
 
-/// Whether two paths lead to one directory, also by links or mounts.
+/// Returns whether two paths refer to the same directory, possibly through links or mounts.
 pub fn is_same(a: &Path, b: &Path) -> bool {
     let id = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
     a == b || id(a).is_some_and(|a| Some(a) == id(b))
 }
 
-/// Makes one of our folders and takes its lock, before anything in it is read.
+/// Locks `dir`, creating it if necessary. Call this before reading any file in the directory.
 pub(crate) fn lock(dir: &Path) -> Result<FileLock> {
     make_dir(dir)?;
     let path = dir.join(LOCK);

@@ -1,4 +1,5 @@
-//! Small text files that are replaced as a whole: the identity of a data directory, and its epochs.
+//! Reads and writes the `identity` and `epochs` files, and defines the text format that the other
+//! metadata files share.
 //!
 //! ```text
 //! zk-agent identity          zk-agent epochs
@@ -6,14 +7,15 @@
 //! cluster=<32 hex digits>    current=5
 //! server=1                   crc=<8 hex digits>
 //! created_ms=1700000000000
-//! ensemble=<32 hex digits>           once a leader has given it out
-//! agreed=1                           once every voter has it
-//! imported_zxid=0x100000002          only after a first start on Apache's files
-//! ended_import=0x100000002           in its place, once that history was replaced
-//! recovered_epoch=1005               only if `zk-agent recover` made the directory
+//! ensemble=<32 hex digits>           once a leader has assigned the ID
+//! agreed=1                           once every voter has stored the ID
+//! imported_zxid=0x100000002          only if ZooKeeper's files were imported
+//! ended_import=0x100000002           replaces imported_zxid once that data is replaced
+//! recovered_epoch=1005               only if `zk-agent recover` created the directory
 //! crc=<8 hex digits>                 crc32c of every byte before this line
 //! ```
-//! A file is written under another name, synced, renamed, and its directory synced.
+//! Each file is replaced atomically: it is written under a temporary name, synced and renamed, and
+//! then its directory is synced.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -28,7 +30,7 @@ use crate::sys::file::random_u64;
 /// The only format this version writes and reads.
 pub const FORMAT: u32 = 1;
 
-/// Bytes of such a file at most.
+/// The maximum number of bytes to read from a metadata file.
 const FILE_BYTES_MAX: u64 = 4096;
 
 const IDENTITY_TITLE: &str = "zk-agent identity";
@@ -38,42 +40,44 @@ const IDENTITY_REMEDY: &str =
 const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it: the next start takes the \
                              epoch of the newest txn";
 
-/// The highest epoch that a server can be in. The next one must fit the 32 bits of a packet too.
+/// The highest valid epoch. The epoch after it must still fit in a packet's 32-bit field.
 pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
 
-/// The identity of a data directory.
+/// The contents of the `identity` file, which ties a data directory to a server and an ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// Random, made with the directory. Distinguishes its files from those of another directory.
+    /// The directory's random ID, which distinguishes its files from another directory's files.
     pub cluster: u128,
-    /// The id of its ensemble, and whether all have agreed on it; `None` when it never joined one.
+    /// The ensemble ID and whether all voters have stored it, or `None` if the server has never
+    /// joined an ensemble.
     pub ensemble: Option<(u128, bool)>,
-    /// The server id (`myid`) it was made for.
+    /// The ID (`myid`) of the server that owns the directory.
     pub server_id: i64,
-    /// When it was made, in ms since 1970.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_ms: i64,
-    /// The zxid up to which Apache's files were read at the first start, if they were.
+    /// The last zxid that was imported from ZooKeeper's files, if there was an import.
     pub imported_zxid: Option<Zxid>,
-    /// The former `imported_zxid`, once the history was replaced: Apache's files are never read again.
+    /// The former `imported_zxid`, set once the imported data has been replaced. ZooKeeper's files
+    /// are never read again after that.
     pub ended_import: Option<Zxid>,
-    /// The epoch that `zk-agent recover` began this directory with.
+    /// The initial epoch, if `zk-agent recover` created this directory.
     pub recovered_epoch: Option<i64>,
 }
 
 impl Identity {
-    /// A new identity.
+    /// Creates an identity with a random directory ID.
     ///
     /// # Errors
-    /// When the kernel gives no random bytes.
+    /// Fails if the kernel cannot provide random bytes.
     pub fn draw(server_id: i64, created_ms: i64) -> io::Result<Identity> {
         let cluster = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
         Ok(Identity { cluster, server_id, created_ms, ..Identity::default() })
     }
 
-    /// Reads it; `None` when there is no such file.
+    /// Reads the identity file, or returns `None` if it does not exist.
     ///
     /// # Errors
-    /// When it cannot be read, is damaged, or of another format.
+    /// Fails if the file is unreadable, damaged or in an unsupported format.
     pub fn load(path: &Path) -> Result<Option<Identity>> {
         let Some(text) = read(path)? else { return Ok(None) };
         let fields = Fields::parse(path, &text, IDENTITY_TITLE, IDENTITY_REMEDY)?;
@@ -97,10 +101,7 @@ impl Identity {
         }))
     }
 
-    /// Replaces the file durably.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Durably replaces the identity file.
     pub fn save(&self, path: &Path) -> Result<()> {
         let mut text = format!(
             "{IDENTITY_TITLE}\nformat={FORMAT}\ncluster={:032x}\nserver={}\ncreated_ms={}\n",
@@ -123,10 +124,10 @@ impl Identity {
     }
 }
 
-/// Reads the epochs file; `None` when it does not exist.
+/// Reads the epochs file, or returns `None` if it does not exist.
 ///
 /// # Errors
-/// When the file cannot be read or is damaged.
+/// Fails if the file cannot be read or is damaged.
 pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
     let Some(text) = read(path)? else { return Ok(None) };
     let fields = Fields::parse(path, &text, EPOCHS_TITLE, EPOCHS_REMEDY)?;
@@ -138,9 +139,6 @@ pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
 }
 
 /// Replaces the epochs file durably.
-///
-/// # Errors
-/// An error of the operating system.
 pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<()> {
     replace(path, &seal(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")))
 }
@@ -148,7 +146,7 @@ pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<
 /// Returns the epoch if it is in the valid range.
 ///
 /// # Errors
-/// The number and its bounds.
+/// Returns a message that states the invalid value and the valid range.
 pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
     match epoch {
         0..=EPOCH_MAX => Ok(epoch),
@@ -156,11 +154,11 @@ pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
     }
 }
 
-/// The lines of such a file.
+/// The `key=value` lines of a metadata file.
 pub(crate) struct Fields<'a> {
     path: &'a Path,
     lines: Vec<(&'a str, &'a str)>,
-    /// The remedy for a damaged file.
+    /// The fix to suggest if the file is damaged.
     remedy: &'static str,
 }
 
@@ -234,13 +232,13 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Adds the crc line.
+/// Appends the `crc=` line that ends every metadata file.
 pub(crate) fn seal(mut text: String) -> Vec<u8> {
     text.push_str(&format!("crc={:08x}\n", crc32c::crc32c(text.as_bytes())));
     text.into_bytes()
 }
 
-/// Reads such a file; `None` when there is none.
+/// Reads a metadata file, or returns `None` if it does not exist.
 pub(crate) fn read(path: &Path) -> Result<Option<String>> {
     let file = match File::open(path) {
         Ok(file) => file,

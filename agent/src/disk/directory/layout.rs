@@ -1,19 +1,19 @@
-//! The names of the files in a data directory, its lock and its owner.
+//! Opens and locks a data directory, and defines the names of its files.
 //!
 //! ```text
 //! <dataDir>/
-//!   version-2/            Apache's files: read once, never written
+//!   version-2/            ZooKeeper's files, which are imported but never modified
 //!   zk-agent/
 //!     lock                locked while a process uses the directory
 //!     identity, epochs    see `identity`
-//!     extent              see `extent`; its partner beside the log is `generation`
+//!     extent              see `extent`, which also describes the log's `generation` file
 //!     snapshot-<zxid>     16 hex digits
-//! <dataLogDir>/           the same place unless set
+//! <dataLogDir>/           defaults to dataDir
 //!   zk-agent/
-//!     lock, identity      only when it is another place than the above
-//!     log-<serial>        16 hex digits; one segment each, counted up, without holes
-//!     spare-<serial>      a used-up segment that waits to be written again
-//! tmp-*                   unfinished: removed at start
+//!     lock, identity      only if dataLogDir differs from dataDir
+//!     log-<serial>        one segment each, numbered consecutively with 16 hex digits
+//!     spare-<serial>      an obsolete segment that is kept for reuse
+//! tmp-*                   unfinished files, which are removed at startup
 //! ```
 
 use std::fs;
@@ -34,12 +34,12 @@ pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
 use crate::sys::file::FileLock;
 
-/// What the name of a used-up segment begins with.
+/// The file name prefix of spares, which are obsolete segments that are kept for reuse.
 pub const SPARE_PREFIX: &str = "spare-";
 
-/// How often a starting server asks for the lock, and the pause between: 10 s in all.
+/// The number of times that a starting server tries to take the lock.
 pub const LOCK_ATTEMPTS: u32 = 100;
-/// See [`LOCK_ATTEMPTS`].
+/// The delay between two attempts to take the lock.
 pub const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
 /// The directories of one server, locked for this process.
@@ -51,14 +51,14 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Makes the directories where missing, locks them, and checks their identity.
+    /// Locks the directories, creating them if necessary, and checks that they belong to
+    /// `server_id`.
     ///
-    /// - `data_dir`, `log_dir`: as in zoo.cfg; `log_dir` is `data_dir` when not set.
-    /// - `server_id`: from `myid`; a directory made for another one is refused.
-    /// - `wall_ms`: goes into the identity of a new directory.
+    /// `log_dir` defaults to `data_dir`. If the directory is new, `wall_ms` becomes its creation
+    /// time.
     ///
     /// # Errors
-    /// [`DiskError::Locked`] at once when another process has the directory.
+    /// Returns [`DiskError::Locked`] without waiting if another process is using the directory.
     pub fn open(
         data_dir: &Path,
         log_dir: Option<&Path>,
@@ -68,11 +68,8 @@ impl DataDir {
         DataDir::open_checked(Folders::new(data_dir, log_dir), server_id, wall_ms, check_folders)
     }
 
-    /// As [`DataDir::open`], but accepts a [new log disk](has_new_log_disk). The caller must not load the
-    /// data then, only replace it with a leader's.
-    ///
-    /// # Errors
-    /// As [`DataDir::open`].
+    /// Like [`DataDir::open`], but accepts a [new log disk](has_new_log_disk). In that case the
+    /// caller must not load the data, and may only replace it with a copy from the leader.
     pub fn open_for_repair(folders: Folders, server_id: i64, wall_ms: i64) -> Result<DataDir> {
         DataDir::open_checked(folders, server_id, wall_ms, |folders| {
             if has_new_log_disk(folders)? { Ok(()) } else { check_folders(folders) }
@@ -96,7 +93,8 @@ impl DataDir {
             None => {
                 let identity =
                     Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
-                // First, because an identity without it is that of an older release, which had a log.
+                // Save the extent first. An identity without an extent would look like the
+                // directory of an older release, which must contain a log.
                 Extent::default().save(data)?;
                 identity.save(&path)?;
                 identity
@@ -122,7 +120,7 @@ impl DataDir {
             identity.save(&logs.join(IDENTITY))?;
         }
         if exists(&logs.join(WAS_CUT))? {
-            // The operator has given up txns that this file calls committed.
+            // The operator has discarded transactions that this file records as committed.
             remove(&data.join(PROVENANCE))?;
         }
         remove_temporaries(data)?;
@@ -130,12 +128,11 @@ impl DataDir {
         Ok(DataDir { folders, identity, locks })
     }
 
-    /// As [`DataDir::open`], for a server: a predecessor that was killed may hold the lock until its
-    /// last write has returned. `pause` runs between two of at most [`LOCK_ATTEMPTS`] attempts.
-    /// `prepare` runs when the directories are locked, before they are checked.
+    /// Like [`DataDir::open`], but waits for the lock. A server that was killed may hold the lock
+    /// until its last write returns.
     ///
-    /// # Errors
-    /// As [`DataDir::open`].
+    /// Makes at most [`LOCK_ATTEMPTS`] attempts and calls `pause` between them. `prepare` runs
+    /// after the directories are locked and before they are checked.
     pub fn open_waiting(
         data_dir: &Path,
         log_dir: Option<&Path>,
@@ -161,45 +158,40 @@ impl DataDir {
         open()
     }
 
-    /// All its folders.
     pub fn folders(&self) -> &Folders {
         &self.folders
     }
 
-    /// Where our snapshots are.
+    /// Returns the directory that contains the snapshots and metadata files.
     pub fn data(&self) -> &Path {
         &self.folders.data
     }
 
-    /// Where our log segments are.
+    /// Returns the directory that contains the log segments.
     pub fn logs(&self) -> &Path {
         &self.folders.logs
     }
 
-    /// Where Apache's snapshots and epoch files would be.
+    /// Returns the directory for ZooKeeper's snapshots and epoch files, which may not exist.
     pub fn apache_data(&self) -> &Path {
         &self.folders.apache_data
     }
 
-    /// Where Apache's logs would be.
+    /// Returns the directory for ZooKeeper's transaction logs, which may not exist.
     pub fn apache_logs(&self) -> &Path {
         &self.folders.apache_logs
     }
 
-    /// The identity of the directory.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Saves durably up to which zxid Apache's files were read.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Durably records the last zxid that was imported from ZooKeeper's files.
     pub fn save_imported(&mut self, zxid: Zxid) -> Result<()> {
         self.save(Identity { imported_zxid: Some(zxid), ..self.identity.clone() })
     }
 
-    /// Saves durably that the history no longer continues Apache's files.
+    /// Durably records that the current data is no longer based on ZooKeeper's files.
     pub(crate) fn end_import(&mut self) -> Result<()> {
         let ended_import = self.identity.imported_zxid;
         if ended_import.is_none() {
@@ -208,10 +200,7 @@ impl DataDir {
         self.save(Identity { imported_zxid: None, ended_import, ..self.identity.clone() })
     }
 
-    /// Saves the id of the ensemble durably; `agreed`: all of its voters have the id.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Durably records the ensemble ID. `agreed` means that all voters have stored it.
     pub fn save_ensemble(&mut self, id: u128, agreed: bool) -> Result<()> {
         self.save(Identity { ensemble: Some((id, agreed)), ..self.identity.clone() })
     }
@@ -222,7 +211,7 @@ impl DataDir {
         Ok(())
     }
 
-    /// Writes the identity and takes the lock again, where another program has removed these files.
+    /// Recreates the identity and lock files if another program has removed them.
     pub(crate) fn restore_removed_files(&mut self) -> Result<()> {
         for dir in [&self.folders.data, &self.folders.logs] {
             if !exists(&dir.join(IDENTITY))? {
@@ -236,48 +225,36 @@ impl DataDir {
         Ok(())
     }
 
-    /// The file of the epochs.
     pub fn epochs_path(&self) -> PathBuf {
         self.folders.epochs_path()
     }
 }
 
-/// Log segments of a directory by serial number, ascending.
-///
-/// # Errors
-/// When the directory cannot be read. A missing one is an empty one.
+/// Lists the log segments in `dir`, sorted by serial number. A missing directory is treated as
+/// empty.
 pub fn list_segments(dir: &Path) -> Result<Vec<(u64, PathBuf)>> {
     list(dir, LOG_PREFIX)
 }
 
-/// Snapshots of a directory by zxid, ascending.
-///
-/// # Errors
-/// When the directory cannot be read. A missing one is an empty one.
+/// Lists the snapshots in `dir`, sorted by zxid. A missing directory is treated as empty.
 pub fn list_snapshots(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>> {
     let files = list(dir, SNAPSHOT_PREFIX)?;
     Ok(files.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path)).collect())
 }
 
-/// Segments that wait to be recycled.
-///
-/// # Errors
-/// When the directory cannot be read.
+/// Lists the obsolete segments that are available for reuse.
 pub fn list_spares(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(list(dir, SPARE_PREFIX)?.into_iter().map(|(_, path)| path).collect())
 }
 
-/// The file of a segment.
 pub fn segment_path(dir: &Path, serial: u64) -> PathBuf {
     dir.join(format!("{LOG_PREFIX}{serial:016x}"))
 }
 
-/// The file of a used-up segment.
 pub fn spare_path(dir: &Path, serial: u64) -> PathBuf {
     dir.join(format!("{SPARE_PREFIX}{serial:016x}"))
 }
 
-/// The file of a snapshot.
 pub fn snapshot_path(dir: &Path, zxid: Zxid) -> PathBuf {
     dir.join(format!("{SNAPSHOT_PREFIX}{:016x}", zxid.0))
 }
@@ -299,7 +276,7 @@ pub(super) fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     Ok(files)
 }
 
-/// Removes the files that were not written to their end.
+/// Removes the temporary files that interrupted writes have left behind.
 pub(crate) fn remove_temporaries(dir: &Path) -> Result<()> {
     for entry in fs::read_dir(dir).context("list", dir)? {
         let entry = entry.context("list", dir)?;

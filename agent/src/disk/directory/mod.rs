@@ -1,4 +1,4 @@
-//! The data directory: the names of its files, its locks, and the small files that say whose it is.
+//! Manages the data directory's layout, locks and metadata files.
 
 pub mod folders;
 pub mod identity;

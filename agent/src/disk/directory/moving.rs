@@ -1,10 +1,12 @@
 //! Moves the files of a stopped server to a new `dataDir` or `dataLogDir`.
 //!
-//! Meanwhile every folder has the file `moving`, with which no server starts. That of the new data
-//! folder is written first and removed last. An old folder keeps its `identity`, so that a server with
-//! the old settings is refused instead of starting empty.
+//! During a move, every directory contains a `moving` marker file that prevents a server from
+//! starting. The marker in the new data directory is written first and removed last. The old
+//! directories keep their `identity` files, so that a server with the old settings refuses to start
+//! instead of starting empty.
 //!
-//! On a full disk, `moving` is empty. Such a marker exists only while another directory has a complete one.
+//! On a full disk, the marker is an empty file. An empty marker exists only while another directory
+//! has a complete one.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -25,13 +27,15 @@ use crate::disk::files::{
 };
 use crate::sys::file::{space, sync_dir};
 
-/// Brings the files to `new`. Returns where they were, or `None` if they are there already.
+/// Moves the files to `new`. Returns their previous location, or `None` if they are already in
+/// place.
 ///
-/// - `data_dir`: the old `dataDir`, if it has changed.
-/// - `log_dir`: the old `dataLogDir`; without it, that of the last start.
+/// `data_dir` is the old `dataDir`, if that setting has changed. `log_dir` is the old `dataLogDir`,
+/// which defaults to the path recorded at the last startup.
 ///
 /// # Errors
-/// When a server runs, the old folders are incomplete, or the new ones hold other data.
+/// Fails if a server is running, the old directories are incomplete, or the new directories contain
+/// other data.
 pub fn move_data(
     new: &Folders,
     data_dir: Option<&Path>,
@@ -63,7 +67,7 @@ pub fn move_data(
             locked_dirs.push(dir);
         }
     }
-    // A refused start by root may have made the new folders.
+    // A failed attempt to start the server as root may have created the new directories.
     for dir in [&new.data, &new.logs] {
         own_like(dir, &old.data)?;
         own_like(&dir.join(LOCK), dir)?;
@@ -76,7 +80,8 @@ pub fn move_data(
         record_extent(&old)?;
     }
     if unfinished.is_some_and(|(_, is_revert)| is_revert) {
-        // The disk may be full, and the first intent describes the way back too.
+        // Keep the existing markers. They also describe the reverse move, and the disk may be too
+        // full to write new ones.
         remove_temporaries(&old.data)?;
         remove_temporaries(&old.logs)?;
     } else {
@@ -103,7 +108,7 @@ fn record_extent(old: &Folders) -> Result<()> {
     }
 }
 
-/// Creates the file `moving` in each of the locked directories.
+/// Creates a `moving` marker in each of the locked directories.
 fn write_markers(dirs: &[&Path], intent: &[u8]) -> Result<()> {
     let mut full = Vec::new();
     for dir in dirs {
@@ -115,7 +120,7 @@ fn write_markers(dirs: &[&Path], intent: &[u8]) -> Result<()> {
     for dir in full {
         let marker = dir.join(MOVING);
         if !exists(&marker)? {
-            // A second name for the empty lock file needs neither a block nor an inode.
+            // A hard link to the empty lock file needs neither a new block nor a new inode.
             fs::hard_link(dir.join(LOCK), &marker).context("create", &marker)?;
         }
         sync_dir(dir).context("sync", dir)?;
@@ -123,7 +128,7 @@ fn write_markers(dirs: &[&Path], intent: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Returns the path and content of the marker that describes an interrupted move, if there was one.
+/// Returns the path and contents of the marker that describes an interrupted move, if any.
 fn read_marker(new: &Folders, named: &Folders) -> Result<Option<(PathBuf, Vec<u8>)>> {
     if !exists(&new.data.join(MOVING))? && !exists(&new.logs.join(MOVING))? {
         return Ok(None);
@@ -150,7 +155,7 @@ fn refuse<T>(detail: String, remedy: &str) -> Result<T> {
     Err(DiskError::Refused { detail, remedy: remedy.to_owned() })
 }
 
-/// The four directories, separated by zeros.
+/// Encodes the old and new directories as four NUL-separated paths.
 fn encode_marker(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
     let mut paths = Vec::new();
     for dir in [&old.data_dir, &old.log_dir, &new.data_dir, &new.log_dir] {
@@ -159,7 +164,8 @@ fn encode_marker(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
     Ok(paths.join(&0))
 }
 
-/// The source of a move that was begun, and whether that move is taken back.
+/// Looks for an interrupted move. Returns the directories to move from, and whether that reverts
+/// the original move.
 fn find_interrupted_move(
     new: &Folders,
     data_dir: Option<&Path>,
@@ -190,7 +196,7 @@ fn find_interrupted_move(
     )
 }
 
-/// The old folders; `None` if the new ones have their files.
+/// Returns the old directories, or `None` if the files are already in the new ones.
 fn find_source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Option<Folders>> {
     const REMEDY: &str = "name the old dataDir with --from, and the old dataLogDir with --from-log";
     let data = Folders::new(data_dir, None).data;
@@ -200,7 +206,8 @@ fn find_source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result
     }
 
     let recorded = Extent::load(&data)?.and_then(|extent| extent.log_dir);
-    // An older release has recorded nothing: its log is in dataDir, or has kept its place.
+    // Older releases do not record the log's location. If the log is not in dataDir, assume that
+    // dataLogDir has not changed.
     let log_is_in_place = list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?;
     let fallback = log_is_in_place.then_some(new.log_dir.as_path());
     let old = Folders::new(data_dir, log_dir.or(recorded.as_deref()).or(fallback));
@@ -223,7 +230,7 @@ fn directory_id(dir: &Path) -> Result<Option<u128>> {
     Ok(Identity::load(&dir.join(IDENTITY))?.map(|identity| identity.cluster))
 }
 
-/// Makes a directory with the owner and the mode of another, unless it exists.
+/// Creates `dir` with the same owner and permissions as `model`, unless it already exists.
 fn make_like(dir: &Path, model: &Path) -> Result<()> {
     if exists(dir)? || !exists(model)? {
         return Ok(());
@@ -234,7 +241,7 @@ fn make_like(dir: &Path, model: &Path) -> Result<()> {
     fs::set_permissions(dir, mode).context("change the mode of", dir)
 }
 
-/// Refuses to overwrite anything, or to mix the files with others.
+/// Checks that the move would neither overwrite files nor mix the data of two servers.
 fn check_target(old: &Folders, new: &Folders) -> Result<()> {
     const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, run `zk-agent \
                           set-aside` with the new settings first";
@@ -257,7 +264,7 @@ fn check_target(old: &Folders, new: &Folders) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a move to a filesystem that lacks the room.
+/// Checks that the destination filesystems have enough free space.
 fn check_space(old: &Folders, new: &Folders) -> Result<()> {
     let device = |dir: &Path| dir.metadata().map(|metadata| metadata.dev()).context("find", dir);
     let mut needed = BTreeMap::new();

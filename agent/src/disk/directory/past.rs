@@ -1,11 +1,12 @@
-//! Snapshots and segments that only the history reads, because a leader's snapshot has replaced them.
+//! Manages past files, which are snapshots and segments that a leader's snapshot has replaced. Only
+//! the history feature reads them.
 //!
 //! ```text
 //! past-<zxid>-snapshot-<zxid>     the first zxid is the last transaction known to be committed
 //! past-<zxid>-log-<serial>
 //! ```
-//! Under these names, no start, truncation or follower can mistake them for a part of the current log,
-//! and earlier releases ignore them.
+//! These names prevent recovery, truncation and learner catch-up from mistaking the files for part
+//! of the current log. Earlier releases ignore them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +24,8 @@ const PREFIX: &str = "past-";
 /// The files that one snapshot from a leader has replaced.
 #[derive(Clone, Debug)]
 pub struct PastFiles {
-    /// Later transactions in these files may never have been committed.
+    /// The last transaction known to be committed. The files may also contain later, uncommitted
+    /// transactions.
     pub through: Zxid,
     pub snapshots: Vec<(Zxid, PathBuf)>,
     pub segments: Vec<(u64, PathBuf)>,
@@ -33,16 +35,13 @@ fn prefix(through: Zxid) -> String {
     format!("{PREFIX}{:016x}-", through.0)
 }
 
-/// Splits a name into its first zxid and the file's former name.
+/// Splits the name of a past file into its last committed zxid and its original name.
 pub fn parse_name(name: &str) -> Option<(Zxid, &str)> {
     let (digits, former) = name.strip_prefix(PREFIX)?.split_once('-')?;
     Some((Zxid(i64::from_str_radix(digits, 16).ok()?), former))
 }
 
-/// Lists them, oldest first.
-///
-/// # Errors
-/// When a directory cannot be read.
+/// Lists the groups of past files, oldest first.
 pub fn list_past(folders: &Folders) -> Result<Vec<PastFiles>> {
     let all = [names(&folders.data)?, names(&folders.logs)?].concat();
     let ends: BTreeSet<Zxid> = all.iter().filter_map(|name| Some(parse_name(name)?.0)).collect();
@@ -55,13 +54,13 @@ pub fn list_past(folders: &Folders) -> Result<Vec<PastFiles>> {
     ends.into_iter().map(files_of).collect()
 }
 
-/// Gives a snapshot or a segment its past name. The caller syncs the directory.
+/// Renames a snapshot or segment to mark it as a past file. The caller must sync the directory.
 pub(crate) fn keep_as_past(path: &Path, through: Zxid) -> Result<()> {
     let name = path.file_name().expect("a listed file has a name").to_string_lossy();
     fs::rename(path, path.with_file_name(prefix(through) + &name)).context("rename", path)
 }
 
-/// Removes all past files, because the current data no longer descends from them.
+/// Removes all past files. Call this when the current data no longer descends from them.
 pub(crate) fn remove_past(folders: &Folders) -> Result<()> {
     for PastFiles { snapshots, segments, .. } in list_past(folders)? {
         for (_, path) in snapshots {

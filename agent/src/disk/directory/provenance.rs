@@ -1,9 +1,10 @@
-//! The files `provenance` and `members`. They are text with a crc line, like `identity`.
+//! Reads and writes the `provenance` and `members` files, which use the same checksummed text
+//! format as `identity`.
 //!
 //! ```text
 //! zk-agent provenance                       zk-agent members
 //! format=1                                  format=1
-//! floor=0x500000017                         in_force=LINES      the lines of a list, separated by tabs
+//! floor=0x500000017                         in_force=LINES
 //! lineage=BRANCH BRANCH ..                  file=LINES
 //! standalone_after=0x0      optional        proposed=LINES      optional
 //! repair=fetching           optional        edited=1            optional
@@ -11,7 +12,9 @@
 //! dropped_epoch=6           optional        required=0x500000002  optional
 //!                                           template=LINES      optional
 //!
-//! BRANCH = first zxid:zxid before it:parent epoch:id, each as 64 bits in hex; a skipped epoch has its first zxid as id
+//! LINES  = the lines of a membership, separated by tabs
+//! BRANCH = first zxid:previous zxid:parent epoch:ID, each a 64-bit hex number
+//!          (a skipped epoch uses its first zxid as the ID)
 //! ```
 
 use std::io::ErrorKind;
@@ -25,9 +28,9 @@ use zk_wire::Zxid;
 use super::identity::{Fields, replace, seal};
 use crate::disk::error::{Context, Result};
 
-/// The name of the file with lineage and commit floor.
+/// The name of the file that stores the lineage and the commit floor.
 pub const PROVENANCE: &str = "provenance";
-/// The name of the file with the list of members.
+/// The name of the file that stores the membership.
 pub const MEMBERS: &str = "members";
 
 const FORMAT: u32 = 1;
@@ -42,19 +45,16 @@ const REPAIRS: [(Repair, &str); 3] = [
 /// A file's name and its contents.
 pub type Encoded = (&'static str, Vec<u8>);
 
-/// Reads both files of our folder in `dataDir`.
+/// Reads the `provenance` and `members` files in `dir`.
 ///
 /// # Errors
-/// When one cannot be read, is damaged, or has another format.
+/// Fails if either file is unreadable, damaged or in an unsupported format.
 pub fn load(dir: &Path) -> Result<Stored> {
     let provenance = read(dir, PROVENANCE, decode_provenance)?;
     Ok(Stored { provenance, list: read(dir, MEMBERS, decode_membership)? })
 }
 
-/// Writes the file `provenance`, and waits for the disk.
-///
-/// # Errors
-/// When it cannot be written.
+/// Writes the `provenance` file and blocks until it is durable.
 pub fn save(dir: &Path, provenance: &Provenance) -> Result<()> {
     let (name, bytes) = encode_provenance(provenance);
     replace(&dir.join(name), &bytes)
@@ -97,7 +97,6 @@ fn parse_hex(text: &str) -> Option<i64> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).ok().map(|number| number as i64)
 }
 
-/// The file `provenance`.
 pub fn encode_provenance(provenance: &Provenance) -> Encoded {
     let branches =
         provenance.lineage.branches().iter().map(|Branch { first, after, parent_epoch, id }| {
@@ -134,7 +133,6 @@ fn decode_provenance(fields: &Fields<'_>) -> Result<Provenance> {
     })
 }
 
-/// The file `members`.
 pub fn encode_list(list: &StoredList) -> Encoded {
     let lines = |members: &Members| members.text.replace('\n', "\t");
     let without_list = Vec::from_iter(list.without_list.iter().map(i64::to_string));

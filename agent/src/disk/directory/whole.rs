@@ -1,7 +1,8 @@
-//! The rule that a server never starts from a part of its files. Nothing here changes a file.
+//! Checks that a server's files are complete, so that it never starts with partial data. This
+//! module does not modify any file.
 //!
-//! The checks compare what the folders hold, never their paths. Folders that are all empty pass, and
-//! so do those that were all put back to one earlier moment: no file can tell.
+//! The checks compare the contents of the directories, not their paths. They cannot detect that all
+//! directories were emptied, or that all were restored to the same earlier point in time.
 
 use std::path::Path;
 
@@ -13,7 +14,7 @@ use super::identity::Identity;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, names};
 
-/// The file that is in all folders of a move until it is done.
+/// The name of the marker file that exists in every affected directory during a move.
 pub const MOVING: &str = "moving";
 
 const MOVE: &str = "`zk-agent move-data --config FILE";
@@ -26,7 +27,7 @@ fn refuse(detail: String, remedy: String) -> Result<()> {
     Err(DiskError::History { detail, remedy })
 }
 
-/// Refuses folders between which files are being moved.
+/// Fails if a move into or out of these directories is unfinished.
 pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
     if !exists(&folders.data.join(MOVING))? && !exists(&folders.logs.join(MOVING))? {
         return Ok(());
@@ -38,10 +39,7 @@ pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
     )
 }
 
-/// Checks that no folder is missing, empty or another one.
-///
-/// # Errors
-/// What is missing, with the remedy.
+/// Checks that neither directory is missing, unexpectedly empty, outdated or from another server.
 pub fn check_folders(folders: &Folders) -> Result<()> {
     check_no_move(folders)?;
     let data = names(&folders.data)?;
@@ -80,7 +78,8 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
     let is_rewritten = has_prefix(&data, REWRITE);
     let had_log = match &extent {
         Some(extent) => extent.has_log,
-        // An older release made a segment at its first start, unless it refused Apache's files.
+        // Older releases created a segment at first startup, unless the import of ZooKeeper's files
+        // failed.
         None if is_rewritten || has_prefix(&logs, "cut-log-") => false,
         None => {
             has_data_files(&data)
@@ -116,10 +115,8 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
     }
 }
 
-/// Whether the only fault is that `dataLogDir` is empty at its usual path, as after its disk was replaced.
-///
-/// # Errors
-/// When a file cannot be read.
+/// Returns whether the only problem is an empty `dataLogDir` at its usual path, which happens when
+/// the log disk is replaced.
 pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
     let extent = Extent::load(&folders.data)?.unwrap_or_default();
     if !extent.has_log {
@@ -127,7 +124,7 @@ pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
     }
     let Some(recorded) = extent.log_dir else { return Ok(false) };
     let Some(identity) = Identity::load(&folders.identity_path())? else { return Ok(false) };
-    // An interrupted repair has left the identity there.
+    // An interrupted repair may already have written the identity file to the new disk.
     let log_identity = Identity::load(&folders.logs.join(IDENTITY))?;
     Ok(std::path::absolute(&folders.log_dir).is_ok_and(|path| path == recorded)
         && mount_depth(&recorded) >= extent.mount_depth
@@ -136,7 +133,7 @@ pub fn has_new_log_disk(folders: &Folders) -> Result<bool> {
         && !exists(&folders.data.join(MOVING))?)
 }
 
-/// Refuses our own folder as `dataDir`.
+/// Fails if `dataDir` points to the `zk-agent` subdirectory instead of its parent.
 fn check_not_inner_dir(folders: &Folders) -> Result<()> {
     if !matches!(Identity::load(&folders.data_dir.join(IDENTITY)), Ok(Some(_))) {
         return Ok(());
@@ -176,7 +173,7 @@ fn refuse_missing_log(folders: &Folders, previous_dir: Option<&Path>) -> Result<
     )
 }
 
-/// The remedy for files that cannot be brought back.
+/// Returns the advice for an operator who cannot restore the missing files.
 pub fn if_lost(folders: &Folders) -> String {
     format!(
         "if the files are lost, run `zkctl cluster replace` on a member, or go on alone with what is \
@@ -185,10 +182,8 @@ pub fn if_lost(folders: &Folders) -> String {
     )
 }
 
-/// How far the history must reach. Beside a running server, ask before reading the log.
-///
-/// # Errors
-/// An error of the operating system.
+/// Returns the zxid that the stored data must reach. If the server is running, call this before
+/// reading the log.
 pub fn stored_zxid(folders: &Folders) -> Result<Zxid> {
     if exists(&folders.logs.join(WAS_CUT))? || exists(&folders.data.join(REWRITE))? {
         return Ok(Zxid::ZERO);
@@ -196,11 +191,9 @@ pub fn stored_zxid(folders: &Folders) -> Result<Zxid> {
     Ok(Extent::load(&folders.data)?.unwrap_or_default().zxid)
 }
 
-/// Checks that a history that ends at `last` reaches [`stored_zxid`]. `saw_damage`: a damaged record or
-/// snapshot may have held the rest.
+/// Checks that the loaded data, which ends at `last`, reaches the [`stored_zxid`].
 ///
-/// # Errors
-/// What is missing, with the remedy.
+/// `saw_damage` means that the missing transactions may have been in a damaged record or snapshot.
 pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) -> Result<()> {
     if last >= stored {
         return Ok(());

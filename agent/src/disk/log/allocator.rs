@@ -1,8 +1,9 @@
-//! Makes the next segment before it is needed, and recycles or removes old ones.
+//! Creates the next log segment before it is needed, and recycles or removes old segments.
 //!
-//! It runs on a worker, so that neither the loop nor the log waits for allocation, zeros or directory
-//! syncs. A segment gets its final name only when all its bytes are durable, and is used only when the name
-//! is too. A full disk is noticed here, while the current segment still has free space.
+//! The work runs on its own thread, so that neither the event loop nor the log writer waits for
+//! allocation, zero-filling or directory syncs. A segment gets its final name only once its
+//! contents are durable, and is used only once that name is durable. Allocating ahead also detects
+//! a full disk while the current segment still has free space.
 
 use std::fs::{self, File};
 use std::io;
@@ -25,33 +26,31 @@ use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::{is_full, random_u64, space, sync_dir};
 use crate::worker::{Task, Wake, Worker};
 
-/// Time between two attempts to write on a full disk.
+/// The delay between attempts to write to a full disk.
 pub const RETRY: Duration = Duration::from_secs(1);
 
-/// A segment without records, durable under its final name.
+/// A segment that is durable under its final name but has no records yet.
 #[derive(Debug)]
 pub struct EmptySegment {
-    /// Where it is.
     pub path: PathBuf,
-    /// Open for the log.
     pub file: LogFile,
     pub header: Header,
 }
 
-/// What the space budget allows the log after a purge of snapshots.
+/// The limits that the space budget imposes on the log after a purge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// The segments that hold no txn above this one may go.
+    /// Segments that contain no transaction after this zxid may be released.
     pub through: Zxid,
-    /// A further purge could free space. Meanwhile the disk does not count as full.
+    /// Whether another purge could free space. If so, the disk is not reported as full yet.
     pub has_surplus: bool,
-    /// The total size of the used-up segments that are kept for recycling.
+    /// The maximum total size of the obsolete segments that are kept for reuse.
     pub spare_bytes: u64,
     pub segment_bytes_max: u64,
-    /// The free space that new segments leave to a snapshot that is expected.
+    /// The space that new segments must leave free for an upcoming snapshot.
     pub snapshot_reserve_bytes: u64,
-    /// The disk counts as full before that space is gone, because purging is off and turning it on
-    /// would free nothing without a new snapshot.
+    /// Whether to report a full disk rather than use the snapshot reserve. This is set if purging
+    /// is disabled and enabling it would free nothing without a new snapshot.
     pub stops_at_reserve: bool,
 }
 
@@ -71,26 +70,22 @@ impl Default for Release {
 /// A directory of segments, with the options that all of them share.
 #[derive(Clone, Debug)]
 pub struct SegmentDir {
-    /// The directory.
     pub dir: PathBuf,
-    /// Goes into each header.
+    /// The data directory's ID, which is written to every segment header.
     pub cluster: u128,
     /// Whether a record is on the disk when its write returns (`forceSync`).
     pub force_sync: bool,
 }
 
 impl SegmentDir {
-    /// Makes a segment of at least `size` bytes.
-    ///
-    /// # Errors
-    /// An error of the operating system. Nothing is left behind.
+    /// Creates a segment of at least `size` bytes. The temporary file is removed on failure.
     pub fn make(&self, serial: u64, size: u64, pace: &Pace) -> io::Result<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
         let created = fill(&temporary, &header, pace).and_then(|zeros_end| {
             let mut file = LogFile::open(&temporary, self.force_sync)?;
-            // A filesystem that compresses reports zeros as holes.
+            // Override the detected offset, because compressing filesystems report zeros as holes.
             file.unwritten_from = zeros_end;
             fs::rename(&temporary, &path)?;
             sync_dir(&self.dir)?;
@@ -105,11 +100,8 @@ impl SegmentDir {
         }
     }
 
-    /// Makes the first segment of a history. On a full disk it recycles a spare, because the space
-    /// of spares is not freed before there is a log.
-    ///
-    /// # Errors
-    /// As [`SegmentDir::make`].
+    /// Creates the first segment of a new log. If the disk is full, this recycles a spare instead,
+    /// because spares are not deleted until the log is open.
     pub fn begin(
         &self,
         serial: u64,
@@ -134,8 +126,8 @@ impl SegmentDir {
         }
     }
 
-    /// The unused segment from before the last stop, if it is still there: a start on a full disk
-    /// leaves it.
+    /// Opens an unused segment from the previous run, if it is large enough. Recovery leaves such a
+    /// segment in place when the disk is full.
     fn open_unused(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let header = SegmentFile::open(&path).ok()?.ok()?.header;
@@ -146,7 +138,7 @@ impl SegmentDir {
         Some(EmptySegment { path, file, header })
     }
 
-    /// Recycles a used-up segment. The new salt invalidates its old records.
+    /// Recycles an obsolete segment. The new salt invalidates its old records.
     fn recycle(&self, spare: &Path, serial: u64) -> io::Result<EmptySegment> {
         let file = File::options().read(true).write(true).open(spare)?;
         let header = self.header(serial, file.metadata()?.len())?;
@@ -160,13 +152,13 @@ impl SegmentDir {
     }
 
     fn header(&self, serial: u64, size: u64) -> io::Result<Header> {
-        // The tag is the low half, and a tag of zeros would fit empty space.
+        // The low half of the salt is the record tag. A tag of 0 would match unused space.
         let salt = random_u64()? | 1;
         Ok(Header { serial, salt, size, cluster: self.cluster })
     }
 }
 
-/// The handle of the thread, shared by the loop and the log's thread.
+/// A handle to the allocator thread, shared by the event loop and the log thread.
 pub struct SegmentAllocator {
     worker: Worker<AllocatorTask>,
     flags: Arc<AllocatorFlags>,
@@ -182,7 +174,7 @@ struct AllocatorFlags {
 #[derive(Clone, Copy)]
 struct SegmentRequest {
     serial: u64,
-    /// The size if the budget allows it.
+    /// The size to use if the space budget allows it.
     preferred_bytes: u64,
     min_bytes: u64,
 }
@@ -190,7 +182,7 @@ struct SegmentRequest {
 enum AllocatorCommand {
     Create(SegmentRequest),
     ExpectSnapshot(bool),
-    /// The log continues in this segment.
+    /// The log writer has switched to this segment.
     InUse(SegmentInfo),
     SetBase(Zxid),
     Release(Release),
@@ -198,10 +190,8 @@ enum AllocatorCommand {
 }
 
 impl SegmentAllocator {
-    /// Starts the thread. `segments`: those that exist, the current one last. `spares`: used-up ones.
-    ///
-    /// # Errors
-    /// When no thread can be started.
+    /// Starts the allocator thread. `segments` lists the existing segments and ends with the
+    /// current one.
     pub fn start(
         segment_dir: SegmentDir,
         segments: Vec<SegmentInfo>,
@@ -222,23 +212,23 @@ impl SegmentAllocator {
         Ok(SegmentAllocator { worker: Worker::start("zk-log-next", task, wake)?, flags })
     }
 
-    /// Whether the last attempt to make the next segment failed.
+    /// Returns whether the last attempt to create the next segment failed.
     pub fn is_full(&self) -> bool {
         self.flags.full.load(Ordering::Acquire)
     }
 
-    /// Whether a purge must make room for the next segment. It is true once for each attempt.
+    /// Returns whether the log needs a purge to free disk space, and clears the request.
     pub fn take_need_for_room(&self) -> bool {
         let flag = &self.flags.needs_space;
         flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
     }
 
-    /// Asks for a purge, because a write of the log did not fit.
+    /// Requests a purge because a log write ran out of disk space.
     pub fn want_room(&self) {
         self.flags.needs_space.store(true, Ordering::Relaxed);
     }
 
-    /// Requests the next segment; once before each [`SegmentAllocator::take`].
+    /// Requests the next segment. Call this once before each [`SegmentAllocator::take`].
     pub fn request(&self, serial: u64, size: u64) {
         let min_bytes = size.min(SEGMENT_BYTES_MIN);
         self.worker.order(AllocatorCommand::Create(SegmentRequest {
@@ -248,19 +238,19 @@ impl SegmentAllocator {
         }));
     }
 
-    /// While a snapshot is expected to release old segments, the log waits for it rather than take its
-    /// space, and the disk does not count as full.
+    /// Sets whether an upcoming snapshot will release old segments. If so, the allocator waits for
+    /// the snapshot instead of using its reserved space or reporting a full disk.
     pub fn expect_snapshot(&self, is_expected: bool) {
         self.worker.order(AllocatorCommand::ExpectSnapshot(is_expected));
     }
 
-    /// When the thread writes its zeros.
+    /// Returns the shared state that throttles zero-filling.
     pub fn pace(&self) -> &Pace {
         &self.flags.pace
     }
 
-    /// Waits for segment `serial` with at least `size` bytes; `None` when the log is being closed
-    /// and the disk is full.
+    /// Waits until segment `serial` is ready with at least `size` bytes. Returns `None` if the log
+    /// is closing and the disk is full.
     pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         self.pace().set_needed(true);
         loop {
@@ -282,7 +272,7 @@ impl SegmentAllocator {
                 self.pace().set_needed(false);
                 return Some(segment);
             }
-            // Another segment replaces one that is too small or was removed, under the same name.
+            // The segment is too small or was removed, so create another one with the same name.
             let preferred_bytes = segment.header.size;
             drop(segment);
             self.worker.order(AllocatorCommand::Create(SegmentRequest {
@@ -293,7 +283,7 @@ impl SegmentAllocator {
         }
     }
 
-    /// Records the state that the first txn of the current segment continues.
+    /// Records the zxid that precedes the first transaction of the current segment.
     pub fn note_first(&self, zxid: Zxid) {
         self.worker.order(AllocatorCommand::SetBase(zxid));
     }
@@ -303,20 +293,20 @@ impl SegmentAllocator {
         self.worker.order(AllocatorCommand::Release(release));
     }
 
-    /// From now on [`SegmentAllocator::take`] does not wait for free space.
+    /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
     pub fn close(&self) {
         self.pace().close();
         self.worker.order(AllocatorCommand::Close);
     }
 }
 
-/// The task of the thread.
+/// The state of the allocator thread.
 struct AllocatorTask {
     segment_dir: SegmentDir,
     segments: Vec<SegmentInfo>,
     spares: Vec<PathBuf>,
     flags: Arc<AllocatorFlags>,
-    /// When to try again to make a segment.
+    /// A request that failed, and the time at which to retry it.
     retry: Option<(Instant, SegmentRequest)>,
     allowed: Release,
     expects_snapshot: bool,
@@ -325,7 +315,7 @@ struct AllocatorTask {
 
 impl Task for AllocatorTask {
     type Order = AllocatorCommand;
-    /// The requested segment; `None` when the log is being closed and the disk is full.
+    /// The requested segment, or `None` if the log is closing and the disk is full.
     type Report = Option<EmptySegment>;
 
     fn on_order(&mut self, order: AllocatorCommand) -> Option<Self::Report> {
@@ -341,7 +331,7 @@ impl Task for AllocatorTask {
             }
             AllocatorCommand::Release(release) => {
                 self.release(release);
-                // A segment that waits for room may have it now.
+                // The release may have freed enough space for a pending request.
                 return self.on_deadline();
             }
             AllocatorCommand::Close => {
@@ -364,8 +354,10 @@ impl Task for AllocatorTask {
 }
 
 impl AllocatorTask {
-    /// The oldest segment goes first, durably, so that the serial numbers never have a hole. The newest
-    /// become spares. After a failure the rest stays until the next release.
+    /// Removes obsolete segments, keeping the newest ones as spares.
+    ///
+    /// Segments are removed durably and oldest first, so that the serial numbers never have a gap.
+    /// After a failure, the remaining segments are kept until the next call.
     fn release(&mut self, release: Release) {
         self.allowed = release;
         let mut spare_bytes = 0;
@@ -389,7 +381,7 @@ impl AllocatorTask {
             let spare = spare_path(&self.segment_dir.dir, *serial);
             let is_wanted = *size > 0 && spare_bytes <= release.spare_bytes;
             spare_bytes -= size;
-            // On btrfs a rename needs free space.
+            // The rename can fail on btrfs, where it needs free space. The file is then removed.
             if is_wanted && fs::rename(path, &spare).is_ok() {
                 self.spares.push(spare);
             }
@@ -452,7 +444,7 @@ impl AllocatorTask {
         None
     }
 
-    /// Finds a file that is large enough and takes no further space.
+    /// Reuses an existing file of at least `size` bytes, which needs no additional disk space.
     fn reuse(&mut self, serial: u64, size: u64) -> Option<EmptySegment> {
         if let Some(segment) = self.segment_dir.open_unused(serial, size) {
             return Some(segment);

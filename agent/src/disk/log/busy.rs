@@ -1,34 +1,34 @@
-//! Lets other threads see how long a thread has been at its current work, to detect a hung disk.
+//! Lets other threads see how long the current disk operation has taken, to detect a hung disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// Since when the thread has been at its present piece of work.
+/// Measures the duration of a thread's current operation.
 #[derive(Debug)]
 pub struct Busy {
     started: Instant,
-    /// µs after `started`; 0 while the thread is idle or waits for free space.
+    /// The operation's start time in microseconds after `started`, or 0 while the thread is idle or
+    /// waiting for disk space.
     since_us: AtomicU64,
 }
 
 impl Busy {
-    /// The thread is idle at first.
     pub fn idle() -> Busy {
         Busy { started: Instant::now(), since_us: AtomicU64::new(0) }
     }
 
-    /// The next piece of work begins.
+    /// Marks the start of an operation.
     pub fn begin(&self) {
         let now_us = self.started.elapsed().as_micros() as u64;
         self.since_us.store(now_us.max(1), Ordering::Relaxed);
     }
 
-    /// The thread is idle, or waits for free space.
+    /// Marks the thread as idle or waiting for disk space.
     pub fn end(&self) {
         self.since_us.store(0, Ordering::Relaxed);
     }
 
-    /// How long the thread has been at its present piece of work, in ms; 0 when it has nothing to do.
+    /// Returns how long the current operation has been running, or 0 if there is none.
     pub fn ms(&self) -> i64 {
         match self.since_us.load(Ordering::Relaxed) {
             0 => 0,

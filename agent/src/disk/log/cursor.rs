@@ -1,7 +1,7 @@
-//! Reads the records of a segment, and owns the rule for when one record continues another.
+//! Reads the records of a segment, and defines when one record may follow another.
 //!
-//! Every reader of the log uses [`LogCursor`]. It returns a run of consecutive transactions and the
-//! reason why the run has ended. What that reason means is left to the caller.
+//! Every reader of the log uses [`LogCursor`]. The cursor yields a *run* of consecutive
+//! transactions and reports why the run ended. The caller decides whether that is an error.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -13,47 +13,41 @@ use super::segment::{Header, HeaderError, RECORDS_START};
 use crate::disk::error::{Context, Result};
 use crate::disk::source::{MappedFile, Source, Window};
 
-/// Bytes that are searched at once for records after a bad one.
+/// The chunk size for searching for intact records after a damaged one.
 const SEARCH_BYTES: u64 = 256 << 10;
-/// Bytes that are read to get a single record.
+/// The read size to use when only one record is needed.
 const SINGLE_RECORD_READ_BYTES: usize = 4096;
 
-/// An open segment to be read.
+/// A borrowed, read-only view of an open segment.
 #[derive(Clone, Copy)]
 pub struct Part<'a> {
-    /// Its file, for messages.
+    /// The path to show in error messages.
     pub path: &'a Path,
-    /// Its header, already checked.
+    /// The header, which has already been validated.
     pub header: Header,
-    /// Its bytes.
     pub source: &'a dyn Source,
 }
 
 /// A segment file with a valid header.
 pub struct SegmentFile {
-    /// The file.
     pub source: MappedFile,
     pub header: Header,
 }
 
 impl SegmentFile {
     /// Opens a segment for reading. The inner error describes an invalid header.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub fn open(path: &Path) -> Result<std::result::Result<SegmentFile, HeaderError>> {
         let source = MappedFile::open(path).context("open", path)?;
         let header = Header::read(&source).context("read", path)?;
         Ok(header.map(|header| SegmentFile { source, header }))
     }
 
-    /// The segment as input of a scan.
     pub fn part(&self) -> Part<'_> {
         Part { path: &self.source.path, header: self.header, source: &self.source }
     }
 }
 
-/// An intact record, without its transaction.
+/// The position and header fields of an intact record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordHead {
     pub offset: u64,
@@ -61,7 +55,8 @@ pub struct RecordHead {
     pub end: u64,
     pub kind: Kind,
     pub zxid: Zxid,
-    /// In the first record of a segment, this is exactly the state that the segment continues.
+    /// The last durable zxid when the record was written. In a segment's first record, this is
+    /// exactly the zxid that precedes the segment.
     pub watermark: Zxid,
 }
 
@@ -71,8 +66,8 @@ impl RecordHead {
         RecordHead { offset, end: offset + record.bytes() as u64, kind, zxid, watermark }
     }
 
-    /// Whether this record may directly follow the transaction `last`. Where an epoch begins, only the
-    /// watermark reveals missing transactions.
+    /// Returns whether this record may directly follow the transaction `last`. At the start of an
+    /// epoch, only the watermark can reveal missing transactions.
     pub fn follows(&self, last: Zxid) -> bool {
         let is_next = match self.kind {
             Kind::Txn => last.next() == Some(self.zxid) || self.zxid.epoch() > last.epoch(),
@@ -81,7 +76,8 @@ impl RecordHead {
         is_next && self.watermark <= last
     }
 
-    /// Whether a log that resumes here after a gap still has every transaction above `base`.
+    /// Returns whether a log that resumes at this record after a gap still contains every
+    /// transaction after `base`.
     pub fn resumes_by(&self, base: Zxid) -> bool {
         let is_adjacent = self.zxid.epoch() == base.epoch()
             || self.offset == RECORDS_START
@@ -96,18 +92,20 @@ impl RecordHead {
     }
 }
 
-/// Why a run of transactions has ended. The cursor stands at that place.
+/// The reason why a run of transactions ended. The cursor is left at the end of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunEnd {
-    /// The visitor has declined the next transaction.
+    /// The visitor returned `Break` for the next transaction.
     Declined,
-    /// No intact record follows. [`Part::search_from`] distinguishes the end from damage.
+    /// The next record is missing or damaged. [`SegmentView::search_from`] distinguishes the end of
+    /// the log from damage.
     NoRecord,
     /// This record is intact, but does not continue the run.
     Discontinuity(RecordHead),
 }
 
-/// Receives a transaction. After `Break`, the cursor stays before it.
+/// A callback for each transaction. If it returns `Break`, the cursor does not advance past that
+/// transaction.
 pub type VisitTxn<'v> = dyn FnMut(&RecordHead, &[u8]) -> Result<ControlFlow<()>> + 'v;
 
 /// A position in a segment.
@@ -119,7 +117,7 @@ pub struct LogCursor {
 }
 
 impl LogCursor {
-    /// The beginning of a segment.
+    /// Returns a cursor at the start of a segment whose first record must follow `last`.
     pub fn after(last: Option<Zxid>) -> LogCursor {
         LogCursor { offset: RECORDS_START, last }
     }
@@ -129,10 +127,7 @@ impl LogCursor {
         LogCursor { offset: record.offset, last: None }
     }
 
-    /// Visits consecutive transactions, and advances over them.
-    ///
-    /// # Errors
-    /// A read error, or that of the visitor.
+    /// Visits consecutive transactions and advances past them. Errors from `visit` are passed on.
     pub fn read_run(&mut self, segment: &Part<'_>, visit: &mut VisitTxn<'_>) -> Result<RunEnd> {
         let mut window = Window::new(segment.source).context("read", segment.path)?;
         while let Some(record) = record_at(&mut window, segment, self.offset)? {
@@ -150,10 +145,10 @@ impl LogCursor {
     }
 }
 
-/// What follows the end of a run in its segment.
+/// A summary of the records in a segment after the end of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LaterRecords {
-    /// A record was at least begun where the run ends.
+    /// Whether a record, possibly incomplete, starts where the run ends.
     pub is_torn: bool,
     pub first: Option<RecordHead>,
     pub count: u64,
@@ -162,7 +157,7 @@ pub struct LaterRecords {
 }
 
 impl LaterRecords {
-    /// Explains why the end of the run is damage.
+    /// Explains why these records prove that the log is damaged.
     pub fn describe_gap(&self) -> String {
         format!(
             "no good record here, but {} further on, up to zxid {}, which were written when {} was \
@@ -173,10 +168,7 @@ impl LaterRecords {
 }
 
 impl Part<'_> {
-    /// The record at an offset, if it is intact.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
+    /// Returns the header of the record at `offset`, if the record is intact.
     pub fn head_at(&self, offset: u64) -> Result<Option<RecordHead>> {
         let mut window = Window::with_chunks(self.source, SINGLE_RECORD_READ_BYTES)
             .context("read", self.path)?;
@@ -184,9 +176,6 @@ impl Part<'_> {
     }
 
     /// Finds the intact records from an offset to the end of the file.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub fn search_from(&self, mut offset: u64) -> Result<LaterRecords> {
         let mut window = Window::new(self.source).context("read", self.path)?;
         let head = window.view(offset, HEAD_BYTES).context("read", self.path)?;
@@ -205,7 +194,8 @@ impl Part<'_> {
             }
             let bytes = SEARCH_BYTES.min(window.size() - offset) as usize;
             let Some(view) = window.view(offset, bytes).context("read", self.path)? else { break };
-            // The tag is in the second word of a record, and the next one starts a word later at least.
+            // The tag is in a record's second 8-byte word, and the next record starts at least one
+            // word after `offset`.
             let mut words = view[16..].chunks_exact(8);
             let count = words.len();
             let skipped = words.position(|word| word[..4] == tag).unwrap_or(count);
@@ -215,7 +205,7 @@ impl Part<'_> {
     }
 }
 
-/// The record at an offset, if there is a good one.
+/// Returns the record at `offset`, if it is intact.
 fn record_at<'w>(
     window: &'w mut Window<'_>,
     segment: &Part<'_>,

@@ -1,10 +1,9 @@
-//! The file of a segment as the log writes it: bypassing the page cache, and on the disk when a
-//! write returns.
+//! Writes to a segment file synchronously, bypassing the page cache where possible.
 //!
-//! Opened with `O_DIRECT` and `O_DSYNC`, a write is one call and one or two requests to the device:
-//! no page fault, no dirty page, no search for dirty pages. Where the filesystem or the device
-//! refuses that, the same calls go through the page cache, and `O_DSYNC` still holds each of them
-//! until it is on the disk. Only `forceSync=no` does without.
+//! With `O_DIRECT` and `O_DSYNC`, a write takes one system call and one or two device requests. It
+//! causes no page faults and leaves no dirty pages to flush. If the filesystem or device does not
+//! support direct I/O, writes go through the page cache, and `O_DSYNC` still makes them durable
+//! before they return. With `forceSync=no`, neither flag is used.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -17,15 +16,15 @@ use crate::sys::file::{
     drop_cache, first_hole, lacks_entry, leave_direct, never_read_ahead, sync_dir, write_in_place,
 };
 
-/// The alignment of direct writes, in memory and in the file: a page, which is a multiple of all
-/// usual logical block sizes. A device with larger blocks refuses them.
+/// The alignment of direct writes, both in memory and in the file. It is a multiple of all common
+/// logical block sizes. A device with larger blocks rejects these writes.
 pub const BLOCK_BYTES: usize = 4096;
 
-/// A prepared segment, open for the log.
+/// A preallocated segment file that is open for writing.
 #[derive(Debug)]
 pub struct LogFile {
     file: File,
-    /// The directory, in which the file is looked up after each write.
+    /// The parent directory, used to check after each write that the file still exists.
     dir: File,
     direct: bool,
     force_sync: bool,
@@ -34,12 +33,9 @@ pub struct LogFile {
 }
 
 impl LogFile {
-    /// Opens a file whose blocks are allocated.
+    /// Opens a preallocated file, falling back to buffered I/O if direct I/O is unsupported.
     ///
-    /// - `force_sync`: false leaves what is written in the page cache until [`LogFile::sync`].
-    ///
-    /// # Errors
-    /// An error of `open`, unless it only refuses direct writes.
+    /// Without `force_sync`, writes may stay in the page cache until [`LogFile::sync`] is called.
     pub fn open(path: &Path, force_sync: bool) -> io::Result<LogFile> {
         let dir = File::open(path.parent().expect("a segment has a directory"))?;
         let mut options = File::options();
@@ -62,11 +58,11 @@ impl LogFile {
         Ok(LogFile { file, dir, direct, force_sync, unwritten_from })
     }
 
-    /// Writes all of the bytes; they are durable when it returns, unless syncs are not forced.
-    /// Offset, length and address must be multiples of [`BLOCK_BYTES`].
+    /// Writes all of `bytes`. With `force_sync`, they are durable when this returns. The offset,
+    /// length and memory address must be multiples of [`BLOCK_BYTES`].
     ///
     /// # Errors
-    /// An error of `pwrite` or `fdatasync`. It is fatal: the contents of the disk are unknown, and the
+    /// Fails if `pwrite` or `fdatasync` fails. The contents of the disk are then unknown, and the
     /// page cache cannot be trusted.
     pub fn write(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut result = self.file.write_all_at(bytes, offset);
@@ -77,29 +73,30 @@ impl LogFile {
             log_cache_fallback(error);
             leave_direct(&self.file)?;
             self.direct = false;
-            // Write all of it again: how far the refused write got is unknown.
+            // Repeat the entire write, because it is unknown how much of it succeeded.
             result = self.file.write_all_at(bytes, offset);
         }
         result.inspect_err(|_| self.drop_cached_pages())?;
 
         let end = offset + bytes.len() as u64;
         if end > self.unwritten_from {
-            // A filesystem that goes down may report success without having marked the blocks as
-            // written. The next call fails then. Direct writes are no exception, because a
-            // filesystem may pass them through the page cache without saying so.
+            // A failing filesystem may report success without marking the blocks as written. An
+            // extra sync detects that. Direct writes need it too, because a filesystem may silently
+            // route them through the page cache.
             self.file.sync_data().inspect_err(|_| self.drop_cached_pages())?;
             self.unwritten_from = end;
         }
         Ok(())
     }
 
-    /// Whether another program has removed or renamed the file, whose contents would then be lost.
+    /// Returns whether another program has removed or renamed the file, which would lose its
+    /// contents.
     pub fn was_removed(&self, path: &Path) -> bool {
         path.file_name().is_some_and(|name| lacks_entry(&self.dir, name))
     }
 
-    /// Whether `path` no longer leads to this file, as after its directory was renamed. This check is too
-    /// costly for every write.
+    /// Returns whether `path` no longer refers to this file, for example because its directory was
+    /// renamed. This check is too expensive to run on every write.
     pub fn was_replaced(&self, path: &Path) -> bool {
         match (self.file.metadata(), path.metadata()) {
             (Ok(open), Ok(named)) => (open.dev(), open.ino()) != (named.dev(), named.ino()),
@@ -107,8 +104,8 @@ impl LogFile {
         }
     }
 
-    /// Whether another program has truncated the file. Later writes may have extended it again, but
-    /// never restore its first bytes.
+    /// Returns whether another program has truncated the file. Later writes may have extended the
+    /// file again, but they never restore its header.
     pub fn was_truncated(&self, path: &Path, size: u64) -> bool {
         let mut first = [0; 8];
         let read = File::open(path).and_then(|file| {
@@ -119,10 +116,8 @@ impl LogFile {
         self.file.metadata().is_ok_and(|open| open.is_file() && (open.len() < size || lacks_header))
     }
 
-    /// Copies a removed file back to `path`, durably, and continues in the copy.
-    ///
-    /// # Errors
-    /// An error of the operating system. The call may be repeated.
+    /// Durably copies a removed file back to `path` and switches to the copy. This can be retried
+    /// after an error.
     pub fn restore(&mut self, path: &Path) -> io::Result<()> {
         leave_direct(&self.file)?;
         self.direct = false;
@@ -142,15 +137,15 @@ impl LogFile {
         sync_dir(path.parent().expect("a segment has a directory"))
     }
 
-    /// Whether its writes bypass the page cache.
+    /// Returns whether writes bypass the page cache.
     pub fn is_direct(&self) -> bool {
         self.direct
     }
 
-    /// Makes all writes durable; does nothing with `force_sync`, where they already are.
+    /// Makes all writes durable. Does nothing with `force_sync`, because they already are.
     ///
     /// # Errors
-    /// An error of `fdatasync`. It is fatal, as in [`LogFile::write`].
+    /// Fails if `fdatasync` fails, which is fatal.
     pub fn sync(&mut self) -> io::Result<()> {
         if self.force_sync {
             return Ok(());
@@ -158,14 +153,15 @@ impl LogFile {
         self.file.sync_data().inspect_err(|_| self.drop_cached_pages())
     }
 
-    /// The kernel marks pages clean even if it could not write them. The next start must not read
-    /// them as the contents of the disk.
+    /// Evicts the file from the page cache after an error. The kernel marks pages as clean even if
+    /// it failed to write them, and recovery must not mistake them for the contents of the disk.
     fn drop_cached_pages(&self) {
         drop_cache(&self.file, 0, 0);
     }
 }
 
-/// Whether the error means that direct writes are unsupported, or unsupported at this alignment.
+/// Returns whether the error means that direct writes are unsupported, at least with this
+/// alignment.
 pub fn is_refusal(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP))
 }
@@ -186,7 +182,7 @@ mod tests {
 
     use super::*;
 
-    /// Two blocks' worth of bytes, the first of them aligned.
+    /// Fills `buffer`, and returns an aligned index that is followed by at least two blocks.
     fn aligned(buffer: &mut Vec<u8>, fill: u8) -> usize {
         *buffer = vec![fill; 3 * BLOCK_BYTES];
         buffer.as_ptr().align_offset(BLOCK_BYTES)
@@ -199,7 +195,8 @@ mod tests {
         path
     }
 
-    /// Goal: a reader whose file is in the page cache sees each write at once, direct or not.
+    /// Goal: a reader sees each write immediately even if it has cached the file, with or without
+    /// direct I/O.
     #[test]
     fn a_reader_with_the_pages_cached_sees_what_is_written() {
         let dir = tempfile::tempdir().unwrap();
@@ -222,8 +219,8 @@ mod tests {
         }
     }
 
-    /// Goal: a refusal of direct writes loses neither bytes nor durability.
-    /// Method: bytes at an odd address and offset, which a disk refuses in a direct write.
+    /// Goal: falling back from direct I/O loses neither data nor durability.
+    /// Method: write at an unaligned address and offset, which direct I/O rejects.
     #[test]
     fn a_refused_write_goes_through_the_page_cache_and_is_synced_still() {
         let dir = crate::disk::testing::dir_on_disk();
@@ -241,7 +238,7 @@ mod tests {
         assert_eq!((bytes[32], bytes[233]), (0, 0));
     }
 
-    /// Method: files of procfs have no direct access at all.
+    /// Method: open a file in procfs, which does not support direct I/O.
     #[test]
     fn a_file_that_cannot_be_opened_for_direct_writes_is_opened_without() {
         let file = LogFile::open(Path::new("/proc/self/comm"), true).unwrap();
@@ -259,7 +256,8 @@ mod tests {
         assert_eq!(error.raw_os_error(), Some(libc::ENOSPC));
     }
 
-    /// Goal: a restarted server knows where the zeros end, also after recovery has read the file.
+    /// Goal: a restarted server knows where the zero-filled blocks end, even after recovery has
+    /// read the file.
     #[test]
     fn unwritten_blocks_are_found_when_the_file_is_opened() {
         const WRITTEN: u64 = 2 << 20;
@@ -274,7 +272,7 @@ mod tests {
         assert_eq!(LogFile::open(&path, true).unwrap().unwritten_from, WRITTEN);
     }
 
-    /// Method: `/dev/null` takes every write, and refuses every sync.
+    /// Method: write to `/dev/null`, which accepts every write and rejects every sync.
     #[test]
     fn only_a_write_into_unwritten_blocks_needs_a_sync_to_succeed() {
         let mut file = LogFile::open(Path::new("/dev/null"), true).unwrap();

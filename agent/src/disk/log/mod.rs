@@ -1,4 +1,4 @@
-//! The transaction log: its records and segments, and how they are written and read back.
+//! Writes and reads the transaction log, which consists of records in fixed-size segment files.
 
 pub mod report;
 pub mod record;

@@ -1,8 +1,8 @@
-//! Reads txns from the log for learners that catch up, on a worker, while the log is being written.
+//! Reads transactions from the live log on a worker thread, for learners that are catching up.
 //!
-//! Only durable txns are requested. A piece continues at the cursor of the previous one, or its
-//! start is searched for. Segments are not pinned: the records of one that is recycled or removed
-//! meanwhile fail their checksum or do not follow, and the reading ends. Nothing is written here.
+//! Only durable transactions are requested. A request resumes from the learner's previous position
+//! if possible, and otherwise searches the log. Segments are not pinned. If a segment is recycled
+//! or removed during a read, its records fail the checksum or continuity check and the read ends.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -17,47 +17,44 @@ use crate::disk::directory::layout::segment_path;
 use crate::disk::error::{DiskError, Result};
 use crate::worker::Task;
 
-/// Cursors that are kept; the least recently used one is dropped.
+/// The maximum number of cached read positions. The least recently used one is evicted first.
 const CURSORS_MAX: usize = 8;
-/// After this time without a request all cursors are dropped, and their files closed.
+/// The idle time after which all read positions are dropped and their files are closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request for a piece of the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Ask {
-    /// The learner.
+    /// The learner that needs the transactions.
     pub peer: PeerId,
-    /// As in the request.
+    /// The zxid after which to start reading.
     pub after: Zxid,
-    /// It ends with this txn at the latest.
+    /// The last zxid that may be included.
     pub through: Zxid,
-    /// Bytes of txns after which the piece ends.
+    /// The total transaction size at which reading stops.
     pub bytes_max: usize,
-    /// Bytes of the newest segment that hold no records yet.
+    /// The unused space in the newest segment.
     pub free_bytes: u64,
 }
 
-/// The result of a request.
 #[derive(Debug)]
 pub struct Answer {
-    /// The learner.
     pub peer: PeerId,
-    /// As in the request.
+    /// The `after` value from the request.
     pub after: Zxid,
-    /// `None` when the log cannot be read there.
+    /// The transactions, or `None` if that part of the log cannot be read.
     pub piece: Option<Box<LogPiece>>,
 }
 
-/// The task of the thread.
+/// The worker task that serves log read requests.
 pub struct CatchUpReader {
     dir: PathBuf,
-    /// Where each learner's last piece ended, the least recently used first.
+    /// The position where each learner's last read ended, least recently used first.
     cursors: Vec<(PeerId, ReadPosition)>,
     idle_at: Option<Instant>,
 }
 
 impl CatchUpReader {
-    /// A reader of the log in this directory.
     pub fn new(dir: PathBuf) -> CatchUpReader {
         CatchUpReader { dir, cursors: Vec::new(), idle_at: None }
     }
@@ -105,15 +102,15 @@ impl Task for CatchUpReader {
     }
 }
 
-/// A position in the log, after a txn.
+/// An open segment and a position between two of its transactions.
 struct ReadPosition {
     segment: SegmentFile,
     position: LogCursor,
 }
 
 impl ReadPosition {
-    /// The position after the newest txn that is not above `after`, and the bytes of the used segments
-    /// from there on.
+    /// Finds the position after the newest transaction at or before `after`. Also returns the size
+    /// of the log from that position on, excluding unused segments.
     fn find(dir: &Path, after: Zxid) -> Result<(ReadPosition, u64)> {
         let SegmentSet { segments, .. } = SegmentSet::list(dir)?;
         let begins_below =
@@ -126,7 +123,7 @@ impl ReadPosition {
 
         let segment = listed.open()?;
         let mut position = LogCursor::after(None);
-        // The txn just before the log's first one is not in the log, but its zxid is known.
+        // The zxid just before the log's first transaction is also a valid starting point.
         if listed.first.is_some_and(|first| after.next() == Some(first.zxid)) {
             position.last = Some(after);
         }
@@ -139,7 +136,7 @@ impl ReadPosition {
         Ok((ReadPosition { segment, position }, bytes_above))
     }
 
-    /// Reads the next piece; returns it with the position after it.
+    /// Reads the next piece of the log, and returns it with the new position.
     fn read(
         mut self,
         dir: &Path,
@@ -149,7 +146,8 @@ impl ReadPosition {
         let mut piece = LogPiece::new(self.position.last, bytes_above);
         while self.read_segment(request, &mut piece)? {
             let Some(segment) = self.next_segment(dir)? else { break };
-            // The old segment is complete only once the new one has a record: read it again.
+            // Read the old segment again. It may have grown before the writer switched to the new
+            // one.
             if !self.read_segment(request, &mut piece)? {
                 break;
             }
@@ -158,7 +156,7 @@ impl ReadPosition {
         Ok((piece, self))
     }
 
-    /// The next segment, once it has a record.
+    /// Opens the next segment, or returns `None` if it has no records yet.
     fn next_segment(&self, dir: &Path) -> Result<Option<SegmentFile>> {
         let serial = self.segment.header.serial + 1;
         let SegmentSet { segments, .. } =
@@ -167,7 +165,8 @@ impl ReadPosition {
         next.map(ListedSegment::open).transpose()
     }
 
-    /// Takes txns of this segment; true when it has no more of them.
+    /// Appends transactions from the current segment to `piece`. Returns whether the segment is
+    /// exhausted.
     fn read_segment(&mut self, request: &Ask, piece: &mut LogPiece) -> Result<bool> {
         let run_end = self.position.read_run(&self.segment.part(), &mut |head, txn| {
             if piece.bytes() >= request.bytes_max || head.zxid > request.through {
@@ -223,7 +222,7 @@ mod tests {
         piece.txns().map(|(zxid, _)| zxid.0).collect()
     }
 
-    /// Goal: the log is read in pieces, over several segments, while it grows.
+    /// Goal: a growing log can be read in pieces across several segments.
     #[test]
     fn pieces_follow_each_other_while_the_log_is_written() {
         let temp = tempfile::tempdir().unwrap();
@@ -251,18 +250,19 @@ mod tests {
             }
         }
         assert!(pieces >= 80, "{pieces}");
-        // `bytes_above` is computed when a position is searched; the last segment counts as full.
+        // `bytes_above` is only computed by a search, and treats the last segment as full.
         let above = |after| reader.ask(after, 4500).unwrap().bytes_above;
         let all = above(1);
         let half = above(2250);
         assert!((4_500_000..9_500_000).contains(&all) && all - half >= 2_200_000, "{all} {half}");
-        // A learner that continues at another position.
+        // A learner may also resume from a different position.
         assert_eq!(zxids(&reader.ask(9, 11).unwrap()), [10, 11]);
         assert_eq!(reader.ask(0, 11).unwrap().before, Some(Zxid(0)), "the first txn follows it");
         assert_eq!(zxids(&reader.ask(11, 12).unwrap()), [12]);
     }
 
-    /// Goal: the answer shows when the log lacks the learner's txn, or begins after it.
+    /// Goal: the result shows whether the log lacks the learner's last transaction or starts after
+    /// it.
     #[test]
     fn what_stands_before_a_piece_is_told() {
         let temp = tempfile::tempdir().unwrap();
@@ -282,7 +282,7 @@ mod tests {
         assert_eq!(read_after(second + 1), (Some(second + 1), None));
     }
 
-    /// Goal: segments that are purged while they are read end the reading, and give no wrong txn.
+    /// Goal: purging segments during a read ends the read without returning a wrong transaction.
     #[test]
     fn a_log_that_is_let_go_cannot_be_read_on() {
         let temp = tempfile::tempdir().unwrap();
@@ -300,7 +300,7 @@ mod tests {
         }
         log.write(6001..=9000, TXN_BYTES);
         let mut last = 51;
-        // What is still open may be read to its end.
+        // A segment that is already open may still be read to its end.
         let ended = loop {
             match reader.ask(last, 9000) {
                 Some(piece) if piece.before == Some(Zxid(last)) && piece.bytes() > 0 => {
@@ -317,7 +317,8 @@ mod tests {
         assert_eq!(piece.before, None, "the log begins later now");
     }
 
-    /// Goal: no damaged record leads to a piece with a gap, also where the next segment begins an epoch.
+    /// Goal: a damaged record never produces a piece with a gap, even if the next segment starts a
+    /// new epoch.
     #[test]
     fn txns_after_a_damaged_record_are_never_left_out() {
         let temp = tempfile::tempdir().unwrap();

@@ -1,35 +1,34 @@
-//! One record of the log, as bytes.
+//! Encodes and decodes the records of the transaction log.
 //!
-//! Little-endian; every record starts at a multiple of 8 in its segment:
+//! Integers are little-endian, and every record is 8-byte aligned within its segment:
 //! ```text
 //!  0  u32  crc32c of salt, offset of the record in the segment, and all that follows
 //!  4  u32  n: length of the txn in bytes
 //!  8  u32  tag: low half of the segment's salt
 //! 12  u32  kind: 1 txn, 2 mark (no txn; written at a clean stop, and when the log is idle)
-//! 16  u64  zxid; of a mark: the last one before it
+//! 16  u64  zxid (in a mark, the zxid of the preceding transaction)
 //! 24  u64  watermark: the zxid that was known to be durable when this record was written
 //! 32  n bytes of txn, then zeros up to a multiple of 8
 //!  .  u64  end mark
 //! ```
-//! The crc covers the salt and the offset, so neither an old record of a recycled segment nor a
-//! misplaced one is ever accepted.
+//! The CRC covers the salt and the offset, so misplaced records and stale records in a recycled
+//! segment are rejected.
 
 use zk_wire::Zxid;
 
-/// Bytes of a record before the txn.
+/// The size of the record header, which precedes the transaction.
 pub const HEAD_BYTES: usize = 32;
-/// Bytes of a record beside the txn and its padding.
+/// The size of a record, excluding the transaction and its padding.
 pub const OVERHEAD_BYTES: usize = HEAD_BYTES + 8;
-/// The largest txn: the largest jute length, less the overhead.
+/// The maximum transaction size, which is the largest Jute length minus an allowance for overhead.
 pub const TXN_BYTES_MAX: usize = 0x7fff_ff00;
 
 const END_MARK: u64 = 0x646e_652e_6761_6b7a;
 
-/// What a record is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Txn,
-    /// Proves only that everything before it was durable.
+    /// A record without a transaction, which proves that all earlier records were durable.
     Mark,
 }
 
@@ -42,36 +41,35 @@ impl Kind {
     }
 }
 
-/// A record that was read and whose crc matches.
+/// A decoded record whose CRC has been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// What it is.
     pub kind: Kind,
-    /// Its zxid; of a mark, that of the last txn before it.
+    /// The transaction's zxid. A mark repeats the zxid of the preceding transaction.
     pub zxid: Zxid,
-    /// What was known to be durable when it was written.
+    /// The last zxid that was known to be durable when the record was written.
     pub watermark: Zxid,
-    /// The bytes of the txn; none in a mark.
+    /// The encoded transaction, which is empty in a mark.
     pub txn: &'a [u8],
 }
 
 impl Record<'_> {
-    /// Bytes it takes in the segment.
+    /// Returns the record's size in the segment.
     pub fn bytes(&self) -> usize {
         bytes_for(self.txn.len())
     }
 }
 
-/// Bytes that a record takes whose txn has `txn_bytes` bytes.
+/// Returns the size of the record for a transaction of `txn_bytes` bytes.
 pub fn bytes_for(txn_bytes: usize) -> usize {
     OVERHEAD_BYTES + txn_bytes.next_multiple_of(8)
 }
 
-/// Appends a record without crc, tag and watermark, which [`seal`] fills in once its place in a
-/// segment is known.
+/// Appends a draft record to `out`. [`seal`] fills in the CRC, tag and watermark once the record's
+/// position in a segment is known.
 ///
 /// # Panics
-/// When the txn is longer than [`TXN_BYTES_MAX`].
+/// Panics if the transaction is larger than [`TXN_BYTES_MAX`].
 pub fn draft(out: &mut Vec<u8>, kind: Kind, zxid: Zxid, txn: &[u8]) {
     assert!(txn.len() <= TXN_BYTES_MAX, "a txn of {} bytes", txn.len());
     let mut head = [0u8; HEAD_BYTES];
@@ -85,17 +83,17 @@ pub fn draft(out: &mut Vec<u8>, kind: Kind, zxid: Zxid, txn: &[u8]) {
     out.extend_from_slice(&END_MARK.to_le_bytes());
 }
 
-/// Bytes of the drafted record that starts here.
+/// Returns the size of the first record in `draft`.
 pub fn drafted_bytes(draft: &[u8]) -> usize {
     bytes_for(u32_at(draft, 4) as usize)
 }
 
-/// The zxid of the drafted record that starts here.
+/// Returns the zxid of the first record in `draft`.
 pub fn drafted_zxid(draft: &[u8]) -> Zxid {
     Zxid(u64_at(draft, 16) as i64)
 }
 
-/// Finishes a drafted record for its place.
+/// Fills in the tag, watermark and CRC of a draft record that will be written at `offset`.
 pub fn seal(record: &mut [u8], salt: u64, offset: u64, watermark: Zxid) {
     record[8..12].copy_from_slice(&(salt as u32).to_le_bytes());
     record[24..32].copy_from_slice(&watermark.0.to_le_bytes());
@@ -103,8 +101,8 @@ pub fn seal(record: &mut [u8], salt: u64, offset: u64, watermark: Zxid) {
     record[..4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// The length in bytes that a record's first [`HEAD_BYTES`] bytes claim; `None` when they are not
-/// those of a record with this salt.
+/// Returns the record size according to the header `head`, or `None` if it is not a valid header
+/// for this salt.
 pub fn claimed_bytes(head: &[u8], salt: u64) -> Option<usize> {
     let txn_bytes = u32_at(head, 4) as usize;
     let kind = u32_at(head, 12);
@@ -113,7 +111,8 @@ pub fn claimed_bytes(head: &[u8], salt: u64) -> Option<usize> {
         .then(|| bytes_for(txn_bytes))
 }
 
-/// Reads a record of exactly the claimed length; `None` when the crc does not match.
+/// Decodes a record, or returns `None` if it is damaged. `record` must have exactly the size that
+/// [`claimed_bytes`] returned.
 pub fn parse(record: &[u8], salt: u64, offset: u64) -> Option<Record<'_>> {
     if u32_at(record, 0) != crc_of(record, salt, offset) {
         return None;

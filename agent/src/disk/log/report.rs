@@ -1,19 +1,19 @@
-//! The reports of the log writer to the loop.
+//! Defines the reports that the log writer sends to the event loop.
 
 use zk_wire::Zxid;
 
 /// A change in the state of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// Every txn up to and including this one survives a power cut.
+    /// All transactions up to and including this zxid will survive a power failure.
     Durable(Zxid),
-    /// Whether the log has free space. Without it, txns that were handed over are kept and written
-    /// later; no more should be handed over.
+    /// Whether the log has free space. While it has none, submitted transactions stay queued, and
+    /// the caller should not submit any more.
     Space(bool),
-    /// A write or a sync of the log failed. Nothing more will be written; the process must end
-    /// with [`EXIT_DISK`](crate::disk::EXIT_DISK).
+    /// A write or sync failed. Nothing more will be written, and the process must exit with
+    /// [`EXIT_DISK`](crate::disk::EXIT_DISK).
     Failed {
-        /// What failed, with the file.
+        /// A message that names the failed operation and the file.
         error: String,
     },
 }

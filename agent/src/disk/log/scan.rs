@@ -1,19 +1,19 @@
-//! Reads the log back and decides what its end means.
+//! Scans the log during recovery, and distinguishes an interrupted write from corruption.
 //!
-//! No record where one should start, and
-//! - none further on: the end;
-//! - records further on, none of them written after the missing one had become durable (their
-//!   watermarks are below it): pages of the last, unsynced batch that the disk wrote out of order.
-//!   The end, and what follows is to be wiped;
-//! - a record further on whose watermark is at or above the missing one: durable data is damaged,
-//!   refused.
+//! When the next record is missing or damaged, the scan searches the rest of the log for intact
+//! records. There are three cases:
 //!
-//! A good record whose zxid does not follow, or whose watermark is above everything before it, is a
-//! lost write: refused. An old record of a recycled segment, or a misplaced one, does not count:
-//! its crc does not match.
+//! - If there are none, the log ends here.
+//! - If all their watermarks are below the missing record, they belong to the last, unsynced batch,
+//!   whose pages reached the disk out of order. The log ends here, and the rest must be wiped.
+//! - If any watermark is at or above the missing record, durable data is damaged and the scan
+//!   fails.
 //!
-//! The search for records further on covers the rest of that segment and all later ones. A gap that
-//! the snapshot covers is skipped.
+//! The scan also fails on a lost write, which shows up as an intact record whose zxid is out of
+//! sequence or whose watermark is above all earlier records. Misplaced records and stale records in
+//! a recycled segment are ignored, because their CRCs do not match.
+//!
+//! A gap is skipped if the snapshot contains all of the missing transactions.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -24,44 +24,48 @@ use super::cursor::{LaterRecords, LogCursor, Part, RecordHead, RunEnd};
 use super::segment::RECORDS_START;
 use crate::disk::error::{DiskError, Result};
 
-/// Receives the txns: path and offset of the record, zxid, bytes. An error stops the scan.
+/// A callback that receives the path, offset, zxid and bytes of each transaction. An error stops
+/// the scan.
 pub type Visit<'v> = dyn FnMut(&Path, u64, Zxid, &[u8]) -> std::result::Result<(), String> + 'v;
 
-/// Where the log ends.
+/// The position at which the log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// Which of the parts.
+    /// The index of the segment that contains the end.
     pub index: usize,
-    /// Offset at which the next record belongs.
+    /// The offset at which to write the next record.
     pub offset: u64,
-    /// Parts of an unfinished batch follow, and must be wiped before new records are written.
+    /// Whether remains of an unfinished batch follow. They must be wiped before new records are
+    /// written.
     pub dirty: bool,
-    /// Whole records of that batch, which were never acknowledged.
+    /// The number of intact records in the unfinished batch. They were never acknowledged.
     pub dropped: u64,
 }
 
-/// What a scan found.
+/// The result of scanning the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The newest txn that is good; `None` when there is none.
+    /// The zxid of the last valid transaction, if any.
     pub last: Option<Zxid>,
-    /// Txns visited: those above the base.
+    /// The number of transactions visited, which excludes those in the snapshot.
     pub txns: u64,
-    /// The end; `None` when there is no record at all.
+    /// The end of the log, or `None` if the log has no records.
     pub end: Option<End>,
-    /// A bad record follows the end, in any part.
+    /// Whether any segment has an invalid record after the end.
     pub is_broken: bool,
-    /// The part and offset of the first gap that the snapshot covers.
+    /// The segment index and offset of the first gap that was skipped because the snapshot covers
+    /// it.
     pub skipped: Option<(usize, u64)>,
 }
 
-/// Reads the parts, which are in the order of their serial numbers and without holes.
+/// Scans `segments`, which must have consecutive serial numbers.
 ///
-/// - `base`: the zxid of the snapshot. Txns up to it are checked but not visited; the first one
-///   above it must follow it. `None`: visit all txns, wherever the log begins.
+/// `base` is the snapshot's zxid. Transactions up to `base` are checked but not visited, and the
+/// next transaction must directly follow it. If `base` is `None`, all transactions are visited.
 ///
 /// # Errors
-/// [`DiskError::Corrupt`] by the table above; [`DiskError::Replay`] when `visit` refuses.
+/// Returns [`DiskError::Corrupt`] if durable data is damaged, and [`DiskError::Replay`] if `visit`
+/// fails.
 pub fn scan_log<'p>(
     segments: &[Part<'p>],
     base: Option<Zxid>,
@@ -70,11 +74,8 @@ pub fn scan_log<'p>(
     scan_through(segments, base, None, visit)
 }
 
-/// As `scan_log`; the log is being cut after `through`: what follows that place is to be wiped, whole
-/// or not. Damage before that place is verified as in any other log.
-///
-/// # Errors
-/// As `scan_log`.
+/// Like [`scan_log`], for a log that is being truncated after `through`. Later records are to be
+/// wiped, so only damage before that point is an error.
 pub fn scan_through<'p>(
     segments: &[Part<'p>],
     base: Option<Zxid>,
@@ -97,16 +98,17 @@ pub fn scan_through<'p>(
 struct LogScan<'p> {
     base: Option<Zxid>,
     through: Option<Zxid>,
-    /// A good record above `through` ended the log: the cut is there, even if the log lacks the txn
-    /// `through` itself.
+    /// Whether the scan stopped at an intact record after `through`. That record marks the
+    /// truncation point even if `through` itself is not in the log.
     above_cut: bool,
     outcome: Outcome,
-    /// The log ended here with bytes after the end: no later record can be valid.
+    /// The position where the log ended, if leftover data follows it. No later record can be valid.
     broken: Option<(&'p Path, u64)>,
 }
 
 impl<'p> LogScan<'p> {
-    /// Takes records as long as they are good. Returns the offset after the last one, and what follows.
+    /// Visits a segment's valid records. Returns the offset after the last one, and a summary of
+    /// the rest of the segment.
     fn walk(
         &mut self,
         index: usize,
@@ -165,7 +167,8 @@ impl<'p> LogScan<'p> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// The record at which to resume, if the snapshot holds everything that a gap lacks.
+    /// Returns the record at which to resume after a gap, if the snapshot contains all of the
+    /// missing transactions.
     fn end_of_covered_gap(&self, later: &LaterRecords) -> Option<RecordHead> {
         let base = self.base?;
         let last = self.outcome.last.unwrap_or_default();
@@ -174,7 +177,8 @@ impl<'p> LogScan<'p> {
         })
     }
 
-    /// Only a record after a cut need not fit, once everything up to the cut has been read.
+    /// Reports an out-of-sequence record as corruption, unless it is after the truncation point and
+    /// all transactions up to that point have been read.
     fn on_discontinuity(
         &self,
         segment: &Part<'_>,
@@ -193,13 +197,13 @@ impl<'p> LogScan<'p> {
         })
     }
 
-    /// Whether everything that the cut leaves was read: what follows may be damaged.
+    /// Returns whether the scan has reached the truncation point, after which damage is harmless.
     fn is_at_cut(&self) -> bool {
         let known = self.outcome.last.max(self.base);
         self.above_cut || self.through.is_some_and(|through| known >= Some(through))
     }
 
-    /// Verifies the bytes after the last good record of this part.
+    /// Checks that the data after a segment's last valid record can be discarded safely.
     fn verify_rest(
         &mut self,
         index: usize,
@@ -246,7 +250,7 @@ mod tests {
 
     const SIZE: u64 = 16 << 10;
 
-    /// An image of a segment whose records are (zxid, watermark).
+    /// Builds an in-memory segment with one record for each `(zxid, watermark)` pair.
     fn image(serial: u64, records: &[(i64, i64)]) -> (Header, Vec<u8>) {
         let header = Header { serial, salt: 0xabcd_0000 + serial, size: SIZE, cluster: 1 };
         let mut bytes = vec![0u8; SIZE as usize];

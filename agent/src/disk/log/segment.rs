@@ -1,18 +1,19 @@
-//! A segment of the log: a file of fixed size with a header and space for records.
+//! Defines the format of log segments, and buffers writes to the current one. A segment is a
+//! fixed-size file that contains a header and records.
 //!
 //! ```text
 //!    0  8 bytes  "zkag.log"
 //!    8  u32      format, 1
 //!   12  u32      0
 //!   16  u64      serial number
-//!   24  u64      salt, drawn anew for each life of the file
+//!   24  u64      random salt, which changes whenever the file is recycled
 //!   32  u64      size of the file in bytes
-//!   40  u128     cluster id of the data directory
-//!   56  u32      crc32c of the 56 bytes before
+//!   40  u128     ID of the data directory
+//!   56  u32      crc32c of the preceding 56 bytes
 //! 4096  records, back to back
 //! ```
-//! The header has a page of its own, which is durable under its final name before the first record
-//! is written and is never written again until the file is recycled.
+//! The header has its own page. It is durable before the first record is written, and does not
+//! change until the file is recycled.
 
 use std::fs::File;
 use std::io;
@@ -25,37 +26,38 @@ use super::log_file::{BLOCK_BYTES, LogFile};
 use super::record::{u32_at, u64_at};
 use crate::disk::source::Source;
 
-/// Bytes before the first record.
+/// The offset of the first record.
 pub const RECORDS_START: u64 = 4096;
-/// Bytes of the header that are used.
+/// The size of the header, excluding padding.
 pub const HEADER_BYTES: usize = 60;
-/// Size of the first segment of a fresh directory: small, so that a first start is quick.
+/// The size of the first segment in a new directory. It is small to keep the first startup fast.
 pub const SEGMENT_BYTES_MIN: u64 = 1 << 20;
-/// Size up to which segments grow.
+/// The size at which new segments stop growing.
 pub const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 
-/// From this size on, zeros ahead of a write cost more than the change of metadata that they save.
+/// The write size from which zero-filling in advance costs more than the metadata update that it
+/// avoids.
 pub const LARGE_WRITE_BYTES: usize = 256 << 10;
 
 const MAGIC: &[u8; 8] = b"zkag.log";
 const FORMAT: u32 = 1;
-/// Bytes of a batch that leave in one write; a larger batch takes several. Whole blocks.
+/// The maximum size of one write, which must be a multiple of the block size. Larger batches take
+/// several writes.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// The fields of the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Number of the segment, counted up by one.
+    /// The segment's sequence number in the log.
     pub serial: u64,
-    /// Goes into every crc. The low half is never 0.
+    /// A random value that is included in every record's CRC. Its low half is never 0.
     pub salt: u64,
-    /// Bytes of the file.
+    /// The file size in bytes.
     pub size: u64,
-    /// The id of the data directory.
+    /// The ID of the data directory.
     pub cluster: u128,
 }
 
-/// Why the header of a segment cannot be used.
+/// The reason why a segment header is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeaderError {
     TooShort {
@@ -63,13 +65,14 @@ pub enum HeaderError {
     },
     WrongMagic,
     WrongChecksum,
-    /// Another release has written it. That is not damage.
+    /// The segment was written by another release. This is not treated as damage.
     UnknownFormat(u32),
     WrongSize {
         size: u64,
         expected: u64,
     },
-    /// The header does not match the file's name, as when it was recycled while it was being copied.
+    /// The header does not match the file name, for example because the segment was recycled while
+    /// it was being copied.
     WrongSerial,
 }
 
@@ -95,7 +98,6 @@ impl std::fmt::Display for HeaderError {
 }
 
 impl Header {
-    /// The bytes at the start of the file.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         assert_ne!(self.salt as u32, 0, "the tag of a segment is never 0");
         let mut out = [0u8; HEADER_BYTES];
@@ -110,10 +112,7 @@ impl Header {
         out
     }
 
-    /// Reads and checks the header; the inner error says what is wrong with it.
-    ///
-    /// # Errors
-    /// An error while reading.
+    /// Reads and validates the header. The inner error describes an invalid header.
     pub fn read(source: &dyn Source) -> io::Result<Result<Header, HeaderError>> {
         let size = source.size()?;
         if size < RECORDS_START {
@@ -145,47 +144,44 @@ impl Header {
     }
 }
 
-/// A segment as purging needs to know it.
+/// The information needed to decide whether a segment can be purged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentInfo {
-    /// Its number.
     pub serial: u64,
-    /// The state that its first txn continues, once there is one.
+    /// The zxid that precedes the segment's first transaction, or `None` while the segment is
+    /// empty.
     pub after: Option<Zxid>,
-    /// Bytes of the file; 0 if its header is damaged, and then it is never recycled.
+    /// The file size in bytes. It is 0 if the header is damaged, which prevents recycling.
     pub size: u64,
-    /// Where it is.
     pub path: PathBuf,
 }
 
-/// The segment that is being written: its file, the place of the next record, and the bytes that
-/// are not written yet.
+/// The segment that is currently being written, together with its write buffer.
 ///
-/// The file is written in whole blocks. The buffer begins with the last block that is unfinished,
-/// so that the records of a batch leave in one write: the old bytes of that block, which are the
-/// same as before, the new records, and zeros up to the end of a block.
+/// The file is written in whole blocks. The buffer starts with the last partially filled block, so
+/// a batch needs only one write. That write contains the block's existing bytes, the new records,
+/// and zero padding up to the next block boundary.
 #[derive(Debug)]
 pub struct Segment {
     pub header: Header,
-    /// Where it is.
     pub path: PathBuf,
     pub(super) file: LogFile,
     buffer: Vec<u8>,
-    /// Where in `buffer` the first aligned byte is.
+    /// The index of the first block-aligned byte in `buffer`.
     aligned: usize,
-    /// Offset in the file of that byte.
+    /// The file offset that corresponds to `buffer[aligned]`.
     start: u64,
-    /// Bytes from there on that are records, written or not.
+    /// The number of record bytes in the buffer, including those already written.
     filled: usize,
-    /// Some of them are not written.
+    /// Whether the buffer contains unwritten records.
     pending: bool,
 }
 
 impl Segment {
-    /// Continues in a prepared segment; the next record begins at `at`.
+    /// Prepares to append records to a segment, starting at `offset`.
     ///
     /// # Errors
-    /// When the block that `at` is in cannot be read.
+    /// Fails if the block that contains `offset` cannot be read.
     pub fn open(path: PathBuf, file: LogFile, header: Header, offset: u64) -> io::Result<Segment> {
         assert!(
             offset >= RECORDS_START && offset <= header.size,
@@ -193,7 +189,7 @@ impl Segment {
             header.size
         );
         assert_eq!(offset % 8, 0, "records are aligned");
-        // Never resized, so that the aligned byte keeps its address.
+        // The buffer must never be resized, because a reallocation would break its alignment.
         let mut buffer = vec![0u8; BUFFER_BYTES + BLOCK_BYTES];
         let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
         let start = offset - offset % BLOCK_BYTES as u64;
@@ -204,7 +200,7 @@ impl Segment {
         Ok(Segment { header, path, file, buffer, aligned, start, filled, pending: false })
     }
 
-    /// Continues at the beginning of another prepared segment. The buffer is kept.
+    /// Switches to the start of another segment, reusing the buffer.
     pub fn change(&mut self, path: PathBuf, file: LogFile, header: Header) {
         assert!(!self.pending, "what the old segment was given is written before it is left");
         self.path = path;
@@ -214,18 +210,17 @@ impl Segment {
         self.filled = 0;
     }
 
-    /// Offset of the next record.
+    /// Returns the file offset of the next record.
     pub fn at(&self) -> u64 {
         self.start + self.filled as u64
     }
 
-    /// Bytes that are left.
     pub fn free_bytes(&self) -> u64 {
         self.header.size - self.at()
     }
 
-    /// Buffers as many bytes of sealed records as fit, and returns their number. The rest fits
-    /// after a [`Segment::write`].
+    /// Copies sealed records into the buffer, and returns how many bytes fit. Call [`Self::write`]
+    /// before appending the rest.
     pub fn append(&mut self, records: &[u8]) -> usize {
         assert!(records.len() as u64 <= self.free_bytes(), "no room for {}", records.len());
         let accepted = &records[..records.len().min(BUFFER_BYTES - self.filled)];
@@ -236,12 +231,11 @@ impl Segment {
         accepted.len()
     }
 
-    /// Hands everything that was appended to the file; it is durable when this returns, unless
-    /// syncs are not forced.
+    /// Writes the buffered records. They are durable when this returns, unless `forceSync` is off.
     ///
     /// # Errors
-    /// An error of `pwrite`. Nothing counts as written then: if the disk is merely full, the call
-    /// may be repeated. All other errors are fatal.
+    /// If the write fails, the records stay buffered, so the call can be retried when the disk is
+    /// full. All other errors are fatal.
     pub fn write(&mut self) -> io::Result<()> {
         if !self.pending {
             return Ok(());
@@ -250,7 +244,7 @@ impl Segment {
         let mut end = self.filled.next_multiple_of(BLOCK_BYTES).min(remaining);
         let lacks_zeros = self.start + end as u64 > self.file.unwritten_from;
         if lacks_zeros && end < LARGE_WRITE_BYTES && self.file.is_direct() {
-            // The segment has no zeros from here on. This write brings those for the next ones.
+            // The rest of the segment is not zero-filled. Pad this write to speed up the next ones.
             end = BUFFER_BYTES.min(remaining);
         }
 
@@ -265,10 +259,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Gives a truncated file its size and header again. The records that were cut off stay lost.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Restores the size and header of a truncated file. The truncated records are not recovered.
     pub fn restore_size(&mut self) -> io::Result<()> {
         let file = File::options().write(true).open(&self.path)?;
         file.write_all_at(&self.header.encode(), 0)?;
@@ -280,7 +271,7 @@ impl Segment {
     /// Makes everything that was appended durable.
     ///
     /// # Errors
-    /// An error of `pwrite` or `fdatasync`. It is fatal.
+    /// Fails if `pwrite` or `fdatasync` fails, which is fatal.
     pub fn sync(&mut self) -> io::Result<()> {
         self.write()?;
         self.file.sync()
@@ -301,9 +292,8 @@ mod tests {
         }
     }
 
-    /// Goal: whatever the sizes of batches are, and wherever writing goes on after a restart, the
-    /// file holds the records and zeros up to the end of the last block; what was appended and not
-    /// written is not in it.
+    /// Goal: for any batch size and restart position, the file contains the written records, padded
+    /// with zeros to a block boundary. Records that are only buffered do not appear in it.
     #[test]
     fn batches_of_all_sizes_land_back_to_back_in_whole_blocks() {
         const SIZE: usize = 4 << 20;

@@ -1,6 +1,7 @@
-//! The segments of a log, and the gaps in them.
+//! Lists the segments of a log and detects gaps in them.
 //!
-//! A running server may write, recycle and remove segments meanwhile. No file stays open here.
+//! A running server may write, recycle and remove segments concurrently. A listing does not keep
+//! any file open.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -16,7 +17,7 @@ use crate::disk::error::{Context, DiskError, Result};
 /// A place where transactions are missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogGap {
-    /// The segments between these two do not exist.
+    /// The segments between `before` and `after` do not exist.
     MissingSegments {
         before: PathBuf,
         after: PathBuf,
@@ -60,7 +61,7 @@ impl From<LogGap> for DiskError {
     }
 }
 
-/// What [`SegmentSet::read`] finds.
+/// An item that [`SegmentSet::read`] passes to its visitor.
 pub enum LogItem<'a> {
     /// The following items are in this segment.
     Segment(&'a ListedSegment),
@@ -68,25 +69,22 @@ pub enum LogItem<'a> {
     Gap(LogGap),
 }
 
-/// Receives the items in order. `Break` ends the reading.
+/// A callback that receives the items in order. Returning `Break` stops the read.
 pub type VisitItem<'v> = dyn FnMut(LogItem<'_>) -> Result<ControlFlow<()>> + 'v;
 
-/// A segment as it was when it was listed.
+/// A segment's metadata at the time when it was listed.
 #[derive(Clone, Debug)]
 pub struct ListedSegment {
     pub serial: u64,
     pub path: PathBuf,
     pub size: u64,
     pub header: std::result::Result<Header, HeaderError>,
-    /// `None` if the segment is unused, or its first record is damaged.
+    /// The first record, or `None` if the segment is unused or that record is damaged.
     pub first: Option<RecordHead>,
 }
 
 impl ListedSegment {
-    /// Reads the header and the first record. `serial` comes from the name, if that has one.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
+    /// Reads the header and the first record. `serial` is the number in the file name, if any.
     pub fn read(path: &Path, serial: Option<u64>) -> Result<ListedSegment> {
         let size = path.metadata().context("read", path)?.len();
         let (header, first) = match SegmentFile::open(path)? {
@@ -105,15 +103,15 @@ impl ListedSegment {
         })
     }
 
-    /// The state that its first transaction continues.
+    /// Returns the zxid that precedes the segment's first transaction.
     pub fn after(&self) -> Option<Zxid> {
         self.first.map(|first| first.watermark)
     }
 
-    /// Opens it for reading.
+    /// Opens the segment for reading.
     ///
     /// # Errors
-    /// When its header is damaged, or it has been purged since it was listed.
+    /// Fails if its header is damaged, or it has been purged since it was listed.
     pub fn open(&self) -> Result<SegmentFile> {
         let path = &self.path;
         let header =
@@ -131,14 +129,13 @@ impl ListedSegment {
         }
     }
 
-    /// Visits its transactions and gaps. `end` is the transaction that it must reach, if that is known.
-    /// Returns `Break` if the visitor does, or if the log has grown beyond what was read.
+    /// Visits the segment's transactions and gaps. `end` is the zxid that the segment must reach,
+    /// if known.
     ///
-    /// # Errors
-    /// As [`ListedSegment::open`], or that of the visitor.
+    /// Returns `Break` if the visitor does, or if the log grew during the read.
     pub fn visit(&self, end: Option<Zxid>, visit: &mut VisitItem<'_>) -> Result<ControlFlow<()>> {
         let mut file = self.open()?;
-        // A running server's syncs would wait behind megabytes that are read ahead.
+        // Megabytes of read-ahead would delay the syncs of a running server.
         file.source.limit_read_ahead();
         let part = file.part();
         let mut cursor = LogCursor::after(None);
@@ -152,14 +149,15 @@ impl ListedSegment {
                 RunEnd::NoRecord if end.is_some() && cursor.last >= end => break,
                 RunEnd::NoRecord => {
                     let later = part.search_from(cursor.offset)?;
-                    // Records are written in order, so this second look tells growth from damage.
+                    // Records are written in order. If the record exists now, the log has only
+                    // grown and is not damaged.
                     if part.head_at(cursor.offset)?.is_some() {
                         return Ok(ControlFlow::Break(()));
                     }
                     if later.watermark_max > last_good {
                         (later.describe_gap(), later.first)
                     } else if end.is_some_and(|end| end.counter() != 0) {
-                        // The first zxid of an epoch has no transaction, so a log may end before it.
+                        // No transaction has a counter of 0, so the log need not reach such a zxid.
                         (format!("the txn after {last_good} is missing"), later.first)
                     } else {
                         break;
@@ -182,28 +180,23 @@ impl ListedSegment {
 /// The segments of one log.
 #[derive(Clone, Debug, Default)]
 pub struct SegmentSet {
-    /// Oldest first.
+    /// The segments, oldest first.
     pub segments: Vec<ListedSegment>,
-    /// The newest file, if it has no bytes at all.
+    /// The newest file, if its size is zero.
     pub unfinished: Option<PathBuf>,
 }
 
 impl SegmentSet {
-    /// Lists the log in a directory.
-    ///
-    /// # Errors
-    /// When the directory or a file cannot be read.
+    /// Lists the segments in `dir`.
     pub fn list(dir: &Path) -> Result<SegmentSet> {
         SegmentSet::of_files(&list_segments(dir)?)
     }
 
-    /// As [`SegmentSet::list`], for these files with their serial numbers.
-    ///
-    /// # Errors
-    /// When a file cannot be read.
+    /// Builds a set from the given serial numbers and paths, skipping files that no longer exist.
     pub fn of_files(files: &[(u64, PathBuf)]) -> Result<SegmentSet> {
         let mut segments: Vec<ListedSegment> = Vec::new();
-        // A purge begins with the oldest segment, so in this order it cannot look like a gap.
+        // Read the newest first. A concurrent purge starts with the oldest segment, so it cannot be
+        // mistaken for a gap.
         for (serial, path) in files.iter().rev() {
             match ListedSegment::read(path, Some(*serial)) {
                 Err(error) if error.is_missing_file() && !path.is_symlink() => {}
@@ -215,10 +208,10 @@ impl SegmentSet {
         Ok(SegmentSet { segments, unfinished })
     }
 
-    /// Refuses the segments of another data directory or of an unknown format.
+    /// Checks that no segment belongs to another data directory or has an unknown format.
     ///
     /// # Errors
-    /// [`DiskError::Identity`] with the first such file.
+    /// Returns [`DiskError::InvalidMetadata`] for the first such segment.
     pub fn check_owner(&self, cluster: u128) -> Result<()> {
         for ListedSegment { header, path, .. } in &self.segments {
             match *header {
@@ -236,32 +229,33 @@ impl SegmentSet {
         Ok(())
     }
 
-    /// The state that the oldest transaction continues.
+    /// Returns the zxid that precedes the oldest transaction in the log.
     pub fn began(&self) -> Option<Zxid> {
         self.segments.iter().find_map(ListedSegment::after)
     }
 
-    /// The index of the segment where the transactions above `base` begin, if the log reaches back
-    /// that far.
+    /// Returns the index of the segment in which the transactions after `base` start, or `None` if
+    /// the log does not reach back that far.
     pub fn index_above(&self, base: Zxid) -> Option<usize> {
         let resumes =
             |segment: &ListedSegment| segment.first.is_some_and(|first| first.resumes_by(base));
         self.segments.iter().rposition(resumes)
     }
 
-    /// The segments that may hold transactions above `base`.
+    /// Returns the segments that may contain transactions after `base`.
     pub fn above(&self, base: Zxid) -> &[ListedSegment] {
         &self.segments[self.index_above(base).unwrap_or(0)..]
     }
 
-    /// Removes the segments up to the last missing or unusable file, and returns them with that gap.
+    /// Removes the segments up to the last missing or unusable file from the set, and returns them
+    /// together with that gap.
     pub fn take_through_last_gap(&mut self) -> Option<(Vec<ListedSegment>, LogGap)> {
         let mut indexes = (0..self.segments.len()).rev();
         let (index, gap) = indexes.find_map(|index| Some((index, self.file_gap(index)?)))?;
         Some((self.segments.drain(..=index).collect(), gap))
     }
 
-    /// The gap, if this segment's header is unusable or the segment after it is missing.
+    /// Returns a gap if the segment at `index` has an invalid header or its successor is missing.
     fn file_gap(&self, index: usize) -> Option<LogGap> {
         let ListedSegment { serial, path, header, .. } = &self.segments[index];
         if let Err(error) = *header {
@@ -272,9 +266,6 @@ impl SegmentSet {
     }
 
     /// Visits one segment with its transactions and gaps, including a gap that follows it.
-    ///
-    /// # Errors
-    /// A read error, or that of the visitor.
     pub fn read_one(&self, index: usize, visit: &mut VisitItem<'_>) -> Result<ControlFlow<()>> {
         let segment = &self.segments[index];
         let next = self.segments.get(index + 1).filter(|next| next.serial == segment.serial + 1);
@@ -282,7 +273,8 @@ impl SegmentSet {
             return Ok(ControlFlow::Break(()));
         }
         if segment.header.is_ok() {
-            // If it has been used since it was listed, the previous segment may have grown too.
+            // If this segment got its first record after it was listed, the previous segment may
+            // have grown too.
             let is_new =
                 segment.first.is_none() && segment.open()?.part().head_at(RECORDS_START)?.is_some();
             if is_new || segment.visit(next.and_then(ListedSegment::after), visit)?.is_break() {
@@ -295,10 +287,7 @@ impl SegmentSet {
         }
     }
 
-    /// Visits the segments that may hold transactions above `base`, and continues after each gap.
-    ///
-    /// # Errors
-    /// A read error, or that of the visitor.
+    /// Visits the segments that may contain transactions after `base`, continuing past any gaps.
     pub fn read(&self, base: Zxid, visit: &mut VisitItem<'_>) -> Result<()> {
         for index in self.index_above(base).unwrap_or(0)..self.segments.len() {
             if self.read_one(index, visit)?.is_break() {

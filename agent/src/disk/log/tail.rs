@@ -1,7 +1,8 @@
-//! Keeps the txns that a leader's order removes from the log, for an operator to look at.
+//! Saves the transactions that a leader tells this server to discard, so that an operator can
+//! inspect them.
 //!
-//! A tail is the file `tail-<first zxid>` beside the log, in the format of a segment, so that
-//! `zk-agent log` reads it. The server never does.
+//! They are stored in a `tail-<first zxid>` file in the log directory. The file uses the segment
+//! format, so `zk-agent log` can read it. The server itself never reads it.
 
 use std::ops::ControlFlow;
 
@@ -16,15 +17,18 @@ use crate::disk::error::Result;
 use crate::disk::files::{exists, names, remove, temporary_path};
 
 const PREFIX: &str = "tail-";
-/// A tail ends with the txn that reaches this size. The oldest were the likeliest to be acknowledged.
+/// The size at which further transactions are omitted. The oldest are saved because they are the
+/// most likely to have been acknowledged.
 const TAIL_BYTES_MAX: usize = 16 << 20;
-/// Tails that are kept; those with the lowest zxids are removed.
+/// The maximum number of tail files. The files with the lowest zxids are removed first.
 const TAILS_MAX: usize = 8;
 /// The file is never recycled, so any salt will do.
 const SALT: u64 = 1;
 
-/// Saves the txns above `after`, if the closed log has any. A failure is only logged: a member on a
-/// full disk must still be able to follow.
+/// Saves any transactions after the zxid `after`. The log must be closed.
+///
+/// A failure is only logged, because a member with a full disk must still be able to follow the
+/// leader.
 pub fn save(dir: &DataDir, after: Zxid) {
     if let Err(error) = try_save(dir, after) {
         log::warn!("disk: tail_not_saved after={after} error={:?}", error.cause());
@@ -54,7 +58,7 @@ fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {
 
     let Some(first) = first else { return scanned };
     let path = dir.logs().join(format!("{PREFIX}{:016x}", first.0));
-    // A cut that is repeated may have wiped a part of what its first attempt saved.
+    // Keep the file from an earlier attempt, which may already have wiped part of the log.
     if exists(&path)? {
         return Ok(());
     }

@@ -1,10 +1,9 @@
-//! The log writer: one sync for each batch, and a report when the batch is durable.
+//! Appends transactions to the log in batches, with one sync for each batch.
 //!
-//! The loop drafts records into a buffer and hands it over once a turn; the thread takes all
-//! buffers that have come in while it was writing, and writes them as one piece that is durable
-//! when the call returns. Nothing is reported durable before the write that covers it has returned.
-//! A failed write is fatal: nothing is written after it. Buffers are recycled; there is no
-//! allocation once warm.
+//! The event loop encodes records into a buffer and submits it once per turn. The log thread takes
+//! all buffers that arrived during its previous write, and writes them together. A transaction is
+//! reported as durable only after that write has returned. A failed write is fatal, and nothing is
+//! written after it. Buffers are reused, so the steady state needs no allocation.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,39 +25,37 @@ use crate::disk::directory::folders::Folders;
 use crate::disk::error::{Context, Result};
 use crate::worker::Wake;
 
-/// The thread's stack in bytes.
 const STACK_BYTES: usize = 128 << 10;
 
-/// Where recovery left the log.
+/// The state of the log after recovery, from which the writer resumes.
 #[derive(Debug)]
 pub struct LogPosition {
-    /// Where the extent of the log is recorded.
+    /// The directories in which to record the log's extent, if any.
     pub folders: Option<Folders>,
-    /// Where segments are made.
     pub site: SegmentDir,
-    /// The state that was loaded before the log: usually that of a snapshot.
+    /// The zxid of the state that was loaded before the log was replayed, usually from a snapshot.
     pub base: Zxid,
-    /// The newest txn there is, in the log or a snapshot; everything up to it is durable.
+    /// The newest transaction in the log or snapshot. All transactions up to it are durable.
     pub last: Zxid,
-    /// The segment to continue in: its file, header and the offset of the next record. `None`: a
-    /// new one is begun.
+    /// The path, header and next record offset of the segment to append to, or `None` to start a
+    /// new segment.
     pub current: Option<(PathBuf, Header, u64)>,
-    /// All segments that exist, by serial number, the current one last.
+    /// All existing segments in order, ending with the current one.
     pub segments: Vec<SegmentInfo>,
-    /// Used-up segments.
+    /// Obsolete segments that are available for reuse.
     pub spares: Vec<PathBuf>,
 }
 
-/// Statistics of the log's thread.
+/// Cumulative statistics from the log thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LogStats {
-    /// Synced writes that returned.
+    /// The number of completed syncs.
     pub syncs: u64,
-    /// Time they took in all, in µs.
+    /// The total duration of all syncs, in microseconds.
     pub sync_us: u64,
 }
 
-/// The loop's handle of the log.
+/// The event loop's handle to the log thread.
 pub struct LogWriter {
     shared: Arc<SharedLogState>,
     allocator: Arc<SegmentAllocator>,
@@ -71,15 +68,14 @@ pub struct LogWriter {
 }
 
 impl LogWriter {
-    /// Opens or makes the current segment and starts the threads.
+    /// Opens or creates the current segment, and starts the background threads.
     ///
-    /// - `force_sync`: false gives up durability (`forceSync=no`): a txn counts as durable once it
-    ///   is in the page cache.
-    /// - `wake`: called by the threads whenever there may be something in `take_reports`; it must
-    ///   not block.
+    /// Without `force_sync` (`forceSync=no`), a transaction is reported as durable as soon as it is
+    /// in the page cache. The threads call `wake` whenever a report may be available, and it must
+    /// not block.
     ///
     /// # Errors
-    /// When the segment cannot be opened or made, or no thread started.
+    /// Fails if the segment cannot be opened or created, or if a thread cannot be started.
     pub fn start(position: LogPosition, force_sync: bool, wake: Wake) -> Result<LogWriter> {
         let LogPosition {
             folders,
@@ -150,10 +146,11 @@ impl LogWriter {
         })
     }
 
-    /// Adds a txn to this turn's batch. Nothing is written before [`LogWriter::submit`].
+    /// Adds a transaction to this turn's batch. Nothing is written until [`LogWriter::submit`] is
+    /// called.
     ///
     /// # Panics
-    /// When the zxid is not above the one before: the log never goes back.
+    /// Panics if `zxid` is not greater than the previous zxid.
     #[inline]
     pub fn append(&mut self, zxid: Zxid, txn: &[u8]) {
         assert!(zxid > self.appended, "txn {zxid} after {}", self.appended);
@@ -161,7 +158,7 @@ impl LogWriter {
         record::draft(&mut self.draft, Kind::Txn, zxid, txn);
     }
 
-    /// Hands the turn's batch to the thread; does nothing when it is empty.
+    /// Passes this turn's batch to the log thread, unless it is empty.
     pub fn submit(&mut self) {
         if self.draft.is_empty() {
             return;
@@ -172,7 +169,7 @@ impl LogWriter {
         state.queue.push_back(std::mem::replace(&mut self.draft, empty));
         let was_idle = std::mem::replace(&mut state.idle, false);
         if was_idle {
-            // A thread that never wakes up counts as hung, too.
+            // Start the timer here, so that a thread that never wakes up is also detected as hung.
             self.shared.busy.begin();
         }
         drop(state);
@@ -181,18 +178,18 @@ impl LogWriter {
         }
     }
 
-    /// Forgets what was appended and not submitted.
+    /// Discards the transactions that were appended but not submitted.
     pub fn discard(&mut self) {
         self.draft.clear();
     }
 
-    /// Bytes that were handed over, or will be with this turn, and are not durable yet.
+    /// Returns the number of bytes that have been appended but are not yet durable.
     pub fn queued_bytes(&self) -> u64 {
         self.shared.queued_bytes.load(Ordering::Acquire) + self.draft.len() as u64
     }
 
-    /// Whether more txns should be handed over: false when the disk is full and the current
-    /// segment nearly so. Cheap; counts what was appended in this turn.
+    /// Returns whether the log can accept more transactions. It cannot if the disk is full and the
+    /// current segment is nearly full. The check is cheap and includes this turn's batch.
     pub fn has_space(&self) -> bool {
         if self.shared.is_out_of_space.load(Ordering::Acquire) {
             return false;
@@ -202,11 +199,11 @@ impl LogWriter {
         }
         let free = self.shared.free_bytes.load(Ordering::Acquire);
         let reserve = self.shared.reserve_bytes.load(Ordering::Acquire);
-        // Once refused, the answer stays until there is a next segment.
+        // Once the log has reported that it is full, it stays full until the next segment is ready.
         self.space && free.saturating_sub(self.queued_bytes()) >= reserve
     }
 
-    /// Appends the reports since the last call, oldest first.
+    /// Appends all new reports to `reports`, oldest first.
     pub fn take_reports(&mut self, reports: &mut Vec<Report>) {
         let durable = Zxid(self.shared.durable.load(Ordering::Acquire));
         if durable > self.reported {
@@ -235,39 +232,41 @@ impl LogWriter {
         self.allocator.expect_snapshot(is_expected);
     }
 
-    /// Finishes the next segment early, because a purge waits behind it.
+    /// Speeds up the preparation of the next segment, so that a queued purge can run.
     pub fn hurry(&self) {
         self.allocator.pace().hurry();
     }
 
-    /// Restores the current segment and the extent, if another program has removed them.
+    /// Asks the log thread to restore the current segment and the extent if another program has
+    /// removed them.
     pub fn check_files(&self) {
         let _state = self.shared.lock();
         self.shared.should_check_files.store(true, Ordering::Release);
         self.shared.work.notify_one();
     }
 
-    /// The zxid that a snapshot must reach, because another program has truncated the log.
+    /// Returns the last zxid that was lost when another program truncated the log, or 0. A new
+    /// snapshot must reach this zxid.
     pub fn lost_through(&self) -> Zxid {
         Zxid(self.shared.lost_through.load(Ordering::Acquire))
     }
 
-    /// Whether a purge must make room for the next segment.
+    /// Returns whether the log needs a purge to free disk space, and clears the request.
     pub fn take_need_for_room(&self) -> bool {
         self.allocator.take_need_for_room()
     }
 
-    /// Bytes of the newest segment without records.
+    /// Returns the unused space in the current segment.
     pub fn free_bytes(&self) -> u64 {
         self.shared.free_bytes.load(Ordering::Acquire)
     }
 
-    /// The duration of the thread's current write in ms; 0 when it is idle or waits for free space.
+    /// Returns the duration of the current write, or 0 if the thread is idle or waiting for disk
+    /// space.
     pub fn busy_ms(&self) -> i64 {
         self.shared.busy.ms()
     }
 
-    /// The statistics so far.
     pub fn stats(&self) -> LogStats {
         LogStats {
             syncs: self.shared.syncs.load(Ordering::Relaxed),
@@ -275,11 +274,10 @@ impl LogWriter {
         }
     }
 
-    /// Writes and syncs everything that was appended, leaves a mark that nothing is missing, and
-    /// ends the threads.
+    /// Writes and syncs all appended transactions, adds a final mark record, and stops the threads.
     ///
     /// # Errors
-    /// When the last write or sync failed, or there was no free space for it.
+    /// Fails if the remaining transactions cannot be written, for example because the disk is full.
     pub fn close(mut self) -> std::result::Result<(), String> {
         self.submit();
         self.stop();
@@ -298,7 +296,7 @@ impl LogWriter {
         state.stop = true;
         drop(state);
         self.shared.work.notify_one();
-        // The thread may wait for a segment that does not come.
+        // The log thread may be waiting for a segment that cannot be created.
         self.allocator.close();
         if let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
             && !std::thread::panicking()

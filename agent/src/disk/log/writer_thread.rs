@@ -1,4 +1,5 @@
-//! The thread that writes the log, and the state that it shares with the loop's [handle](super::writer).
+//! Implements the thread that writes the log, and the state that it shares with the event loop's
+//! [handle](super::writer).
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -17,26 +18,28 @@ use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::is_full;
 use crate::worker::Wake;
 
-/// A log that is idle for this long gets a mark.
+/// The idle time after which a mark record is written.
 pub const IDLE: Duration = Duration::from_millis(50);
-/// Free space in the current segment below which writes are refused while there is no next one.
+/// If the next segment cannot be created, writes are rejected once the current segment has less
+/// free space than this.
 const RESERVE_BYTES: u64 = 4 << 20;
-/// Buffers kept for the next batches.
+/// The maximum number of buffers to keep for reuse.
 const POOL_MAX: usize = 8;
-/// Capacity above which a buffer is not kept.
+/// The maximum capacity of a buffer that is kept for reuse.
 const POOLED_BYTES_MAX: usize = 1 << 20;
 
+/// The state that the event loop and the log thread share.
 #[derive(Debug)]
 pub(super) struct SharedLogState {
     pub state: Mutex<BatchQueue>,
     pub work: Condvar,
     pub durable: AtomicI64,
     pub failed: AtomicBool,
-    /// The disk has no free space for a write into the current segment.
+    /// Whether a write to the current segment is waiting for disk space.
     pub is_out_of_space: AtomicBool,
-    /// The thread must check that its files still exist.
+    /// Whether the thread has been asked to check that its files still exist.
     pub should_check_files: AtomicBool,
-    /// Another program has destroyed records up to this zxid. 0 if none has.
+    /// The last zxid whose record another program has destroyed, or 0.
     pub lost_through: AtomicI64,
     pub queued_bytes: AtomicU64,
     pub free_bytes: AtomicU64,
@@ -83,35 +86,36 @@ fn reserve(header: &Header) -> u64 {
     RESERVE_BYTES.min(header.size / 2)
 }
 
-/// Segments double in size, within these bounds.
+/// Clamps the size of the next segment to the allowed range.
 pub(super) fn next_size(size: u64) -> u64 {
     size.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
 }
 
-/// The thread's side.
+/// The state owned by the log thread.
 pub(super) struct LogThread {
     pub shared: Arc<SharedLogState>,
     pub allocator: Arc<SegmentAllocator>,
     pub wake: Wake,
     pub segment: Segment,
     pub force_sync: bool,
-    /// The allocator knows the first txn of the current segment.
+    /// Whether the current segment has a transaction, in which case the allocator knows its base
+    /// zxid.
     pub has_records: bool,
-    /// The newest txn that the segment has taken.
+    /// The last transaction that was appended to the segment.
     pub copied: Zxid,
-    /// The newest txn that is durable: the watermark.
+    /// The last durable transaction, which is the watermark for new records.
     pub synced: Zxid,
-    /// The newest txn that needs no mark: it has one, or was there at the start.
+    /// The last transaction that is already followed by a mark or was recovered at startup.
     pub marked: Zxid,
     pub recorder: Option<Recorder>,
-    /// How long the present sync has waited for free space.
+    /// The time that the current sync has spent waiting for disk space.
     pub waited: Duration,
 }
 
-/// Why the thread ends.
+/// The reason why the log thread exits early.
 enum ExitReason {
     Failed(String),
-    /// Stopped while it waited for free space.
+    /// The log was closed while the thread was waiting for disk space.
     Stopped,
 }
 
@@ -174,8 +178,8 @@ impl LogThread {
         }
     }
 
-    /// Takes everything that has come in; waits when there is nothing, but only until a mark is due.
-    /// False to stop.
+    /// Takes all queued batches. If there are none, waits until a batch arrives or a mark or file
+    /// check is due. Returns `false` if the thread should stop.
     fn wait(&self, batches: &mut VecDeque<Vec<u8>>, used: &mut Vec<Vec<u8>>) -> bool {
         let mut state = self.shared.lock();
         for mut buffer in used.drain(..) {
@@ -208,7 +212,7 @@ impl LogThread {
         true
     }
 
-    /// Seals the records for their places and appends them, in further segments where needed.
+    /// Seals the records of a batch and appends them, switching segments when necessary.
     fn copy(&mut self, batch: &mut [u8]) -> Result<(), ExitReason> {
         let mut start = 0;
         let mut end = 0;
@@ -244,8 +248,8 @@ impl LogThread {
         }
     }
 
-    /// Writes what the segment was given. A filesystem that copies on write (btrfs) needs free
-    /// space even for blocks that are allocated: the writer retries while the disk is full.
+    /// Writes the segment's buffer, retrying while the disk is full. Copy-on-write filesystems such
+    /// as btrfs need free space even to write to preallocated blocks.
     fn write(&mut self) -> Result<(), ExitReason> {
         while let Err(error) = self.segment.write() {
             if !is_full(&error) {
@@ -282,8 +286,11 @@ impl LogThread {
         self.write()
     }
 
-    /// Nothing is acknowledged from a file without a name. If the whole directory is gone, the writer
-    /// waits rather than create it, because the operator may have meant to reset the server.
+    /// Restores the segment file while `is_lost` returns `true`, so that writes to a deleted file
+    /// are never acknowledged.
+    ///
+    /// If the entire directory is gone, this waits instead of recreating it, because the operator
+    /// may have intended to reset the server.
     fn restore_while(
         &mut self,
         is_lost: fn(&LogFile, &std::path::Path) -> bool,
@@ -329,8 +336,8 @@ impl LogThread {
         Ok(())
     }
 
-    /// Continues in the next segment, once the current one is durable: a record of the new one
-    /// proves by its watermark that the old one was complete.
+    /// Syncs the current segment and switches to the next one. The watermark of the new segment's
+    /// first record then proves that the old segment was complete.
     fn change_segment(&mut self, record_bytes: u64) -> Result<(), ExitReason> {
         let old = self.segment.header;
         self.check_segment()?;
@@ -377,7 +384,8 @@ impl LogThread {
         Ok(())
     }
 
-    /// Ends a synced log with a record from which a scan knows that the last batch was durable.
+    /// Appends a mark record to the synced log, which proves to recovery that the last batch was
+    /// durable.
     fn write_mark(&mut self) -> Result<(), ExitReason> {
         let mut mark = Vec::new();
         record::draft(&mut mark, Kind::Mark, self.synced, &[]);

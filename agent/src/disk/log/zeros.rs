@@ -1,8 +1,9 @@
-//! Fills a new segment with zeros, so that the log's writes change no metadata.
+//! Fills new segments with zeros, so that log writes do not have to update filesystem metadata.
 //!
-//! Zeros double what the disk must write. For a large write that costs more than the metadata, so they wait
-//! while the log's writes are large. A segment that is needed too soon goes without the rest. That pays
-//! only with direct writes, which can bring zeros along later.
+//! Zero-filling doubles the amount of data written. For large writes, that costs more than the
+//! metadata updates, so filling pauses while the log's writes are large. If the segment is needed
+//! early, the rest of it is left unfilled. Both shortcuts apply only with direct I/O, where the log
+//! writer can add the missing zeros later.
 
 use std::fs::File;
 use std::io;
@@ -16,54 +17,55 @@ use super::log_file::{BLOCK_BYTES, is_refusal};
 use super::segment::{HEADER_BYTES, Header, LARGE_WRITE_BYTES};
 use crate::sys::file::{allocate, write_in_place};
 
-/// Bytes of one background write while the log is active. A write of the log may have to wait for it.
+/// The size of a background write while the log is active. It is small because a log write may have
+/// to wait for it.
 pub const YIELDING_BYTES: usize = 128 << 10;
-/// The log counts as active for this long after a write.
+/// The time after a write during which the log is considered active.
 pub const ACTIVE_AFTER_WRITE: Duration = Duration::from_millis(200);
-/// Zeros written at once while the log is idle.
+/// The size of each write of zeros while the log is idle.
 const ZEROS_BYTES: usize = 1 << 20;
-/// The time between two looks at the log while zeros wait.
+/// The polling interval while zero-filling is paused.
 const PAUSE: Duration = Duration::from_millis(5);
-/// The zeros of the next segment are complete when this percentage of the current one is used.
+/// Zero-filling is paced to finish when this percentage of the current segment is used.
 const COMPLETE_AT_PERCENT: u64 = 80;
-/// No zeros are written for this long after a large write of the log.
+/// The time for which zero-filling pauses after a large log write.
 const AFTER_LARGE_WRITE: Duration = Duration::from_millis(50);
 
-/// The state of the log that decides when zeros are written.
+/// Shared information about the log's activity, used to throttle zero-filling.
 #[derive(Debug, Default)]
 pub struct Pace {
-    /// Other work waits for the thread.
+    /// Whether other work is waiting for the allocator thread.
     is_hurried: AtomicBool,
-    /// The log waits for the segment.
+    /// Whether the log writer is waiting for the segment.
     is_needed: AtomicBool,
     is_closing: AtomicBool,
-    /// The log's writes bypass the page cache.
+    /// Whether log writes bypass the page cache.
     is_direct: AtomicBool,
-    /// The largest write that the log has begun since the last look.
+    /// The size of the largest log write since the last poll.
     write_bytes: AtomicUsize,
-    /// How much of the current segment is used.
+    /// The percentage of the current segment that is used.
     used_percent: AtomicU64,
 }
 
 impl Pace {
-    /// Lets the zeros run ahead of the log, until the segment is taken.
+    /// Lets zero-filling run ahead of the log's progress until the segment is taken.
     pub fn hurry(&self) {
         self.is_hurried.store(true, Relaxed);
     }
 
-    /// Ends all waiting, because the log is being closed.
+    /// Disables throttling because the log is closing.
     pub fn close(&self) {
         self.is_closing.store(true, Relaxed);
     }
 
-    /// Records that the log waits for the segment, or has taken it.
+    /// Records whether the log writer is waiting for the segment.
     pub fn set_needed(&self, is_needed: bool) {
         self.is_hurried.store(is_needed, Relaxed);
         self.is_needed.store(is_needed, Relaxed);
         self.used_percent.store(0, Relaxed);
     }
 
-    /// The log begins a write.
+    /// Records the start of a log write.
     pub fn on_write(&self, bytes: usize, is_direct: bool, used_percent: u64) {
         self.is_direct.store(is_direct, Relaxed);
         self.used_percent.store(used_percent, Relaxed);
@@ -75,11 +77,11 @@ impl Pace {
     }
 }
 
-/// Spaces the writes of one segment's zeros.
+/// Throttles the zero-filling of one segment.
 struct ZeroFillPacer<'p> {
     pace: &'p Pace,
     size: u64,
-    /// The log can use the segment without the remaining zeros.
+    /// Whether the file is preallocated, so that the log can use it before it is completely filled.
     is_allocated: bool,
     piece_began: Instant,
     active_until: Instant,
@@ -118,8 +120,8 @@ impl ZeroFillPacer<'_> {
         self.is_log_active() && (is_ahead || Instant::now() < self.large_until)
     }
 
-    /// Waits until the piece at this offset may be written, and returns its size. Returns `None` if the
-    /// log takes the segment as it is.
+    /// Waits until the piece at `offset` may be written, and returns its size. Returns `None` if
+    /// the log cannot wait for the rest to be filled.
     fn next_piece(&mut self, offset: u64) -> Option<usize> {
         if self.is_log_active() {
             std::thread::sleep(self.piece_began.elapsed());
@@ -137,7 +139,7 @@ impl ZeroFillPacer<'_> {
         Some((self.size - offset).min(bytes as u64) as usize)
     }
 
-    /// Calls `write` with the offset and size of each piece, and returns where they end.
+    /// Calls `write` with the offset and size of each piece, and returns the offset reached.
     fn run(mut self, write: impl Fn(u64, usize) -> io::Result<()>) -> io::Result<u64> {
         let mut offset = 0;
         while offset < self.size
@@ -150,15 +152,13 @@ impl ZeroFillPacer<'_> {
     }
 }
 
-/// Makes the file of a segment, durably. Returns the offset from which its blocks are only allocated.
-///
-/// # Errors
-/// An error of the operating system.
+/// Creates and syncs a segment file. Returns the offset from which its blocks are allocated but not
+/// zero-filled.
 pub fn fill(path: &Path, header: &Header, pace: &Pace) -> io::Result<u64> {
     let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
     write_in_place(&file);
     allocate(&file, header.size)?;
-    // Where the filesystem cannot allocate ahead, only the zeros take the space.
+    // If the filesystem does not support preallocation, only writing zeros reserves the space.
     let is_allocated = file.metadata()?.len() == header.size;
     let pacer = ZeroFillPacer::new(pace, header.size, is_allocated);
     let end = match open_direct(path).and_then(|direct| write_zeros_direct(&direct, pacer)) {
@@ -168,11 +168,11 @@ pub fn fill(path: &Path, header: &Header, pace: &Pace) -> io::Result<u64> {
         other => other?,
     };
 
-    // A whole block, so that the kernel need not read it first.
+    // Write a whole block, so that the kernel does not have to read it first.
     let mut first = [0u8; BLOCK_BYTES];
     first[..HEADER_BYTES].copy_from_slice(&header.encode());
     file.write_all_at(&first, 0)?;
-    // This also makes the zeros durable, and the filesystem's record that their blocks are written.
+    // This also syncs the zeros and the metadata that marks their blocks as written.
     file.sync_all()?;
     Ok(end)
 }
@@ -181,17 +181,19 @@ fn open_direct(path: &Path) -> io::Result<File> {
     File::options().write(true).custom_flags(libc::O_DIRECT).open(path)
 }
 
-/// Writes zeros past the page cache, which saves allocating, filling and dropping its pages.
-/// Returns where they end.
+/// Writes zeros with direct I/O, which avoids allocating, filling and evicting cache pages. Returns
+/// the offset reached.
 fn write_zeros_direct(file: &File, pacer: ZeroFillPacer<'_>) -> io::Result<u64> {
-    // Never written and never freed, so it takes no memory.
+    // This buffer is never modified or freed, so it uses no physical memory.
     static ZEROS: LazyLock<Vec<u8>> = LazyLock::new(|| vec![0; ZEROS_BYTES + BLOCK_BYTES]);
     let zeros = &ZEROS[ZEROS.as_ptr().align_offset(BLOCK_BYTES)..];
     pacer.run(|offset, bytes| file.write_all_at(&zeros[..bytes], offset))
 }
 
-/// Writes zeros through the page cache, a block at a time. The cache keeps the bytes of one call in
-/// one folio, and a sync writes whole folios: after larger calls, so would each sync of a record.
+/// Writes zeros through the page cache, one block at a time.
+///
+/// The kernel caches each write in one folio, and a sync writes whole folios. Larger writes here
+/// would therefore make every later sync of a record more expensive.
 fn write_zeros_cached(file: &File, pacer: ZeroFillPacer<'_>) -> io::Result<u64> {
     pacer.run(|from, bytes| {
         for offset in (from..from + bytes as u64).step_by(BLOCK_BYTES) {
@@ -207,7 +209,7 @@ mod tests {
 
     use super::*;
 
-    /// Goal: both ways of writing zeros reach every byte and no further.
+    /// Goal: both direct and buffered zero-filling cover exactly the requested range.
     #[test]
     fn zeros_cover_the_whole_segment() {
         const SIZE: usize = 2 * ZEROS_BYTES + 3 * BLOCK_BYTES;

@@ -1,4 +1,4 @@
-//! Loads a server's directory into a state of the core, and logs how that went.
+//! Loads the core's state from a data directory, and logs the result.
 
 use zk_core::{Config, Loader, Recovered};
 
@@ -12,24 +12,28 @@ use crate::log_events::{DISK_RECOVERED, STORED_DIGEST_MISMATCH};
 use crate::service::systemd::Systemd;
 use crate::sys::clock;
 
-/// A start takes a snapshot when it has replayed more bytes of txns than this.
+/// The server takes a snapshot after startup if it replayed more than this many bytes of
+/// transactions.
 const REPLAYED_BYTES_MAX: u64 = 16 << 20;
 
-/// How a directory was loaded.
+/// Statistics from loading a data directory.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Loaded {
     /// Whether a snapshot should be taken soon.
     pub wants_snapshot: bool,
-    /// The whole time, in ms.
+    /// The total loading time.
     pub took_ms: i64,
-    /// The part of it until the snapshot was read.
+    /// The time until the snapshot had been read.
     pub snapshot_ms: i64,
-    /// Txns that were replayed after it.
+    /// The number of transactions replayed after the snapshot.
     pub txns: u64,
 }
 
-/// Loads the directory. Returns the state, where the log continues, and how it went.
-/// Progress goes to the service manager's watchdog, because the loop does not turn.
+/// Loads the directory, and returns the state, the position at which the log resumes, and
+/// statistics.
+///
+/// The event loop does not run during the load, so this function reports progress to the systemd
+/// watchdog itself.
 pub fn load(
     dir: &mut DataDir,
     config: &Config,
@@ -68,7 +72,7 @@ pub fn load(
         recovered.tree.len(),
         recovered.sessions.len(),
     );
-    // A snapshot spares the next start a long replay.
+    // Taking a snapshot avoids another long replay at the next startup.
     let wants_snapshot = recovery.wants_snapshot || replayed_bytes > REPLAYED_BYTES_MAX;
     Ok((
         recovered,
@@ -77,10 +81,7 @@ pub fn load(
     ))
 }
 
-/// The state of a member whose log or snapshots are damaged: only its epochs.
-///
-/// # Errors
-/// When these cannot be read.
+/// Returns an empty state with the stored epochs, for a member whose log or snapshots are damaged.
 pub fn without_data(dir: &DataDir, config: &Config) -> Result<Recovered, DiskError> {
     let epochs = load_epochs(&dir.epochs_path())?.unwrap_or_default();
     Ok(Recovered { epochs, ..Loader::new(config).finish() })

@@ -1,5 +1,5 @@
-//! Connects recovery to the core's loader. Every snapshot and log is loaded through it, at a start
-//! and in the tools.
+//! Connects recovery to the core's loader. Both the server and the tools load all snapshots and
+//! logs through this adapter.
 
 use zk_core::{Config, Loader};
 use zk_wire::{StatPersisted, Zxid};
@@ -7,22 +7,20 @@ use zk_wire::{StatPersisted, Zxid};
 use crate::disk::replay::{Batch, Replay};
 use crate::sys::clock;
 
-/// The core's loader as a [`Replay`].
+/// Implements [`ReplayTarget`] for the core's loader.
 pub struct Loading<'a> {
-    /// Builds the state.
     pub loader: Loader,
-    /// Called with the size of each piece, znode and txn.
+    /// A callback that receives the size of each batch, znode and transaction.
     pub progress: Option<Box<dyn FnMut(usize) + 'a>>,
-    /// Bytes of the txns that were replayed.
+    /// The total size of the replayed transactions.
     pub replayed_bytes: u64,
-    /// When the snapshot was complete, `Now::mono_ms`.
+    /// The monotonic time at which the snapshot finished loading.
     pub snapshot_end_ms: Option<i64>,
-    /// Gets the bytes of the newest txn, if set.
+    /// An optional buffer that receives a copy of the last replayed transaction.
     pub newest_txn: Option<Vec<u8>>,
 }
 
 impl<'a> Loading<'a> {
-    /// Feeds an empty loader.
     pub fn new(config: &Config, progress: Option<Box<dyn FnMut(usize) + 'a>>) -> Loading<'a> {
         Loading {
             loader: Loader::new(config),

@@ -1,6 +1,7 @@
-//! Replaces the small files of a data directory that a cleanup job has removed.
+//! Recreates metadata files that a cleanup job has removed from the data directory.
 //!
-//! They are rarely written, so a job that deletes by age takes them before any snapshot or segment.
+//! These files are rarely written, so a job that deletes by age removes them before any snapshot or
+//! segment.
 
 use zk_core::Config;
 use zk_wire::Zxid;
@@ -17,10 +18,10 @@ use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
 use crate::sys::clock;
 
-/// The stored identity, or else the one that the headers of the files imply.
+/// Returns the stored identity, or infers one from the file headers if it is missing.
 ///
 /// # Errors
-/// When a file cannot be read, or the stored identity is damaged.
+/// Fails if a file cannot be read, or the stored identity is damaged.
 pub fn identity(folders: &Folders) -> Result<Identity> {
     match Identity::load(&folders.identity_path())? {
         Some(identity) => Ok(identity),
@@ -28,7 +29,8 @@ pub fn identity(folders: &Folders) -> Result<Identity> {
     }
 }
 
-/// An identity with the id in the newest snapshot or segment. `None` if no header can be read.
+/// Builds an identity from the directory ID in the newest snapshot or segment. Returns `None` if no
+/// header is readable.
 pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
     let snapshot_id = list_snapshots(&folders.data)?.iter().rev().find_map(|(_, path)| {
         Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.cluster())
@@ -43,14 +45,12 @@ pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
     }))
 }
 
-/// Recreates what can be recreated safely, in locked folders.
+/// Recreates missing metadata files where that is safe. The caller must have locked the
+/// directories.
 ///
 /// Without `epochs` or `extent`, a member does not know what it has promised or acknowledged, so it
-/// abstains until it has caught up. A standalone server without `extent` cannot know whether its log
-/// is complete, and leaves that decision to the operator.
-///
-/// # Errors
-/// When a file cannot be read or written.
+/// does not vote until it has caught up. A standalone server without `extent` cannot tell whether
+/// its log is complete, so the operator must decide how to proceed.
 pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     whole::check_no_move(folders)?;
     let identity_path = folders.identity_path();
@@ -93,6 +93,8 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     Ok(())
 }
 
+/// Durably stops this member from voting until it has caught up. Returns `false` if that does not
+/// apply to this server.
 fn abstain(folders: &Folders, config: &Config) -> Result<bool> {
     let mut stored = provenance::load(&folders.data)?;
     let Some(abstaining) = stored.on_records_lost(config) else { return Ok(false) };

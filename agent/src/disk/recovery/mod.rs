@@ -1,4 +1,4 @@
-//! From files to a state: at the start, after the log was cut, and in a restore.
+//! Rebuilds the server's state from files at startup, after a log truncation, and during a restore.
 
 pub mod rewrite;
 pub mod loading;

@@ -1,7 +1,7 @@
-//! Brings the files that the next start will read into the page cache, while this process still serves.
+//! Reads the files needed for a restart into the page cache while the server is still running.
 //!
-//! Writes to the log bypass that cache, and a start scans its last segments whole. From the disk that
-//! would take most of the pause of a restart.
+//! Log writes bypass the page cache, and recovery scans the last segments in full. Reading them
+//! from disk would account for most of the downtime during a restart.
 
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -14,15 +14,15 @@ use crate::disk::directory::layout::list_snapshots;
 use crate::disk::error::{Context, Result};
 use crate::disk::log::segment_set::SegmentSet;
 
-/// Bytes of one read.
 const READ_BYTES: usize = 256 << 10;
 
-/// Reads the newest snapshot and the segments after it. `coming` is the zxid of a snapshot that is being
-/// written, and so is in the cache. If that is not finished in time, the start reads the older files
-/// from the disk.
+/// Reads the newest snapshot and the segments after it.
+///
+/// `pending_snapshot` is the zxid of a snapshot that is being written and is therefore already
+/// cached. If it does not finish in time, recovery reads the older files from disk.
 ///
 /// # Errors
-/// When a file cannot be read, or was purged meanwhile.
+/// Fails if a file is unreadable or is purged concurrently.
 pub fn preload(folders: &Folders, pending_snapshot: Option<Zxid>) -> Result<()> {
     let newest = list_snapshots(&folders.data)?.pop();
     let snapshot = if pending_snapshot.is_none() { newest } else { None };

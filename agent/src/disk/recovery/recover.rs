@@ -1,8 +1,8 @@
-//! From files to a state: the newest good snapshot, then the log above it.
+//! Recovers the state by loading the newest intact snapshot and replaying the log after it.
 //!
-//! On the first start in a directory of Apache's server, its files are read instead. Nothing is
-//! served before all data that was read is known to be on disk: after a crash of the process, the
-//! page cache may hold data that was never synced.
+//! On the first startup in a ZooKeeper data directory, ZooKeeper's files are imported instead.
+//! Clients are not served until all recovered data is known to be durable, because the page cache
+//! may contain unsynced data after a process crash.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -38,29 +38,29 @@ use crate::sys::file::{is_full, sync_dir};
 
 const ONLY_HISTORY_LOST: &str = "the state is whole, but the history has a gap";
 
-/// What recovery found.
+/// The result of a successful recovery.
 #[derive(Debug)]
 pub struct Recovery {
-    /// The newest txn: all of them up to this one are in the state, and durable.
+    /// The last recovered transaction. All transactions up to it are applied and durable.
     pub last: Zxid,
-    /// The epochs, as saved or as the txns prove.
+    /// The stored epochs, raised if the log contains a later epoch.
     pub epochs: Epochs,
-    /// Where the log goes on.
+    /// The position at which the log writer resumes.
     pub log: LogPosition,
     /// The snapshot that was loaded, if there was one.
     pub snapshot: Option<Zxid>,
-    /// Txns replayed from the log.
+    /// The number of transactions replayed from the log.
     pub txns: u64,
-    /// A snapshot should be taken soon: there is none of ours for this state.
+    /// Whether a snapshot should be taken soon, because the state was imported and has none yet.
     pub wants_snapshot: bool,
-    /// Lines for the operator's log.
+    /// Warnings for the caller to log.
     pub notes: Vec<String>,
 }
 
-/// Reads back everything the directory holds and leaves it ready for new txns.
+/// Replays the directory's data into `replay`, and prepares the log for new transactions.
 ///
 /// # Errors
-/// See [`DiskError`]; files that are refused stay as they are.
+/// Fails if the files are unreadable, damaged or incomplete. Rejected files are left unchanged.
 pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     let mut notes = Vec::new();
     let rewrite = Rewrite::load(dir)?;
@@ -72,8 +72,8 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
 
     let folders = dir.folders();
     let set = SegmentSet::list(&folders.logs)?;
-    // Only data on disk counts, so the files are synced before they are read. (After a failed write,
-    // `LogFile` has dropped the cached pages.)
+    // Sync the segments before reading them, so that only durable data is recovered. If an earlier
+    // write failed, `LogFile` has already evicted the cached pages.
     for ListedSegment { path, .. } in &set.segments {
         open_for_writing(path)?.sync_data().context("sync", path)?;
     }
@@ -102,7 +102,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     }
     let epochs = proven_epochs(dir, last, stored.unwrap_or(epochs), &mut notes)?;
 
-    // Everything is checked; only now do files change.
+    // All checks have passed, so it is now safe to modify files.
     Rewrite::forget_received(dir)?;
     if let Some(path) = &unfinished {
         remove(path)?;
@@ -125,11 +125,13 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     Ok(Recovery { last, epochs, log, snapshot: loaded, txns: outcome.txns, wants_snapshot, notes })
 }
 
-/// Reads what a start would load, without a lock and without a change. Stops at `through`, or at a newer
-/// snapshot. Returns the newest txn and the epochs. Whether files are missing is left to the caller.
+/// Reads the state that the server would load at startup, without locking or modifying any file.
+///
+/// Replay stops at `through`, or at the snapshot if that is newer. Returns the last zxid and the
+/// epochs. The caller must check whether files are missing.
 ///
 /// # Errors
-/// As [`recover`]; beside a running server also by chance.
+/// Fails in the same cases as [`recover`], and may fail spuriously while a server is running.
 pub fn read(
     dir: &Folders,
     through: Option<Zxid>,
@@ -152,13 +154,13 @@ pub fn read(
     Ok((replayed.last, stored.unwrap_or(replayed.base.epochs)))
 }
 
-/// The result of loading a snapshot and the log above it.
+/// The result of loading a snapshot and replaying the log after it.
 struct ReplayedFiles {
     /// The segments after the last missing or unusable file.
     set: SegmentSet,
-    /// The files up to that gap. They stay until they are purged.
+    /// The segments before `set`, which are kept until they are purged.
     older: Vec<ListedSegment>,
-    /// The snapshot of ours that was loaded.
+    /// The zxid of the zk-agent snapshot that was loaded, if any.
     loaded: Option<Zxid>,
     base: BaseState,
     outcome: Outcome,
@@ -183,7 +185,8 @@ fn replay_files(
     Ok(ReplayedFiles { set, older: older.unwrap_or_default(), loaded, base, outcome, last })
 }
 
-/// Loads the state that the log continues. Also returns its zxid if it is a snapshot of ours.
+/// Loads the state on top of which the log is replayed. The returned zxid is set if that state came
+/// from a zk-agent snapshot.
 pub(super) fn load_base(
     dir: &Folders,
     identity: &Identity,
@@ -203,7 +206,7 @@ pub(super) fn load_base(
     }
     let base = match loaded {
         Some(base) => BaseState { base, wants_snapshot: false, epochs: Epochs::default() },
-        // A read error does not mean that the state is lost: another start may succeed.
+        // Prefer to report a read error, because the data may be intact and a restart may succeed.
         None => load_initial_state(dir, identity, set.began(), replay, notes)
             .map_err(|refused| read_error.unwrap_or(refused))?,
     };
@@ -214,11 +217,8 @@ fn open_for_writing(path: &Path) -> Result<File> {
     File::options().read(true).write(true).open(path).context("open", path)
 }
 
-/// Loads the newest good snapshot in `data`, if there is one, and notes the bad ones. Snapshots
-/// above `through` are ignored. `unread` is set when the operating system could not read one.
-///
-/// # Errors
-/// When the directory cannot be read.
+/// Loads the newest intact snapshot in `data`, and adds a note for each snapshot that fails to
+/// load. Snapshots after `through` are ignored. An I/O error is stored in `read_error`.
 fn load_newest(
     data: &Path,
     cluster: u128,
@@ -253,7 +253,7 @@ fn load_newest(
     Ok(None)
 }
 
-/// Loads a snapshot, which must have this zxid and belong to this directory.
+/// Loads a snapshot after checking that it has the given zxid and directory ID.
 pub(crate) fn load_one(
     path: &Path,
     zxid: Zxid,
@@ -265,15 +265,16 @@ pub(crate) fn load_one(
     replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
 }
 
-/// The state the log begins at when there is no snapshot of ours.
+/// The state on top of which the log is replayed.
 pub(super) struct BaseState {
     pub base: Zxid,
     wants_snapshot: bool,
-    /// The epochs from Apache's files.
+    /// The epochs that were imported from ZooKeeper's files, if any.
     epochs: Epochs,
 }
 
-/// Empty, or what Apache's server left, if the log begins there.
+/// Loads the base state when there is no usable snapshot. That state is either empty or imported
+/// from ZooKeeper, and the log must start directly after it.
 fn load_initial_state(
     dir: &Folders,
     identity: &Identity,
@@ -338,7 +339,8 @@ fn load_initial_state(
     Ok(state)
 }
 
-/// After a migration, jobs that back up or remove ZooKeeper's directory no longer affect the data.
+/// Returns a warning if unused ZooKeeper files are present. After a migration, jobs that back up or
+/// remove ZooKeeper's directory no longer affect the live data.
 fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
     let newest = [dir.apache_data(), dir.apache_logs()]
         .into_iter()
@@ -367,7 +369,7 @@ fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
     ))
 }
 
-/// Replays the txns above `base` and finds the end of the log.
+/// Replays the transactions after `base`, and finds the end of the log.
 fn replay_log(
     set: &SegmentSet,
     base: Zxid,
@@ -384,13 +386,14 @@ fn replay_log(
         let path = parts[index].path.display();
         notes.push(format!("{path} is damaged at offset {offset}; {ONLY_HISTORY_LOST}"));
     }
-    // Without a record the log begins where the scan did.
+    // If there are no records, writing starts in the first scanned segment.
     let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
     outcome.end.get_or_insert(fresh).index += from;
     Ok(outcome)
 }
 
-/// Wipes the bytes after the end, retires unused segments, and returns where the log continues.
+/// Wipes any data after the end of the log, turns unused segments into spares, and returns the
+/// position at which writing resumes.
 fn prepare_log(
     dir: &DataDir,
     mut segments: Vec<ListedSegment>,
@@ -404,14 +407,14 @@ fn prepare_log(
     let end = outcome.end.expect("replay_log gives one to every log");
     let last = outcome.last.unwrap_or(base).max(base);
 
-    // The newest is retired first, and all before the wipe: after a crash at any point the next
-    // start finds a log without holes and with the same end.
+    // Retire segments newest first, and before wiping. After a crash at any point, recovery then
+    // finds a log with no gaps and the same end.
     let later = segments.split_off(segments.len().min(end.index + 1));
     for ListedSegment { path, serial, .. } in later.iter().rev() {
         let spare = spare_path(dir.logs(), *serial);
         match std::fs::rename(path, &spare) {
-            // On btrfs a rename needs free space. A file without records may stay: the next segment
-            // replaces it.
+            // On btrfs, a rename needs free space. A segment without records can safely stay,
+            // because the next segment replaces it.
             Err(error) if is_full(&error) && end.dropped == 0 => break,
             other => other.context("rename", path)?,
         }
@@ -436,7 +439,7 @@ fn prepare_log(
                     end.dropped
                 ));
             }
-            // After a log that ends below the snapshot a new segment must begin.
+            // If the log ends before the snapshot, writing must continue in a new segment.
             if outcome.last.is_none_or(|logged| logged >= base) {
                 current = segment.header.ok().map(|header| (path.clone(), header, end.offset));
             } else {
@@ -461,8 +464,8 @@ fn prepare_log(
     })
 }
 
-/// Wipes the end of a segment. A good record at `offset` is wiped last: while it exists, a start
-/// knows that the log is being cut here and is not damaged.
+/// Wipes a segment from `offset` to its end. An intact record at `offset` is wiped last, because it
+/// lets recovery distinguish an interrupted truncation from damage.
 fn wipe_after(segment: &ListedSegment, offset: u64) -> Result<()> {
     let ListedSegment { path, size, .. } = segment;
     let record_end = segment.open()?.part().head_at(offset)?.map_or(offset, |record| record.end);
@@ -471,7 +474,7 @@ fn wipe_after(segment: &ListedSegment, offset: u64) -> Result<()> {
     wipe(&file, offset, record_end).context("wipe the end of", path)
 }
 
-/// Overwrites everything from an offset on with zeros, durably.
+/// Durably overwrites the range `from..size` with zeros.
 pub(crate) fn wipe(file: &File, from: u64, size: u64) -> std::io::Result<()> {
     let zeros = vec![0u8; 1 << 20];
     let mut offset = from;
@@ -483,15 +486,15 @@ pub(crate) fn wipe(file: &File, from: u64, size: u64) -> std::io::Result<()> {
     file.sync_data()
 }
 
-/// The saved epochs, raised to what the order of writes proves: a txn of an epoch is only logged
-/// after that epoch was accepted and followed.
+/// Returns the saved epochs, raised to the epoch of the last transaction. This is safe because a
+/// server logs a transaction only after it has accepted and joined that epoch.
 fn proven_epochs(
     dir: &DataDir,
     last: Zxid,
     saved: Epochs,
     notes: &mut Vec<String>,
 ) -> Result<Epochs> {
-    // An empty member that was stopped while it caught up must not vote as if it had all data.
+    // A new member that was stopped while catching up must not vote as if it had all the data.
     let was_catching_up = saved.current == 0 && saved.accepted >= last.epoch();
     let current = if was_catching_up { 0 } else { saved.current.max(last.epoch()) };
     let epochs = Epochs { accepted: saved.accepted.max(current), current };

@@ -1,6 +1,8 @@
-//! Prepares a restore beside the running server: loads a snapshot of Apache's format, and writes it in ours.
+//! Prepares a restore while the server is running, by converting a snapshot from ZooKeeper's format
+//! to zk-agent's.
 //!
-//! Nothing here changes the server's history. [`Disk::restore`](crate::disk::Disk::restore) does that.
+//! The server's data does not change until
+//! [`DiskService::restore`](crate::disk::DiskService::restore) is called.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -13,13 +15,13 @@ use super::rewrite::received_path;
 use crate::disk::apache::snapshot::read_stream;
 use crate::disk::snapshots::snapshot::SnapshotFile;
 
-/// Bytes of a piece of the snapshot.
+/// The target size of each snapshot piece.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Loads a snapshot.
+/// Loads a snapshot in ZooKeeper's format.
 ///
 /// # Errors
-/// One line about what is wrong with it.
+/// Returns a one-line message if the snapshot is invalid.
 pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
     let seed = crate::sys::file::random_u64().map_err(|error| error.to_string())?;
     let mut loading = Loading::new(&Config { seed, ..config.clone() }, None);
@@ -30,7 +32,8 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
     loading.loader.snapshot_end(Zxid::ZERO)?;
     let mut state = loading.loader.finish();
 
-    // Snapshots before 3.9, and those of `zk-agent backup`, have their zxid only in their name.
+    // Snapshots from `zk-agent backup` and from ZooKeeper before 3.9 store their zxid only in the
+    // file name, so it has to be derived from the znodes.
     let mut last =
         summary.last_zxid.max(summary.digest.map(|(zxid, _)| zxid)).unwrap_or(Zxid::ZERO);
     for node in state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.node(number)) {
@@ -43,15 +46,12 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
     Ok(state)
 }
 
-/// Writes a state into the file `received` of the data directory, durably.
-///
-/// # Errors
-/// An error of the operating system; the file is removed then.
+/// Durably writes `state` to the `received` file in `dir`. The partial file is removed on failure.
 pub fn write_received(state: &mut Recovered, dir: &Path, cluster: u128) -> io::Result<()> {
     write_snapshot(state, received_path(dir), cluster)
 }
 
-/// As [`write_received`], into any file.
+/// Durably writes `state` as a snapshot at `path`.
 pub(crate) fn write_snapshot(
     state: &mut Recovered,
     path: PathBuf,

@@ -1,8 +1,9 @@
-//! Changes of history: cutting the log, or replacing all data by a database from the leader.
+//! Truncates the log or replaces all data with a received snapshot, in a crash-safe way.
 //!
-//! Each takes several steps on disk. The intent is first saved durably in the file `rewrite`; a
-//! start that finds the file repeats the steps and removes it. So a crash leaves the old history or
-//! the new one, never a mixture. Nothing is removed before its replacement was found on this disk.
+//! Both operations take several steps, so the intent is first saved in the `rewrite` file. If
+//! recovery finds that file, it repeats the steps and then removes the file. A crash therefore
+//! leaves either the old data or the new data, never a mixture. Nothing is removed until its
+//! replacement is on disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,14 +33,15 @@ const DAMAGED_PREFIX: &str = "damaged-";
 const TITLE: &str = "zk-agent rewrite";
 const REMEDY: &str = "restore the file from a copy, or remove it to start from the data as it is";
 
-/// An intended change.
+/// A pending change to the stored data, as recorded in the `rewrite` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rewrite {
-    /// All txns above this one are removed.
+    /// Removes all transactions after this zxid.
     Cut(Zxid),
-    /// The snapshot in [`received_path`], at this zxid, replaces all data.
+    /// Replaces all data with the snapshot at [`received_path`], which has this zxid.
     Replace(Zxid),
-    /// As `Replace`, but the old files move into the folder `damaged-TIME` of this time in ms.
+    /// Like `Replace`, but moves the old files to a `damaged-TIME` directory. The second field is
+    /// that time in milliseconds.
     Repair(Zxid, i64),
 }
 
@@ -47,21 +49,21 @@ fn path(dir: &DataDir) -> PathBuf {
     dir.data().join(REWRITE)
 }
 
-/// Where a database that is received is written.
+/// Returns the path at which a received snapshot is stored until it is installed.
 pub fn received_path(dir: &Path) -> PathBuf {
     dir.join(RECEIVED)
 }
 
 impl Rewrite {
-    /// Reads the unfinished change; `None` when there is none.
+    /// Reads the saved intent, or returns `None` if no change is pending.
     ///
     /// # Errors
-    /// When the file cannot be read or is damaged.
+    /// Fails if the file cannot be read or is damaged.
     pub fn load(dir: &DataDir) -> Result<Option<Rewrite>> {
         Rewrite::load_in(dir.data())
     }
 
-    /// As [`Rewrite::load`], from a data folder that need not be locked.
+    /// Like [`Self::load`], but does not require a locked directory.
     pub(super) fn load_in(data: &Path) -> Result<Option<Rewrite>> {
         let path = data.join(REWRITE);
         let Some(text) = read(&path)? else { return Ok(None) };
@@ -75,10 +77,8 @@ impl Rewrite {
         }
     }
 
-    /// Whether the log can be cut there: there must be a state of ours at or below it.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Returns whether the log can be truncated to `zxid`, which requires a base state at or before
+    /// that zxid.
     pub fn can_cut(dir: &DataDir, zxid: Zxid) -> Result<bool> {
         if list_snapshots(dir.data())?.iter().any(|(snapshot, _)| *snapshot <= zxid) {
             return Ok(true);
@@ -91,9 +91,6 @@ impl Rewrite {
     }
 
     /// Saves the intent durably.
-    ///
-    /// # Errors
-    /// An error of the operating system.
     pub fn save(self, dir: &DataDir) -> Result<()> {
         let fields = match self {
             Rewrite::Cut(zxid) => format!("kind=cut\nzxid={zxid}"),
@@ -103,7 +100,7 @@ impl Rewrite {
         replace(&path(dir), &seal(format!("{TITLE}\n{fields}\n")))
     }
 
-    /// The txn after which the log is cut, if it is.
+    /// Returns the last zxid to keep, if this is a truncation.
     pub fn cut(self) -> Option<Zxid> {
         match self {
             Rewrite::Cut(zxid) => Some(zxid),
@@ -111,22 +108,23 @@ impl Rewrite {
         }
     }
 
-    /// The step before the state is loaded: a received database is moved into place. A cut does
-    /// nothing here: recovery wipes the log once it has found the remaining txns intact.
+    /// Moves a received snapshot into place before the state is loaded.
+    ///
+    /// Does nothing for a truncation, because recovery wipes the log only after it has verified the
+    /// remaining transactions.
     ///
     /// # Errors
-    /// [`DiskError::History`] when the received database is not there; or an error of the operating
-    /// system.
+    /// Returns [`DiskError::Inconsistent`] if the received snapshot is missing or incomplete.
     pub fn perform(self, dir: &mut DataDir) -> Result<()> {
         self.perform_keeping(dir, None)
     }
 
-    /// As [`Rewrite::perform`], but keeps the history up to the transaction `committed`.
+    /// Like [`Self::perform`], but keeps the history up to the transaction `committed`.
     fn perform_keeping(self, dir: &mut DataDir, committed: Option<Zxid>) -> Result<()> {
         let (Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = self else { return Ok(()) };
         let received = received_path(dir.data());
         let destination = snapshot_path(dir.data(), zxid);
-        // When this step is repeated, the file has its new name already.
+        // An interrupted attempt may already have renamed the file.
         let replacement = if exists(&received)? { &received } else { &destination };
         if !looks_complete(replacement) {
             return Err(DiskError::History {
@@ -146,7 +144,8 @@ impl Rewrite {
             if let Some(committed) = committed {
                 self.keep_history(dir, committed.min(zxid))?;
             }
-            // Before the rename, because an old snapshot may have the name of the new one.
+            // Do this before the rename, because an old snapshot may have the same name as the new
+            // one.
             if let Rewrite::Repair(_, time_ms) = self {
                 keep_damaged(dir, &dated(DAMAGED_PREFIX, time_ms))?;
             }
@@ -163,7 +162,8 @@ impl Rewrite {
         sync_dir(dir.logs()).context("sync", dir.logs())
     }
 
-    /// Renames the files of the history. A repair leaves the files that a start needs, for the operator.
+    /// Renames old snapshots and segments to past files, so that the history can still read them. A
+    /// repair skips the files needed for recovery, which are set aside for the operator instead.
     fn keep_history(self, dir: &DataDir, mut through: Zxid) -> Result<()> {
         let set = SegmentSet::list(dir.logs())?;
         let snapshots = list_snapshots(dir.data())?;
@@ -182,14 +182,12 @@ impl Rewrite {
         let Some(newest) = newest else { return Ok(()) };
         let snapshots = snapshots.iter().filter(|(zxid, _)| *zxid < through).map(|(_, path)| path);
         let segments = set.segments[..=newest].iter().map(|segment| &segment.path);
-        // The newest segment goes first, so that an interruption leaves no hole.
+        // Rename the newest segment first, so that an interruption leaves no gap.
         snapshots.chain(segments).rev().try_for_each(|path| keep_as_past(path, through))
     }
 
-    /// The last step: removes the snapshots above a cut, and then the file `rewrite`.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Completes the change by removing any snapshots after the truncation point, and then the
+    /// `rewrite` file.
     pub fn finish(self, dir: &DataDir) -> Result<()> {
         if let Some(cut) = self.cut() {
             remove_snapshots(dir, |zxid| zxid > cut)?;
@@ -199,16 +197,14 @@ impl Rewrite {
         sync_dir(dir.data()).context("sync", dir.data())
     }
 
-    /// Removes a database that was not received to its end.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Removes a received snapshot that was never installed.
     pub fn forget_received(dir: &DataDir) -> Result<()> {
         remove(&received_path(dir.data()))
     }
 }
 
-/// Moves snapshots and segments into a folder beside them, with copies of the files that describe them.
+/// Moves all snapshots and segments into the subdirectory `name`, and copies the metadata files
+/// there.
 fn keep_damaged(dir: &DataDir, name: &str) -> Result<()> {
     for (from, prefix) in [(dir.data(), SNAPSHOT_PREFIX), (dir.logs(), LOG_PREFIX)] {
         let to = from.join(name);
@@ -232,12 +228,13 @@ fn remove_snapshots(dir: &DataDir, should_remove: impl Fn(Zxid) -> bool) -> Resu
     sync_dir(dir.data()).context("sync", dir.data())
 }
 
-/// Replaces all data by the received database. Returns where the log continues.
+/// Replaces all data with the received snapshot, and returns the position at which the log resumes.
 ///
-/// `committed`: the database descends from this transaction, so the history up to it is kept.
+/// If `committed` is set, the snapshot descends from that transaction, so the history up to it is
+/// kept.
 ///
 /// # Errors
-/// An error of the operating system; a restart then goes on where this stopped.
+/// After an I/O error, the next startup resumes the operation.
 pub fn replace_history(
     dir: &mut DataDir,
     zxid: Zxid,
@@ -246,11 +243,11 @@ pub fn replace_history(
     install(dir, Rewrite::Replace(zxid), zxid, committed)
 }
 
-/// As [`replace_history`], but keeps the old files, and also returns their folder. Segments in a
-/// `dataLogDir` get a folder of the same name there.
+/// Like [`replace_data`], but sets the old files aside and also returns their directory. Segments
+/// in a separate `dataLogDir` move to a subdirectory with the same name there.
 ///
 /// # Errors
-/// An error of the operating system; another call or a restart goes on where this stopped.
+/// After an I/O error, another call or the next startup resumes the operation.
 pub fn replace_and_set_aside(
     dir: &mut DataDir,
     zxid: Zxid,
@@ -305,10 +302,10 @@ mod tests {
         list_snapshots(dir.data()).unwrap().into_iter().map(|(zxid, _)| zxid.0).collect()
     }
 
-    /// Goal: a cut log keeps the remaining txns and continues after them, whatever a crash left of
-    /// the rest.
-    /// Method: the cut is saved and the tail damaged at each of many places, as a crash while it is
-    /// wiped would leave it; then two starts follow.
+    /// Goal: a truncated log keeps the remaining transactions and continues after them, even if a
+    /// crash interrupted the wipe.
+    /// Method: save the intent, damage the tail at various offsets as a crash would, and recover
+    /// twice.
     #[test]
     fn a_cut_is_done_however_far_it_had_come() {
         for damaged in 0..12 {
@@ -338,7 +335,7 @@ mod tests {
         }
     }
 
-    /// Every file of ours with its bytes.
+    /// Returns the path and contents of every file in `dir`.
     fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
         let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
         let mut files: Vec<_> =
@@ -363,8 +360,9 @@ mod tests {
         found.unwrap()
     }
 
-    /// Goal: damage below a cut is refused as in any other start, and nothing is removed.
-    /// Method: damage in each record up to the cut; a snapshot above the cut holds those txns too.
+    /// Goal: damage before the truncation point fails recovery as usual, and no file is removed.
+    /// Method: damage each of those records in turn, while a later snapshot also contains their
+    /// transactions.
     #[test]
     fn damage_below_a_cut_is_refused_and_nothing_is_removed() {
         for damaged in 1..8 {
@@ -389,10 +387,10 @@ mod tests {
         }
     }
 
-    /// Goal: a cut that is stopped anywhere is done by the next start, also when the log lacks the txn
-    /// that the leader names.
-    /// Method: 2 MiB of an epoch that is to go, in several segments. Its records are wiped in the order
-    /// of recovery, which is stopped after each step and within it.
+    /// Goal: recovery completes an interrupted truncation, even if the log lacks the transaction
+    /// that the leader specified.
+    /// Method: write 2 MiB of records to be discarded, across several segments. Wipe them in the
+    /// same order as recovery, stopping during and after each step.
     #[test]
     fn a_cut_that_stops_half_way_is_ended_by_the_next_start() {
         let epoch = Zxid::new(2, 1).0;
@@ -401,7 +399,7 @@ mod tests {
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=8, 5_000);
-            // An idle log gets a mark, which stays and moves the first record to be removed.
+            // An idle log gets a mark record, which shifts the first record to be removed.
             std::thread::sleep(IDLE * 2 * (step as u32 % 2));
             for first in (0..400).step_by(100) {
                 log.write(epoch + first..=epoch + first + 99, 5_000);
@@ -419,7 +417,7 @@ mod tests {
             }
             let end = fs::metadata(&first).unwrap().len();
             match step {
-                // Pages after the first record to be removed, in any order.
+                // Pages after the first discarded record may be wiped in any order.
                 3 => overwrite(&first, record + 3 * 5_040, &[0; 20_000]),
                 4 => {
                     overwrite(&first, record + 5_040, &vec![0; (end - record - 5_040) as usize]);
@@ -443,7 +441,7 @@ mod tests {
         }
     }
 
-    /// Goal: the data stays when the database that is to replace it is not there.
+    /// Goal: the existing data is kept if its replacement is missing or incomplete.
     #[test]
     fn nothing_goes_for_a_received_database_that_is_missing_or_cut_off() {
         for cut_off in [false, true] {
@@ -471,8 +469,8 @@ mod tests {
         }
     }
 
-    /// Goal: a database that was received takes the place of everything, or of nothing.
-    /// Method: the steps are stopped after each one, and a start follows.
+    /// Goal: a received snapshot replaces the data atomically.
+    /// Method: stop after each step in turn, and then run recovery.
     #[test]
     fn a_received_database_replaces_everything_or_nothing() {
         for step in 0..5 {
@@ -523,8 +521,8 @@ mod tests {
         }
     }
 
-    /// Goal: a repair keeps every old file, also a snapshot with the name of the new one.
-    /// Method: the steps are stopped after each one, and a start follows.
+    /// Goal: a repair keeps every old file, including a snapshot with the same name as the new one.
+    /// Method: stop after each step in turn, and then run recovery.
     #[test]
     fn a_repair_keeps_the_old_files_wherever_it_stops() {
         for step in 0..4 {
@@ -532,7 +530,7 @@ mod tests {
             let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=20, 100);
-            // A thread prepares the next segment, unless the log stops first.
+            // Wait for the next segment, which might not be created if the log closes first.
             let begun = Instant::now();
             while list_segments(dir.logs()).unwrap().len() < 2 {
                 assert!(begun.elapsed() < PATIENCE, "no next segment");

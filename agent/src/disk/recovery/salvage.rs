@@ -1,4 +1,5 @@
-//! Loads the last complete state from files that a start refuses, such as a copy of a running server.
+//! Loads the last complete state from files that normal recovery rejects, such as a copy of a
+//! running server's directory.
 //!
 //! Later transactions may be lost, so only `zk-agent recover --from` does this. No file is changed.
 
@@ -13,11 +14,11 @@ use crate::disk::error::{DiskError, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
 use crate::disk::replay::Replay;
 
-/// Loads the newest intact snapshot, and the log up to the first missing transaction. Returns the zxid
-/// of that state.
+/// Loads the newest intact snapshot, and replays the log up to the first missing transaction.
+/// Returns the zxid of the resulting state.
 ///
 /// # Errors
-/// When there is no state that the log continues, or a file cannot be read.
+/// Fails if there is no base state from which to replay the log, or if a file cannot be read.
 pub fn salvage(folders: &Folders, replay: &mut dyn Replay) -> Result<Zxid> {
     let identity = identity(folders).or_else(|error| implied_identity(folders)?.ok_or(error))?;
     let set = SegmentSet::list(&folders.logs)?;

@@ -1,8 +1,8 @@
-//! Saves the epochs on a helper thread. That takes four syncs, and clients may be connected when a
-//! leader begins the next epoch without an election.
+//! Saves the epochs on a background thread. The syncs must not block the event loop, because
+//! clients may be connected when a leader starts a new epoch without an election.
 //!
-//! A full disk is no failure: the write is tried again every second. Until it succeeds nothing is
-//! reported, so this server acknowledges no epoch that is not on its disk.
+//! If the disk is full, the write is retried every second. Nothing is reported until it succeeds,
+//! so the server never acknowledges an epoch that is not on disk.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -14,23 +14,22 @@ use crate::disk::error::{DiskError, Result};
 use crate::disk::log::allocator::RETRY;
 use crate::worker::{Pool, Wake};
 
-/// The loop's handle of the thread.
+/// The event loop's handle to the thread that saves the epochs.
 pub struct EpochWriter {
     path: PathBuf,
     pool: Pool<(Epochs, Result<()>)>,
-    /// The result of a write on the loop, when no thread could be started.
+    /// The result of a write that ran on the event loop because no thread could be started.
     inline: Option<(Epochs, Result<()>)>,
     wake: Wake,
-    /// Epochs that wait for free space, and when to try again.
+    /// The epochs that are waiting for disk space, and the time of the next attempt.
     waiting: Option<(Epochs, Instant)>,
-    /// The full disk has been logged.
     has_logged_full_disk: bool,
-    /// What the file contains. `None` during a write.
+    /// The file's current contents, or `None` during a write.
     saved: Option<Epochs>,
 }
 
 impl EpochWriter {
-    /// Writes this file. `wake` runs when there is a report.
+    /// Creates a writer for the file at `path`. `wake` is called when a report is available.
     pub fn new(path: PathBuf, wake: Wake) -> Result<EpochWriter> {
         let pool = Pool::new("zk-epochs", 1, &wake);
         let saved = load_epochs(&path)?;
@@ -45,7 +44,7 @@ impl EpochWriter {
         })
     }
 
-    /// Starts to replace the epochs durably; one call at a time.
+    /// Starts saving the epochs. Only one save may be in progress at a time.
     pub fn save(&mut self, epochs: Epochs) {
         self.saved = None;
         let path = self.path.clone();
@@ -56,8 +55,8 @@ impl EpochWriter {
         }
     }
 
-    /// Returns the epochs once they are on disk, or the error. Call it at least once a second: it
-    /// also starts the next attempt on a full disk.
+    /// Returns the result of the save once it has finished. Call this at least once per second,
+    /// because it also drives the retries on a full disk.
     pub fn next_report(&mut self) -> Option<Result<Epochs>> {
         if let Some((epochs, _)) = self.waiting.take_if(|(_, retry_at)| *retry_at <= Instant::now())
         {
@@ -79,7 +78,7 @@ impl EpochWriter {
         }
     }
 
-    /// Writes the file again if another program has removed it, and waits for the disk.
+    /// Recreates the file if another program has removed it. Blocks until the file is durable.
     pub(super) fn restore_removed_file(&self) -> Result<()> {
         match self.saved {
             Some(epochs) if !self.path.exists() => save_epochs(&self.path, epochs),
@@ -120,8 +119,8 @@ mod tests {
         }
     }
 
-    /// Goal: epochs that find no free space are reported once there is some, and not before.
-    /// Method: the temporary file is a link to `/dev/full`, which answers ENOSPC to every write.
+    /// Goal: on a full disk, the epochs are reported as saved only after space becomes available.
+    /// Method: link the temporary file to `/dev/full`, where every write fails with ENOSPC.
     #[test]
     fn epochs_wait_for_room() {
         let test = tempfile::tempdir().unwrap();

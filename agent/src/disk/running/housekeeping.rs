@@ -12,17 +12,18 @@ use crate::disk::snapshots::purge::{Kept, Retention, Room};
 use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
 use crate::sys::clock;
 
-/// A larger step of the wall clock is a jump, in ms.
+/// The largest change to the wall clock that is not treated as a jump.
 const STEP_MS_MAX: i64 = 60_000;
-/// The shortest time between two warnings about a shortened history, in ms.
+/// The minimum time between two warnings about a shortened history.
 const WARNING_PAUSE_MS: i64 = 3_600_000;
 
-/// A wall clock that ignores a forward jump until it has lasted, so that no jump ages the history.
+/// A wall clock that ignores a forward jump until it has persisted for a while, so that a wrong
+/// clock does not expire the history.
 #[derive(Clone, Debug)]
 struct SteadyClock {
-    /// The wall clock minus the monotonic one, in ms.
+    /// The wall-clock time minus the monotonic time.
     offset_ms: i64,
-    /// When the two last agreed, on the monotonic clock.
+    /// The monotonic time at which the wall clock last matched `offset_ms`.
     agreed_ms: i64,
 }
 
@@ -40,14 +41,14 @@ impl SteadyClock {
     }
 }
 
+/// Purges the data directory, and remembers earlier results to avoid repeating warnings.
 #[derive(Clone, Debug)]
 pub struct Housekeeping {
     pub retention: Retention,
     clock: SteadyClock,
     metadata_files: BTreeSet<PathBuf>,
-    /// The small files that have existed since startup.
+    /// The metadata files that have existed at some point since startup.
     seen: BTreeSet<PathBuf>,
-    /// The result of the last purge.
     last_purge: Kept,
     has_failed: bool,
     lacked_files: bool,
@@ -71,7 +72,7 @@ impl Housekeeping {
         }
     }
 
-    /// Purges, and logs what has changed since the last time.
+    /// Purges old files, and logs any problems that are new since the previous purge.
     pub fn purge(&mut self, free_space: Room) -> Kept {
         let now = clock::now();
         let wall_ms = self.clock.wall_ms(now, self.retention.history.age_ms);
@@ -98,7 +99,7 @@ impl Housekeeping {
         outcome
     }
 
-    /// Whether another program has removed one of the files beside the snapshots and segments.
+    /// Returns whether another program has removed any metadata file.
     pub fn lacks_metadata_files(&mut self) -> bool {
         let mut missing = Vec::new();
         for path in &self.metadata_files {

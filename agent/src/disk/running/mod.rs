@@ -1,8 +1,8 @@
-//! The disk of a running server, as the loop uses it: the log, snapshots, epochs, and the reader
-//! for learners.
+//! Provides the event loop's interface to storage, which covers the log, snapshots, epochs and log
+//! reads for learners.
 //!
-//! Calls hand work to threads and return; results come back as reports. Only `save_cluster`,
-//! `reload`, `restore` and the switch to a received database wait for the disk.
+//! Most calls pass their work to a background thread and return immediately. The results arrive
+//! later as reports. The few operations that wait for the disk are in `blocking`.
 
 pub mod epoch_writer;
 pub mod provenance_writer;
@@ -43,34 +43,34 @@ use crate::settings::Settings;
 use crate::sys::file::dir_bytes;
 use crate::worker::{Pool, Wake, Worker};
 
-/// What the disk reports to the loop.
+/// A result that the storage layer reports to the event loop.
 #[derive(Debug)]
 pub enum DiskReport {
-    /// A report of the log writer; `Failed` is also used for every other fatal disk error.
+    /// A report from the log writer. Its `Failed` variant is also used for all other fatal disk
+    /// errors.
     Log(Report),
     /// The epochs are on disk.
     EpochsSaved(Epochs),
-    /// The state was loaded again.
+    /// The state has been reloaded from disk.
     Reloaded(Box<Recovered>),
-    /// Txns of the log for a learner.
+    /// A log read for a learner has finished.
     LogRead(Answer),
-    /// The running snapshot is on disk.
+    /// The current snapshot is complete and durable.
     SnapshotTaken(Zxid),
-    /// The running snapshot could not be written.
+    /// The current snapshot could not be written.
     SnapshotFailed(String),
 }
 
-/// The log of a running server.
 enum LogState {
-    /// It takes txns.
+    /// The log accepts transactions.
     Open(LogWriter),
-    /// The files are damaged, and stay as they are until a received database replaces them.
+    /// The files are damaged. They are left unchanged until a received snapshot replaces them.
     Damaged,
-    /// The history is being changed, within one call.
+    /// The log is temporarily closed while it is truncated or replaced.
     Closed,
-    /// The disk has failed, and the process ends. The reason stays here until the loop takes it as
-    /// the last report. Txns that the loop still appends in that turn are dropped, and never
-    /// acknowledged.
+    /// The disk has failed, and the process is about to exit. The reason is stored here until the
+    /// event loop takes it as the final report. Transactions appended in the meantime are dropped
+    /// and never acknowledged.
     Failed(Option<String>),
 }
 
@@ -80,14 +80,15 @@ impl LogState {
     }
 }
 
-/// Work on the loop's thread, which is repeated every second while the disk is full.
+/// A disk operation that runs on the event loop's thread. It is retried every second while the disk
+/// is full.
 #[derive(Clone, Copy, Debug)]
 enum BlockingTask {
-    /// Save the id of the ensemble. Until then only this process and the other servers have it.
+    /// Saves the ensemble ID, which this server holds only in memory until then.
     Cluster(Cluster),
-    /// Cut the log and load the state again.
+    /// Reloads the state, after truncating the log if a zxid is given.
     Reload(Option<Zxid>),
-    /// Replace all data by the received database.
+    /// Replaces all data with the received snapshot.
     Replace(Zxid),
 }
 
@@ -101,40 +102,42 @@ impl BlockingTask {
     }
 }
 
-/// The disk's threads, as the loop sees them.
+/// Owns a running server's data directory and storage threads.
 pub struct Disk {
     dir: DataDir,
     log: LogState,
-    /// Takes the pieces of snapshots.
     pub snapshots: SnapshotWriter,
     pub schedule: SnapshotSchedule,
-    /// What the log was last told by [`Disk::expect_snapshot`].
+    /// The value that [`Self::expect_snapshot`] last passed to the log writer.
     expects_snapshot: bool,
-    /// The count of the log's syncs at the last look, and until when the log counts as active.
+    /// The sync count at the last activity check, and the time until which the log is considered
+    /// active.
     activity: (u64, i64),
     epochs: EpochWriter,
     provenance: ProvenanceWriter,
-    /// The next received database keeps the old files.
+    /// Whether to set the old files aside when the next received snapshot is installed.
     pub sets_aside: bool,
-    /// The folder of the files that were kept last.
+    /// The directory to which files were last set aside.
     pub aside: Option<PathBuf>,
-    /// While set, appended txns are not handed to the log writer, and epochs wait in `epochs_held`.
+    /// Whether new transactions and epochs are kept in memory instead of being passed to their
+    /// writers.
     defers_writes: bool,
     deferred_epochs: Option<Epochs>,
-    /// Reads the log for learners; started with the first request.
+    /// The thread that reads the log for learners, started on the first request.
     reader: Option<Worker<CatchUpReader>>,
-    /// Reads the files of the next start.
+    /// The thread that warms the page cache before a restart.
     preloader: Pool<Result<(), DiskError>>,
-    /// Reports of the log writer that the loop has not taken, oldest first.
+    /// Log writer reports that the event loop has not taken yet, oldest first.
     reports: Vec<Report>,
-    /// The log's statistics at the last check, and the sync time between two checks that is logged, in
-    /// µs.
+    /// The log's statistics at the last check.
     last_stats: LogStats,
+    /// The total sync time between two checks above which a warning is logged.
     slow_sync_us: u64,
     slow_syncs: u64,
-    /// Reports of this type itself, which go before those of the threads.
+    /// Reports produced on the event loop's thread. They are delivered before reports from other
+    /// threads.
     local_reports: VecDeque<DiskReport>,
-    /// Chores that wait for free space, and when to try again.
+    /// The tasks that are waiting for disk space, with the time of each task's next attempt.
     retries: VecDeque<(BlockingTask, Instant)>,
     options: SnapshotOptions,
     force_sync: bool,
@@ -143,10 +146,11 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Starts the threads, with the log at the position that [`load`] returned; `None` if it is damaged.
+    /// Starts the storage threads. `position` comes from recovery, and is `None` if the data is
+    /// damaged.
     ///
     /// # Errors
-    /// When the log cannot be opened, or a thread cannot be started.
+    /// Fails if the log cannot be opened, or a thread cannot be started.
     pub fn start(
         dir: DataDir,
         position: Option<LogPosition>,
@@ -203,7 +207,7 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Adds a txn to the current batch of the log.
+    /// Adds a transaction to the log's current batch.
     #[inline]
     pub fn append(&mut self, zxid: Zxid, txn: &[u8]) {
         if let LogState::Open(log) = &mut self.log {
@@ -216,7 +220,8 @@ impl Disk {
         self.defers_writes || self.provenance.is_urgent()
     }
 
-    /// Hands the batch to the log writer, and epochs to theirs, unless they are held.
+    /// Passes the current batch and any pending epochs to their writers, unless writes are
+    /// deferred.
     pub fn submit(&mut self) {
         if !self.provenance.is_idle()
             && !matches!(self.log, LogState::Failed(_))
@@ -238,12 +243,13 @@ impl Disk {
         }
     }
 
-    /// Saves the provenance. Unless it is saved `lazily`, later txns and epochs wait for it.
+    /// Saves the provenance. Unless `lazily` is set, later transactions and epochs wait until it is
+    /// durable.
     pub fn save_provenance(&mut self, provenance: &Provenance, lazily: bool) {
         self.save_first(encode_provenance(provenance), !lazily);
     }
 
-    /// Saves the list of members. Later txns and epochs wait for it.
+    /// Saves the membership. Later transactions and epochs wait until it is durable.
     pub fn save_list(&mut self, list: &StoredList) {
         self.save_first(encode_list(list), true);
     }
@@ -254,15 +260,16 @@ impl Disk {
         self.submit();
     }
 
-    /// Holds back, or releases, all later txns and epochs, while a file that must be on disk
-    /// before them waits for free space. Earlier txns are not held.
+    /// Defers or resumes the writing of new transactions and epochs. This is used while a file that
+    /// must be written before them is waiting for disk space. Earlier transactions are not
+    /// affected.
     pub fn hold(&mut self, defer: bool) {
         self.submit();
         self.defers_writes = defer;
         self.submit();
     }
 
-    /// Bytes that were appended and are not durable yet.
+    /// Returns the number of bytes that have been appended but are not yet durable.
     pub fn queued_bytes(&self) -> usize {
         self.log.writer().map_or(0, |log| log.queued_bytes() as usize)
     }
@@ -277,7 +284,7 @@ impl Disk {
                 self.local_reports.pop_front().or_else(|| self.next_thread_report())
             }
         };
-        // Taking the report may have failed the disk.
+        // Check again, because a fatal error may have occurred while fetching the report.
         match &mut self.log {
             LogState::Failed(reason) => {
                 reason.take().map(|error| DiskReport::Log(Report::Failed { error }))
@@ -286,7 +293,7 @@ impl Disk {
         }
     }
 
-    /// Saves the epochs; answered by [`DiskReport::EpochsSaved`].
+    /// Starts saving the epochs. Completion is reported with [`DiskReport::EpochsSaved`].
     pub fn save_epochs(&mut self, epochs: Epochs) {
         if self.are_writes_deferred() {
             self.deferred_epochs = Some(epochs);
@@ -295,14 +302,16 @@ impl Disk {
         }
     }
 
-    /// Saves the id of the ensemble. Waits for the disk, which happens once.
+    /// Saves the ensemble ID. Blocking is acceptable because this happens only when the ID is first
+    /// established.
     pub fn save_cluster(&mut self, cluster: Cluster) {
-        // A newer id replaces one that is waiting.
+        // The new ID supersedes any ID that is still waiting for disk space.
         self.retries.retain(|(task, _)| !matches!(task, BlockingTask::Cluster(_)));
         self.perform(BlockingTask::Cluster(cluster), false);
     }
 
-    /// Cuts the log and loads the state again. Waits for the disk; no client is served then.
+    /// Reloads the state, after truncating the log if `cut` is set. This blocks, but no clients are
+    /// being served at that point.
     pub fn reload(&mut self, cut: Option<Zxid>) {
         self.sets_aside = false;
         if matches!(self.log, LogState::Closed | LogState::Failed(_)) {
@@ -318,7 +327,8 @@ impl Disk {
         (self.wake)();
     }
 
-    /// Reads about `bytes_max` bytes of durable txns for a learner; answered by a report.
+    /// Starts reading about `bytes_max` bytes of durable transactions for a learner. The result
+    /// arrives as [`DiskReport::LogRead`].
     pub fn read_log(&mut self, peer: PeerId, after: Zxid, through: Zxid, bytes_max: usize) {
         if self.reader.is_none() {
             let task = CatchUpReader::new(self.dir.logs().to_owned());
@@ -343,7 +353,7 @@ impl Disk {
         }
     }
 
-    /// Begins to bring the files of the next start into the page cache.
+    /// Starts reading the files needed for a restart into the page cache.
     pub fn preload(&mut self) {
         let folders = self.dir.folders().clone();
         let pending_snapshot = self.snapshots.running();
@@ -352,7 +362,7 @@ impl Disk {
         }
     }
 
-    /// Whether those files are still being read.
+    /// Returns whether the reads started by [`Self::preload`] are still in progress.
     pub fn is_preloading(&mut self) -> bool {
         if let Some(Err(error)) = self.preloader.next_result() {
             log_preload_failure(error);
@@ -360,33 +370,35 @@ impl Disk {
         self.preloader.pending() > 0
     }
 
-    /// The duration of the log writer's current write in ms; 0 when it is idle.
+    /// Returns the duration of the log writer's current write, or 0 if it is idle.
     pub fn busy_ms(&self) -> i64 {
         self.log.writer().map_or(0, LogWriter::busy_ms)
     }
 
-    /// Bytes on disk: of the snapshots and of the log.
+    /// Returns the sizes of the snapshot directory and the log directory, in bytes.
     pub fn sizes(&self) -> (u64, u64) {
         (dir_bytes(self.dir.data()), dir_bytes(self.dir.logs()))
     }
 
-    /// The data directory.
     pub fn dir(&self) -> &DataDir {
         &self.dir
     }
 
-    /// The log's statistics when its last reports were taken.
+    /// Returns the log's statistics as of the last poll for reports.
     pub fn log_stats(&self) -> LogStats {
         self.last_stats
     }
 
-    /// How often a slow sync was logged.
+    /// Returns the number of slow-sync warnings so far.
     pub fn slow_syncs(&self) -> u64 {
         self.slow_syncs
     }
 
-    /// Replaces all data by the snapshot in the file `received`, and waits for the disk. Returns false if the
-    /// disk has failed; the next start then finds the old data, or completes the change.
+    /// Replaces all data with the snapshot in the `received` file, and blocks until that is
+    /// durable.
+    ///
+    /// Returns `false` if the disk has failed. The next startup then either finds the old data or
+    /// completes the change.
     pub fn restore(&mut self, zxid: Zxid) -> bool {
         let standalone_after = Some(first_zxid(zxid.epoch()));
         self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
@@ -402,14 +414,14 @@ impl Disk {
         true
     }
 
-    /// From now on nothing is written, and only this reason is reported.
+    /// Records a fatal error. After this, nothing is written and only the error is reported.
     fn fail(&mut self, error: String) {
         if !matches!(self.log, LogState::Failed(_)) {
             self.log = LogState::Failed(Some(error));
         }
     }
 
-    /// The next report of one of the threads.
+    /// Polls the background threads, and returns the first available report.
     fn next_thread_report(&mut self) -> Option<DiskReport> {
         if matches!(self.log, LogState::Closed) {
             return None;
@@ -455,10 +467,11 @@ impl Disk {
         None
     }
 
-    /// Ends the log's thread; everything that was appended is on disk then.
+    /// Flushes the log and stops its thread.
     fn close_log(&mut self) -> Result<(), String> {
         self.reports.clear();
-        // The new history may have other txns at the same zxids.
+        // Drop the cached read positions, because the new log may reuse zxids for other
+        // transactions.
         self.reader = None;
         match std::mem::replace(&mut self.log, LogState::Closed) {
             LogState::Open(writer) => self.close_writer(writer),
@@ -469,9 +482,10 @@ impl Disk {
         }
     }
 
-    /// Ends the writer's thread. Held txns are never written.
+    /// Stops the log thread. Deferred transactions are discarded.
     fn close_writer(&mut self, mut writer: LogWriter) -> Result<(), String> {
-        // On a full disk the txns stay held. Another error is reported with the next attempt.
+        // If the disk is full, the transactions stay deferred. Any other error is reported by the
+        // next attempt.
         let _written = self.provenance.flush();
         if self.are_writes_deferred() {
             writer.discard();
@@ -479,7 +493,7 @@ impl Disk {
         writer.close()
     }
 
-    /// Retries the chore that waits for free space, when that is due.
+    /// Retries the oldest task that is waiting for disk space, if its delay has passed.
     fn retry_if_due(&mut self) -> Option<DiskReport> {
         let (_, retry_at) = self.retries.front()?;
         if *retry_at > Instant::now() {
@@ -489,7 +503,7 @@ impl Disk {
         self.perform(task, true)
     }
 
-    /// Does it now, or later if there is no free space on the disk. `again`: it was tried before.
+    /// Runs `task`, and schedules a retry if the disk is full.
     fn perform(&mut self, task: BlockingTask, is_retry: bool) -> Option<DiskReport> {
         let result = match task {
             BlockingTask::Cluster(cluster) => {
@@ -522,7 +536,8 @@ impl Disk {
                 None
             }
             Err(error) => {
-                // A cut by hand would take txns from a member that it has acknowledged.
+                // Do not suggest `log --cut` to a member, which would lose transactions that it has
+                // acknowledged.
                 if error.is_damage() && self.config.ensemble.is_some() {
                     self.fail(error.cause() + "; the next start repairs this member if possible");
                 } else {
@@ -551,7 +566,7 @@ impl Disk {
             None => None,
         };
         let position = if self.sets_aside {
-            // Except in a repair, the old files may belong to another history.
+            // Unless this is a repair, the old files may belong to a different lineage.
             let committed =
                 stored.filter(|stored| stored.repair.is_some()).map(|stored| stored.floor);
             let (position, folder) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
@@ -569,7 +584,8 @@ impl Disk {
         self.open_log(position)
     }
 
-    /// A running snapshot must not be finished after the history has changed, so its thread is ended first.
+    /// Restarts the snapshot thread, so that a snapshot of the old data cannot complete after the
+    /// data has changed.
     fn end_snapshots(&mut self) -> Result<(), DiskError> {
         let fresh = SnapshotWriter::start(self.options.clone(), &self.wake);
         let fresh = fresh.context("start a thread for", self.dir.data())?;
@@ -613,7 +629,7 @@ impl Drop for Disk {
     }
 }
 
-/// Such a failure only makes the next start slower.
+/// Logs a preload failure at INFO level, because it only slows down the next startup.
 fn log_preload_failure(error: impl std::fmt::Display) {
     log::info!("disk: not_preloaded error=\"{error}\"");
 }

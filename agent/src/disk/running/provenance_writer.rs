@@ -1,4 +1,5 @@
-//! Writes the files `provenance` and `members` on a helper thread. On a full disk it tries every second.
+//! Writes the `provenance` and `members` files on a background thread, retrying every second while
+//! the disk is full.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,11 +12,11 @@ use crate::disk::files::exists;
 use crate::disk::log::allocator::RETRY;
 use crate::worker::{Task, Wake, Worker};
 
-/// Files with their newest contents.
+/// The files to write, each with its latest contents.
 #[derive(Clone, Default)]
 struct PendingFiles {
     contents: BTreeMap<&'static str, Vec<u8>>,
-    /// Txns and epochs wait for them.
+    /// Whether transactions and epochs must wait for these files.
     is_urgent: bool,
 }
 
@@ -37,22 +38,22 @@ impl Task for ProvenanceTask {
     }
 }
 
-/// The loop's handle of the thread.
+/// The event loop's handle to the thread that writes the `provenance` and `members` files.
 pub struct ProvenanceWriter {
     task: ProvenanceTask,
-    /// Started with the first write.
+    /// The worker thread, started on the first write.
     thread: Option<Worker<ProvenanceTask>>,
     wake: Wake,
     running: Option<PendingFiles>,
     waiting: Option<PendingFiles>,
     /// The newest contents of both files, in case they are removed.
     newest: BTreeMap<&'static str, Vec<u8>>,
-    /// The disk is full: when to try again.
+    /// The time of the next attempt, set while the disk is full.
     retry_at: Option<Instant>,
 }
 
 impl ProvenanceWriter {
-    /// Writes into this folder. `wake` runs when a write has ended.
+    /// Creates a writer for the files in `dir`. `wake` is called when a write has finished.
     pub fn new(dir: PathBuf, wake: Wake) -> Result<ProvenanceWriter> {
         let mut newest = BTreeMap::new();
         for name in [PROVENANCE, MEMBERS] {
@@ -85,13 +86,13 @@ impl ProvenanceWriter {
         files.is_urgent |= is_urgent;
     }
 
-    /// Whether everything is written.
+    /// Returns whether all queued files have been written.
     #[inline]
     pub fn is_idle(&self) -> bool {
         self.running.is_none() && self.waiting.is_none()
     }
 
-    /// Whether txns and epochs must wait.
+    /// Returns whether transactions and epochs must wait for a pending write.
     #[inline]
     pub fn is_urgent(&self) -> bool {
         self.running.iter().chain(&self.waiting).any(|files| files.is_urgent)
@@ -100,7 +101,7 @@ impl ProvenanceWriter {
     /// Takes the result of a write, and starts the next one.
     ///
     /// # Errors
-    /// An error of the operating system other than a full disk.
+    /// Returns any I/O error other than a full disk.
     pub fn advance(&mut self) -> Result<()> {
         if let Some(result) = self.thread.as_ref().and_then(Worker::next_report)
             && let Err(error) = self.on_written(result)
@@ -124,10 +125,7 @@ impl ProvenanceWriter {
         Ok(())
     }
 
-    /// Writes everything now.
-    ///
-    /// # Errors
-    /// An error of the operating system; the files stay queued.
+    /// Writes all queued files and blocks until they are durable. After an error, they stay queued.
     pub fn flush(&mut self) -> Result<()> {
         if let (Some(thread), Some(_)) = (&self.thread, &self.running) {
             self.on_written(thread.wait_for_report())?;

@@ -1,41 +1,47 @@
-//! Decides when a snapshot is due, apart from `snapCount` and `snapSizeLimitInKb`, which the core follows.
+//! Decides when a snapshot is due. The core separately enforces `snapCount` and
+//! `snapSizeLimitInKb`.
 //!
-//! Three things call for one: the log has used its share of the volume, files have been removed, or
-//! replaying the log would take long.
+//! A snapshot is due if the log has used up its share of the volume, if files have been removed, or
+//! if replaying the log would take too long.
 
 use zk_core::hash::Rng;
 
 use crate::disk::snapshots::purge::Kept;
 
-/// After enough transactions, a snapshot waits for this much log and half the last snapshot's size,
-/// but no longer than this time. A busy server would otherwise write mostly snapshots.
+/// Once the transaction limit is reached, a snapshot is delayed until the log has grown by at least
+/// this size and half the last snapshot's size. A busy server would otherwise write mostly
+/// snapshots.
 const LOG_BYTES_MIN: u64 = 64 << 20;
+/// The maximum time for which a snapshot is delayed while the log grows.
 const WAIT_MS_MAX: i64 = 60_000;
-/// The core repeats a failed snapshot within this time, after a purge has made room.
+/// The time within which the core retries a failed snapshot, after a purge has freed space.
 const RETRY_MS: i64 = 3_000;
-/// Limits the work if another program removes each new snapshot too.
+/// The minimum time between snapshots that replace removed files, in case another program keeps
+/// removing them.
 const REPLACEMENT_PAUSE_MS: i64 = 1_000;
 
-/// Why a snapshot is due.
+/// The reason why a snapshot is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotReason {
     LogLength,
     FilesRemoved,
 }
 
+/// Tracks the log's growth since the last snapshot to decide when the next one is due.
 #[derive(Debug)]
 pub struct SnapshotSchedule {
-    /// The default of `snapCount`. `None` if it is configured.
+    /// The default transaction limit, or `None` if the operator has configured `snapCount`.
     txns_max: Option<u64>,
-    /// What has been logged since the last snapshot began.
+    /// The number of transactions logged since the last snapshot started.
     txns: u64,
     bytes: u64,
-    /// The limits apply with this percentage, so that members do not take their snapshots together.
+    /// A random percentage that scales the limits, so that members do not all take snapshots at the
+    /// same time.
     percent: u64,
-    /// When `txns` reached its limit.
+    /// The time at which `txns` reached its limit.
     waits_since_ms: Option<i64>,
     began_ms: i64,
-    /// When the first of the current series of snapshots failed.
+    /// The time of the first failure since the last successful snapshot.
     fails_since_ms: Option<i64>,
     rng: Rng,
 }
@@ -61,7 +67,8 @@ impl SnapshotSchedule {
         self.bytes += bytes as u64;
     }
 
-    /// The snapshot does not cover the `queued_bytes` that are still on their way to the log.
+    /// Records the start of a snapshot. `queued_bytes` have not reached the log yet, so they count
+    /// toward the next snapshot.
     pub fn on_begun(&mut self, now_ms: i64, queued_bytes: usize) {
         self.txns = 0;
         self.bytes = queued_bytes as u64;
@@ -74,17 +81,18 @@ impl SnapshotSchedule {
         self.fails_since_ms = if is_taken { None } else { self.fails_since_ms.or(Some(now_ms)) };
     }
 
-    /// Whether the last snapshot has failed. The core then decides when the next one is tried.
+    /// Returns whether the last snapshot failed. In that case, the core decides when to retry.
     pub fn is_failing(&self) -> bool {
         self.fails_since_ms.is_some()
     }
 
-    /// Whether the first attempt after a failure is still to come.
+    /// Returns whether the first retry after a failure is still pending.
     pub fn awaits_retry(&self, now_ms: i64) -> bool {
         self.fails_since_ms.is_some_and(|since_ms| now_ms < since_ms + RETRY_MS)
     }
 
-    /// Must not be called while a snapshot runs.
+    /// Returns the reason for taking a snapshot now, if any. Do not call this while a snapshot is
+    /// in progress.
     #[inline]
     pub fn due(&mut self, last_purge: &Kept, now_ms: i64) -> Option<SnapshotReason> {
         if self.is_failing() {

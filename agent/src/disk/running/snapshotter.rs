@@ -1,8 +1,9 @@
-//! Writes snapshots on a worker of low priority, while the server serves.
+//! Writes snapshots on a low-priority thread while the server keeps serving clients.
 //!
-//! The loop asks the core for a piece only when the queue has space, so at most [`QUEUE_BYTES_MAX`]
-//! and one piece are in memory. A failed snapshot is discarded and reported; the log is kept, so
-//! nothing is lost. The same worker purges: after each snapshot, and once a second.
+//! The event loop asks the core for a piece only when the queue has space, so memory use is limited
+//! to [`QUEUE_BYTES_MAX`] plus one piece. A failed snapshot is discarded and reported. No data is
+//! lost, because the log is kept. The same thread purges old files after each snapshot and once per
+//! second.
 
 use std::io;
 use std::path::PathBuf;
@@ -19,68 +20,68 @@ use crate::settings::HistoryLimits;
 use crate::sys::file::{is_full, lower_thread_priority};
 use crate::worker::{Task, Wake, Worker};
 
-/// Bytes of pieces that wait to be written.
+/// The maximum total size of the pieces that are waiting to be written.
 pub const QUEUE_BYTES_MAX: usize = 1 << 20;
 
-/// Buffers kept for the next pieces, and the capacity above which one is not kept.
+/// The maximum number of buffers to keep for reuse.
 const POOL_MAX: usize = 4;
+/// The maximum capacity of a buffer that is kept for reuse.
 const POOLED_BYTES_MAX: usize = 1 << 20;
-/// Steps of `nice` below the loop.
+/// The snapshot thread's `nice` value relative to the event loop.
 const NICE: i32 = 10;
-/// Time between two checks of the free space and the files.
+/// The interval between checks for low disk space and removed files.
 const CHECK_MS: i64 = 1000;
 const FREE_SPACE_PAUSE_MS: i64 = 100;
 
-/// How snapshots are written and kept.
+/// The settings for writing and purging snapshots.
 #[derive(Clone, Debug)]
 pub struct SnapshotOptions {
-    /// The directory.
     pub dir: PathBuf,
-    /// Goes into each header.
+    /// The data directory's ID, which is written to every snapshot header.
     pub cluster: u128,
     pub housekeeping: Housekeeping,
 }
 
-/// How a snapshot has ended.
 #[derive(Debug, PartialEq, Eq)]
 pub enum SnapshotEnd {
-    /// It is on disk.
+    /// The snapshot is complete and durable.
     Taken(Zxid),
-    /// The database that was received from the leader is on disk, in the file `received`.
+    /// A snapshot from the leader is durable in the `received` file.
     Received(Zxid),
-    /// It could not be written, for this reason. Its file is removed.
+    /// The snapshot could not be written, and its partial file has been removed.
     Failed(String),
 }
 
-/// The one place in the shell that knows whether a snapshot runs.
+/// The progress of the current snapshot. No other part of the shell tracks this.
 #[derive(PartialEq, Eq)]
 enum SnapshotStage {
     Idle,
-    /// The core has more pieces.
+    /// The core is still producing pieces.
     Writing,
-    /// The thread has all pieces.
+    /// All pieces have been passed to the thread.
     Finishing,
 }
 
-/// The loop's handle of the snapshot thread. Dropping it abandons an unfinished snapshot.
+/// The event loop's handle to the snapshot thread. Dropping it abandons an unfinished snapshot.
 pub struct SnapshotWriter {
     worker: Worker<SnapshotTask>,
     stage: SnapshotStage,
-    /// The zxid of the snapshot that began last.
+    /// The zxid of the most recently started snapshot.
     zxid: Zxid,
-    /// Counts snapshots. The thread may still finish an abandoned one; that report is ignored.
+    /// The current snapshot's sequence number, used to ignore late reports about abandoned
+    /// snapshots.
     number: u64,
     queued_bytes: usize,
     pool: Vec<Vec<u8>>,
     /// The result of the last purge.
     kept: Kept,
-    /// A purge with these limits is still to be ordered.
+    /// The limits for a requested purge that has not been sent to the thread yet.
     pending_limits: Option<HistoryLimits>,
     check_at_ms: i64,
     is_checking: bool,
     free_space_at_ms: i64,
     lacks_metadata_files: bool,
-    /// The next pieces are written slowly, so that the log is not delayed.
+    /// Whether to throttle the next pieces so that they do not delay log writes.
     pub yields: bool,
 }
 
@@ -97,30 +98,26 @@ enum SnapshotCommand {
     Finish,
     Abandon,
     Keep(Zxid),
-    /// Purge, and use these limits from now on.
+    /// Applies new history limits and purges.
     Purge(HistoryLimits),
-    /// Purge, and look for removed files.
+    /// Purges, and checks for removed files.
     Check,
-    /// Purge, because a segment did not fit.
+    /// Purges because the log has run out of disk space.
     FreeSpace,
 }
 
 struct SnapshotReport {
-    /// The buffer of a piece that was written.
+    /// The buffer of a written piece, returned for reuse.
     buffer: Option<Vec<u8>>,
-    /// The end of a snapshot, with its number.
+    /// The sequence number and outcome of a snapshot that has ended.
     end: Option<(u64, SnapshotEnd)>,
-    /// What a purge has left.
+    /// The result of the purge, if one ran.
     kept: Option<Kept>,
-    /// Set after a check.
+    /// The result of the check for removed files, if one ran.
     lacks_metadata_files: Option<bool>,
 }
 
 impl SnapshotWriter {
-    /// Starts the thread.
-    ///
-    /// # Errors
-    /// When no thread can be started.
     pub fn start(options: SnapshotOptions, wake: &Wake) -> io::Result<SnapshotWriter> {
         let task = SnapshotTask { options, file: None, number: 0 };
         let worker = Worker::start("zk-snapshot", task, wake)?;
@@ -141,7 +138,8 @@ impl SnapshotWriter {
         })
     }
 
-    /// How many bytes of the running snapshot the thread can take now; 0 when it needs none.
+    /// Returns how many more bytes the thread can accept now, or 0 if it is not expecting any
+    /// pieces.
     #[inline]
     pub fn wanted_bytes(&self) -> usize {
         match self.stage {
@@ -150,13 +148,13 @@ impl SnapshotWriter {
         }
     }
 
-    /// The zxid of the snapshot that is being written.
+    /// Returns the zxid of the snapshot that is being written, if any.
     pub fn running(&self) -> Option<Zxid> {
         (self.stage != SnapshotStage::Idle).then_some(self.zxid)
     }
 
-    /// Begins a snapshot at `zxid`, and abandons an unfinished one. `received`: it is a database
-    /// from the leader, which gets a file of its own and causes no purge.
+    /// Starts a snapshot at `zxid`, abandoning any unfinished one. A snapshot that is `received`
+    /// from the leader is written to a separate file and does not trigger a purge.
     pub fn begin(&mut self, zxid: Zxid, received: bool) {
         self.stage = SnapshotStage::Writing;
         self.zxid = zxid;
@@ -164,7 +162,8 @@ impl SnapshotWriter {
         self.worker.order(SnapshotCommand::Begin { zxid, received, number: self.number });
     }
 
-    /// Adds a piece. After the `last` one, [`SnapshotWriter::next_end`] will have a result.
+    /// Queues a piece. After the `last` piece, [`Self::next_outcome`] eventually returns the
+    /// result.
     pub fn piece(&mut self, bytes: &[u8], last: bool) {
         self.queued_bytes += bytes.len();
         let mut buffer = self.pool.pop().unwrap_or_default();
@@ -176,36 +175,35 @@ impl SnapshotWriter {
         }
     }
 
-    /// Abandons the running snapshot; no result follows.
+    /// Abandons the current snapshot without reporting an outcome.
     pub fn abandon(&mut self) {
         self.stage = SnapshotStage::Idle;
         self.number += 1;
         self.worker.order(SnapshotCommand::Abandon);
     }
 
-    /// The result of the last purge.
     #[inline]
     pub fn kept(&self) -> &Kept {
         &self.kept
     }
 
-    /// The time of the oldest state that the files hold, in ms since 1970.
+    /// Returns the time of the oldest state on disk, in milliseconds since the Unix epoch.
     pub fn history_begins_ms(&self) -> Option<i64> {
         self.kept.begins_ms
     }
 
-    /// Keeps the state that was loaded from all purges, until the next snapshot is taken.
+    /// Protects the loaded state from being purged until the next snapshot is taken.
     pub fn keep(&self, loaded: Zxid) {
         self.worker.order(SnapshotCommand::Keep(loaded));
     }
 
-    /// Asks for a purge, because the files or the limits have changed.
+    /// Requests a purge after the files or the limits have changed.
     pub fn want_purge(&mut self, limits: HistoryLimits) {
         self.pending_limits = Some(limits);
     }
 
-    /// Orders a purge if one is due. None may follow the end of a received database in the queue: the
-    /// loop then replaces all files.
+    /// Starts a purge if one is due. No purge is queued behind a finishing snapshot, because the
+    /// event loop replaces all files once a received snapshot is complete.
     #[inline]
     pub fn purge_if_due(&mut self, log: &LogWriter, now_ms: i64) {
         if self.stage == SnapshotStage::Finishing {
@@ -215,7 +213,7 @@ impl SnapshotWriter {
         if let Some(limits) = self.pending_limits.take() {
             self.worker.order(SnapshotCommand::Purge(limits));
         }
-        // The result makes the log try again at once, so the next purge for room must wait.
+        // Rate-limit these purges, because each result makes the log retry immediately.
         if now_ms >= self.free_space_at_ms && log.take_need_for_room() {
             self.free_space_at_ms = now_ms + FREE_SPACE_PAUSE_MS;
             self.worker.order(SnapshotCommand::FreeSpace);
@@ -226,14 +224,14 @@ impl SnapshotWriter {
         }
     }
 
-    /// Returns true once for each check that has missed a small file.
+    /// Returns whether the last check found a metadata file missing, and clears that flag.
     #[inline]
     pub fn take_lacks_metadata_files(&mut self) -> bool {
         std::mem::take(&mut self.lacks_metadata_files)
     }
 
-    /// Takes back the buffers of written pieces, lets the log follow each purge, and returns the end of
-    /// the running snapshot.
+    /// Processes the thread's reports, and returns the outcome of the current snapshot once it has
+    /// ended. This also reclaims buffers and passes purge results on to the log.
     pub fn next_end(&mut self, log: Option<&LogWriter>) -> Option<SnapshotEnd> {
         loop {
             let SnapshotReport { buffer, end, kept, lacks_metadata_files } =
@@ -251,7 +249,8 @@ impl SnapshotWriter {
                 {
                     log.hurry();
                 }
-                // The log stays in its segment: a new one would leave this one half empty.
+                // The log is not rolled over here, because that would leave its segment partly
+                // unused.
                 log.purge(kept.log);
                 self.kept = kept;
             }
@@ -272,10 +271,10 @@ impl SnapshotWriter {
     }
 }
 
-/// The task of the thread.
+/// The state of the snapshot thread.
 struct SnapshotTask {
     options: SnapshotOptions,
-    /// The unfinished file, its zxid, and whether it is a received database.
+    /// The unfinished file, its zxid, and whether the snapshot comes from the leader.
     file: Option<(SnapshotFile, Zxid, bool)>,
     number: u64,
 }
@@ -318,7 +317,7 @@ impl SnapshotTask {
     fn write(&mut self, order: &SnapshotCommand) -> io::Result<Option<SnapshotEnd>> {
         match *order {
             SnapshotCommand::Begin { zxid, received, number } => {
-                // The steps add up, so only the thread's first snapshot takes them.
+                // Priority changes are cumulative, so lower the priority only once.
                 if self.number == 0 {
                     lower_thread_priority(NICE);
                 }
@@ -414,7 +413,7 @@ mod tests {
         assert!(matches!(wait(|| writer.next_end(None)), SnapshotEnd::Taken(Zxid(6))));
         let kept: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
         assert_eq!(kept, [4, 6], "the abandoned one is gone");
-        // Abandoned when it may be on disk already: only the next snapshot is reported.
+        // Snapshot 8 may already be on disk when it is abandoned, but it must not be reported.
         writer.begin(Zxid(8), false);
         writer.piece(b"", true);
         writer.begin(Zxid(9), true);

@@ -1,17 +1,17 @@
-//! The calls with which the loop keeps the data directory within its space budget, and complete.
+//! Periodic maintenance that keeps the data directory complete and within its space budget.
 
 use super::{Disk, LogState};
 use crate::disk::log::zeros::ACTIVE_AFTER_WRITE;
 use crate::settings::HistoryLimits;
 
 impl Disk {
-    /// Changes the limits of the history.
+    /// Applies new history limits and requests a purge.
     pub fn limit_history(&mut self, limits: HistoryLimits) {
         self.options.housekeeping.retention.history = limits;
         self.snapshots.want_purge(limits);
     }
 
-    /// Orders a purge when one is due, and restores the small files that the last one has missed.
+    /// Starts a purge if one is due, and restores any metadata files that were found missing.
     #[inline]
     pub fn purge_if_due(&mut self, now_ms: i64) {
         let LogState::Open(log) = &self.log else { return };
@@ -30,7 +30,8 @@ impl Disk {
         }
     }
 
-    /// Tells the log whether a snapshot will soon release old segments, so that it may wait for that.
+    /// Tells the log whether a snapshot will soon release old segments, so that it can wait for the
+    /// space.
     #[inline]
     pub fn expect_snapshot(&mut self, is_coming: bool) {
         let is_expected = is_coming && self.snapshots.kept().snapshot_interval_bytes.is_some();
@@ -42,7 +43,8 @@ impl Disk {
         }
     }
 
-    /// Whether the log has recently been synced, so that background writes should yield to it.
+    /// Returns whether the log was synced recently, in which case background writes should be
+    /// throttled.
     pub fn is_log_active(&mut self, now_ms: i64) -> bool {
         let (syncs, until_ms) = &mut self.activity;
         if std::mem::replace(syncs, self.last_stats.syncs) != self.last_stats.syncs {

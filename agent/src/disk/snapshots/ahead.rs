@@ -1,5 +1,5 @@
-//! Reads and checks the pieces of a snapshot on a worker, ahead of the loader. The disk, the checksums
-//! and the kernel's work for new memory then overlap with building the tree.
+//! Reads and verifies snapshot pieces on a worker thread, ahead of the loader. Disk reads,
+//! checksums and page faults for new memory then overlap with building the tree.
 
 use std::sync::Arc;
 
@@ -7,15 +7,15 @@ use super::snapshot::{SnapshotError, SnapshotReader};
 use crate::disk::replay::{Batch, Replay};
 use crate::worker::{Task, Wake, Worker};
 
-/// Batches that go round between the two threads; no more pieces are in memory.
+/// The number of batches that circulate between the two threads, which bounds memory use.
 const BATCHES: usize = 4;
-/// A batch ends with the piece that reaches this size. Each batch may have to wake a thread.
+/// The size at which a batch is full. Batches are large because each one may have to wake a thread.
 const BATCH_BYTES: usize = 768 << 10;
 
 /// Passes every piece to `replay`, in order.
 ///
 /// # Errors
-/// The first error of `replay` or of the reader.
+/// Returns the first error from `replay` or the reader.
 pub fn each_piece(
     reader: SnapshotReader<'static>,
     replay: &mut dyn Replay,
@@ -35,7 +35,7 @@ pub fn each_piece(
 impl Task for SnapshotReader<'static> {
     /// A batch to fill.
     type Order = Batch;
-    /// The next pieces; `None` at the end.
+    /// The filled batch, or `None` at the end of the snapshot.
     type Report = Result<Option<Batch>, SnapshotError>;
 
     fn on_order(&mut self, batch: Batch) -> Option<Self::Report> {

@@ -1,29 +1,30 @@
-//! Chooses the old snapshots that are kept for the history. No file is touched here.
+//! Chooses which old snapshots to keep for the history. This module performs no I/O.
 //!
-//! A *base* is a state from which the log can be replayed. The history begins at the oldest one, and is
-//! given up base by base. They are a quarter of either limit apart.
+//! A *base* is a state from which the log can be replayed. The history starts at the oldest base
+//! and shrinks one base at a time. Bases are spaced a quarter of the age limit or the size limit
+//! apart.
 
 use zk_wire::Zxid;
 
 use crate::settings::HistoryLimits;
 
-/// The parts into which bases divide the limits.
+/// The number of intervals into which the bases divide each history limit.
 pub const PARTS: u32 = 4;
 
-/// A snapshot, or the empty tree before the first txn.
+/// A snapshot, or the empty tree before the first transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Base {
     pub zxid: Zxid,
     pub time_ms: i64,
     pub file_bytes: u64,
-    /// The segments that it needs, and that a recovery does not need.
+    /// The size of the segments that this base needs in addition to those kept for recovery.
     pub log_bytes: u64,
-    /// No older base can be replayed up to this one.
+    /// Whether a gap in the log makes this base unreachable from all older bases.
     pub follows_gap: bool,
 }
 
-/// The bases to keep of `older`, oldest first. `needed_ms` is the time of the oldest snapshot that is
-/// kept for recovery.
+/// Returns the bases in `older` that should be kept, oldest first. `needed_ms` is the time of the
+/// oldest snapshot that is kept for recovery.
 pub fn choose(older: &[Base], needed_ms: i64, limits: HistoryLimits, now_ms: i64) -> Vec<Base> {
     if limits.age_ms == 0 || limits.bytes_max == 0 {
         return Vec::new();
@@ -36,17 +37,19 @@ pub fn choose(older: &[Base], needed_ms: i64, limits: HistoryLimits, now_ms: i64
         .unwrap_or_default()
 }
 
-/// When the first base may go, because the next state is old enough.
+/// Returns the time at which the first base expires, which is when its successor reaches the age
+/// limit.
 fn expiry_ms(bases: &[Base], needed_ms: i64, limits: HistoryLimits) -> i64 {
     bases.get(1).map_or(needed_ms, |next| next.time_ms).saturating_add(limits.age_ms)
 }
 
-/// The room that these bases take with their log.
+/// Returns the disk space used by these bases and their log segments.
 pub fn bytes(bases: &[Base]) -> u64 {
     let snapshot_bytes: u64 = bases.iter().map(|base| base.file_bytes).sum();
     snapshot_bytes + bases.first().map_or(0, |oldest| oldest.log_bytes)
 }
 
+/// Drops each base that is too close to its predecessor in both time and log size.
 fn thin_out(all: &[Base], limits: HistoryLimits) -> Vec<Base> {
     let mut kept = all.to_vec();
     kept.dedup_by(|next, last| {
@@ -63,7 +66,8 @@ mod tests {
 
     use super::*;
 
-    /// Goal: at any pace of writes the size is never exceeded, and one of the limits is used up.
+    /// Goal: at any write rate, the history stays within the size limit and comes close to either
+    /// the age limit or the size limit.
     #[test]
     fn the_history_stays_within_its_limits_and_reaches_one_of_them() {
         let limits = HistoryLimits { age_ms: 1000, bytes_max: 1000 };

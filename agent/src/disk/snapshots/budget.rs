@@ -1,21 +1,25 @@
-//! Divides the available disk space among the log, snapshots and the history. No file is touched here.
+//! Divides the available disk space among the log, snapshots and the history. This module performs
+//! no I/O.
 //!
-//! The *capacity* of a volume is its free space plus the server's own snapshots and segments. Segments
-//! and the log between two snapshots are fractions of it. A *reserve* stays free for the next snapshot,
-//! because only a snapshot can release the log.
+//! The *capacity* of a volume is its free space plus the server's own snapshots and segments. The
+//! segment size and the amount of log between snapshots are fractions of the capacity. A *reserve*
+//! is kept free for the next snapshot, because old segments cannot be released without one.
 
 use crate::disk::log::segment::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 
-/// Snapshots that are kept while there is space: one that cannot be read should not be the only one.
+/// The number of snapshots to keep if space allows, so that an unreadable snapshot has a fallback.
 pub const KEEP_MIN: usize = 3;
 /// The log's share of the capacity holds at least this many segments.
 const SEGMENTS_MIN: u64 = 16;
-/// Segments that the reserve has space for, so that the log can grow while a snapshot is written.
+/// The number of segments included in the reserve, so that the log can grow while a snapshot is
+/// written.
 const SEGMENTS_RESERVED: u64 = 2;
-/// For other programs, the history leaves this fraction of a volume free, but at most this size.
+/// The history leaves `1 / FREE_PART_MIN` of a volume free for other programs, up to
+/// `FREE_BYTES_MIN`.
 const FREE_PART_MIN: u64 = 10;
 const FREE_BYTES_MIN: u64 = 10 << 30;
-/// Snapshots for space write at most this many times as much as the log.
+/// The maximum ratio of snapshot bytes to log bytes written, when snapshots are taken to free
+/// space.
 const AMPLIFICATION_MAX: u64 = 8;
 
 #[derive(Clone, Copy, Debug)]
@@ -24,28 +28,30 @@ pub struct Volume {
     pub size_bytes: u64,
 }
 
-/// The bytes of some of the server's files.
+/// The disk space used by a set of snapshots and segments.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
     pub snapshot_bytes: u64,
     pub log_bytes: u64,
 }
 
-/// How much must stay free.
+/// The amount of disk space that must stay free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Margin {
-    /// The reserve. Surplus snapshots are removed to keep it.
+    /// Only the reserve. Surplus snapshots are removed to maintain this margin.
     Reserve,
-    /// Also a share for other programs. Spares and the history are removed to keep it.
+    /// The reserve or the share for other programs, whichever is larger. Spares and the history are
+    /// removed to maintain this margin.
     Generous,
 }
 
+/// The measurements from which the size limits for the log and the history are derived.
 #[derive(Clone, Copy, Debug)]
 pub struct SpaceBudget {
     pub log_volume: Volume,
-    /// `None` if the snapshots share the volume of the log.
+    /// The snapshot volume, or `None` if the snapshots are on the log's volume.
     pub data_volume: Option<Volume>,
-    /// All snapshots and segments that exist now, including spares and unfinished files.
+    /// The size of all existing snapshots and segments, including spares and unfinished files.
     pub used: Usage,
     /// The size of the newest snapshot.
     pub snapshot_bytes: u64,
@@ -63,20 +69,22 @@ impl SpaceBudget {
         self.log_volume.free_bytes.saturating_add(own_bytes)
     }
 
-    /// The capacity that is left beside the snapshots that must stay and the one being written.
+    /// Returns the capacity left for the log after subtracting the required snapshots and one
+    /// snapshot in progress.
     fn log_share(&self) -> u64 {
         let snapshots = self.snapshots_required.unwrap_or(1) as u64 + 1;
         let snapshots_bytes = self.snapshot_bytes.saturating_mul(snapshots);
         self.log_capacity().saturating_sub(self.on_log_volume(snapshots_bytes))
     }
 
-    /// The largest size of a new segment. It is a power of two, so that spares keep fitting.
+    /// Returns the maximum size of a new segment. It is a power of two, so that spares stay
+    /// reusable when the free space changes slightly.
     pub fn segment_bytes(&self) -> u64 {
         1 << (self.log_share() / SEGMENTS_MIN).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX).ilog2()
     }
 
-    /// The bytes of log after which a snapshot is due. The log of all snapshots that are kept then takes
-    /// at most half of its share.
+    /// Returns the amount of log growth after which a snapshot is due. At this interval, the
+    /// segments for all retained snapshots use at most half of the log's share.
     pub fn snapshot_interval_bytes(&self) -> u64 {
         let intervals = self.snapshots_required.unwrap_or(KEEP_MIN) as u64 + 1;
         let least =
@@ -84,7 +92,7 @@ impl SpaceBudget {
         (self.log_share() / (2 * intervals)).max(least)
     }
 
-    /// An estimate that allows for a growing tree.
+    /// Estimates the size of the next snapshot, allowing for growth of the tree.
     fn next_snapshot_bytes(&self) -> u64 {
         let growth_max = self.snapshot_bytes.max(SEGMENT_BYTES_MAX);
         let growth = match self.data_volume {
@@ -94,12 +102,13 @@ impl SpaceBudget {
         self.snapshot_bytes + growth
     }
 
-    /// The free space that new segments leave to a snapshot that is due.
+    /// Returns the space that new segments must leave free for an upcoming snapshot.
     pub fn snapshot_reserve_bytes(&self) -> u64 {
         self.on_log_volume(self.next_snapshot_bytes())
     }
 
-    /// The space left on the log's volume if only `kept` stays. `None` if either volume lacks its margin.
+    /// Returns the space beyond `margin` that the log's volume would have if only `kept` were
+    /// retained. Returns `None` if either volume would fall short of the margin.
     pub fn slack(&self, kept: Usage, margin: Margin) -> Option<u64> {
         let free_min = |volume: Volume, reserve: u64| match margin {
             Margin::Reserve => reserve,
@@ -130,8 +139,8 @@ mod tests {
         }
     }
 
-    /// Goal: on the smallest volume that the manual promises, one snapshot and its log leave the reserve
-    /// free, even if large records waste half of each segment.
+    /// Goal: on the smallest volume that the manual allows, one snapshot and its log leave the
+    /// reserve free, even if large records waste half of each segment.
     #[test]
     fn four_snapshots_and_64_mib_are_enough() {
         for snapshot_bytes in (10..36).flat_map(|bits| [2 << bits, 3 << bits]) {

@@ -1,4 +1,4 @@
-//! What a running server has on disk, as far as a purge needs to know it.
+//! Lists and measures a running server's snapshots and segments, as input for a purge.
 
 use std::path::{Path, PathBuf};
 
@@ -15,10 +15,10 @@ use crate::disk::files::{TEMPORARY_PREFIX, names};
 use crate::disk::log::segment_set::{ListedSegment, SegmentSet};
 use crate::sys::file::modified_ms;
 
-/// Snapshots with the log between them, oldest first.
+/// A sequence of snapshots and the log segments between them, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct FileChain {
-    /// Where the chain ends, if a leader's snapshot has replaced it.
+    /// The chain's last committed zxid, if a leader's snapshot has replaced the chain.
     through: Option<Zxid>,
     pub snapshots: Vec<(Zxid, PathBuf)>,
     /// The snapshots that look complete.
@@ -32,7 +32,7 @@ impl FileChain {
         segments: &[(u64, PathBuf)],
         through: Option<Zxid>,
     ) -> FileChain {
-        // Files that cannot be read must not keep the disk from being cleared.
+        // Skip unreadable files, which must not prevent a purge from freeing space.
         let readable = segments
             .iter()
             .filter_map(|(serial, path)| ListedSegment::read(path, Some(*serial)).ok());
@@ -40,7 +40,7 @@ impl FileChain {
         let mut states: Vec<Base> = Vec::new();
         for (zxid, path) in snapshots.iter().filter(|(_, path)| looks_complete(path)) {
             let Ok(file) = path.metadata() else { continue };
-            // A clock that was behind must not make a snapshot older than its predecessor.
+            // Keep the times in order even if the clock was set back between snapshots.
             let time_ms =
                 modified_ms(&file).max(states.last().map_or(i64::MIN, |previous| previous.time_ms));
             let follows_gap = states.is_empty() && log.began() != Some(Zxid::ZERO);
@@ -55,7 +55,8 @@ impl FileChain {
         FileChain { through, snapshots, states, log }
     }
 
-    /// Returns the segments that a snapshot at `base` covers, and the segments that it does not cover.
+    /// Splits the segments into those that a snapshot at `base` makes obsolete and those that are
+    /// still needed.
     pub fn split_at(&self, base: Zxid) -> (&[ListedSegment], &[ListedSegment]) {
         if self.through.is_some_and(|through| through <= base) {
             return (&self.log.segments, &[]);
@@ -63,7 +64,7 @@ impl FileChain {
         self.log.segments.split_at(self.log.index_above(base).unwrap_or(0))
     }
 
-    /// Whether segments with transactions above `base` were removed or truncated.
+    /// Returns whether any segment with transactions after `base` has been removed or truncated.
     pub fn lacks_log_above(&self, base: Zxid) -> bool {
         let needed = self.log.above(base);
         let first_record = needed.first().and_then(|segment| segment.first);
@@ -75,13 +76,15 @@ impl FileChain {
             })
     }
 
-    /// The bytes of the full segments that a snapshot would release, if the newest one is at `base`.
+    /// Returns the size of the full segments that a new snapshot would release, given that the
+    /// latest snapshot is at `base`.
     pub fn releasable_bytes(&self, base: Zxid) -> u64 {
         let used = self.log.above(base).iter().filter(|segment| segment.first.is_some());
         used.rev().skip(1).map(|segment| segment.size).sum()
     }
 }
 
+/// A cached listing of a server's snapshots and segments.
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
     /// The names of the snapshots, segments and spares, with their sizes.
@@ -118,13 +121,14 @@ impl Inventory {
         self.past.iter().chain([&self.current])
     }
 
-    /// The bytes of the segments that stay with the state `base`.
+    /// Returns the size of the segments needed to replay the log from `base`.
     pub fn log_bytes_above(&self, base: Zxid) -> u64 {
         self.chains().flat_map(|chain| chain.split_at(base).1).map(|segment| segment.size).sum()
     }
 }
 
-/// The server's own files with these prefixes, and their sizes. An operator's copies do not count.
+/// Returns the names and sizes of the server's files with these prefixes. Copies that an operator
+/// has made under other names are ignored.
 fn measure(dir: &Path, prefixes: &[&str]) -> Result<Vec<(String, u64)>> {
     let is_own = |name: &String| {
         let name = name.strip_prefix(TEMPORARY_PREFIX).unwrap_or(name);

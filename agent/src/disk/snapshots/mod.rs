@@ -1,4 +1,4 @@
-//! Snapshot files: their format, reading ahead, and how many of them the disk has space for.
+//! Reads, writes and purges snapshot files.
 
 pub mod snapshot;
 pub mod ahead;

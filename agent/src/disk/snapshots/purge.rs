@@ -1,7 +1,8 @@
 //! Removes the files that retention or the [space budget](super::budget) no longer allows.
 //!
-//! Spares yield first, then the history, then surplus snapshots. One complete snapshot and its log always
-//! stay, and so does the number of snapshots that the operator has configured.
+//! When space is short, spares are removed first, then the history, and then surplus snapshots. One
+//! complete snapshot and its log are always kept, as is the number of snapshots that the operator
+//! has configured.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,64 +22,68 @@ use crate::disk::log::allocator::Release;
 use crate::settings::HistoryLimits;
 use crate::sys::file::{dir_bytes, space};
 
-/// The number of obsolete segments to keep for reuse, not counting segments purged from the history.
+/// The number of obsolete segments to keep for reuse, not counting segments purged from the
+/// history.
 const SPARES_MAX: u64 = 2;
-/// What the names of the files and directories begin with that only the operator removes.
+/// The name prefixes of files and directories that are kept for the operator and never purged.
 const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
 
-/// How many snapshots are kept for recovery, with the log since the oldest.
+/// The number of snapshots to keep for recovery. The log is kept from the oldest of them onward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotsKept {
-    /// [`KEEP_MIN`], or fewer while space is short.
+    /// Keeps [`KEEP_MIN`] snapshots, or fewer while disk space is low.
     Default,
     Configured(usize),
     /// Purging is turned off.
     All,
 }
 
-/// The files of a server, and how many of them to keep.
+/// Decides which of a server's files to keep, and removes the rest.
 #[derive(Clone, Debug)]
 pub struct Retention {
     folders: Folders,
     created_ms: i64,
-    /// The state that the log continues until there is a snapshot.
+    /// The zxid from which the log starts while there is no snapshot.
     origin: Zxid,
     snapshots: SnapshotsKept,
     pub history: HistoryLimits,
-    /// The state that the server has loaded or last written. Newer snapshots may look complete, but were
-    /// not readable.
+    /// The zxid of the state that the server last loaded or wrote. Any newer snapshot failed to
+    /// load, even if it looks complete.
     trusted: Option<Zxid>,
     inventory: Inventory,
 }
 
-/// What is known about the free space.
+/// The assumption that a purge makes about free disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// It is what the filesystems report.
+    /// The free space that the filesystems report is accurate.
     Reported,
-    /// A file did not fit, perhaps because of a quota that they do not report.
+    /// A write ran out of space, possibly because of a quota that the filesystem does not report.
     None,
 }
 
-/// What a purge has left.
+/// A summary of the data directory after a purge.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
-    /// What follows for the log.
+    /// The resulting limits for the log.
     pub log: Release,
-    /// The time of the oldest state, in ms since 1970.
+    /// The time of the oldest state, in milliseconds since the Unix epoch.
     pub begins_ms: Option<i64>,
-    /// A base or a snapshot was given up for space.
+    /// Whether a base or snapshot was discarded early to free space.
     pub is_shortened: bool,
-    /// The zxid and the size of the newest snapshot.
+    /// The zxid of the newest snapshot.
     pub newest: Zxid,
+    /// The size of the newest snapshot.
     pub snapshot_bytes: u64,
-    /// The bytes of log after which space requires a snapshot. `None` if that would release nothing.
+    /// The amount of log growth after which a snapshot is needed to free space, or `None` if
+    /// purging is disabled.
     pub snapshot_interval_bytes: Option<u64>,
-    /// The bytes of full segments since the newest snapshot.
+    /// The total size of the full segments written since the newest snapshot.
     pub releasable_bytes: u64,
-    /// Another program has removed a snapshot or a segment that the next start would need.
+    /// Whether another program has removed a snapshot or segment that recovery would need.
     pub is_incomplete: bool,
-    /// While space is short: what takes it up, and only the operator may remove.
+    /// If space is short, a message that lists the files and settings that prevent a purge from
+    /// freeing more.
     pub obstacles: Option<String>,
 }
 
@@ -95,16 +100,18 @@ impl Retention {
         }
     }
 
-    /// The server has loaded or written this state. It stays until there is a newer one.
+    /// Records that the server has loaded or written `state`, which protects it until there is a
+    /// newer one.
     pub fn trust(&mut self, state: Zxid) {
         self.trusted = Some(state);
         self.inventory = Inventory::default();
     }
 
-    /// Removes the snapshots that neither a recovery nor the history needs, or that do not fit.
+    /// Removes the snapshots that neither recovery nor the history needs, and any that exceed the
+    /// space budget.
     ///
     /// # Errors
-    /// When a directory cannot be read or synced, or a file not removed.
+    /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
     pub fn purge(&mut self, free_space: Room, now_ms: i64) -> Result<Kept> {
         self.inventory.refresh(&self.folders)?;
         let budget = self.budget(free_space);
@@ -154,7 +161,7 @@ impl Retention {
     fn budget(&self, free_space: Room) -> SpaceBudget {
         let Folders { data, logs, .. } = &self.folders;
         let volume = |dir: &Path| {
-            // Some filesystems report no size. They count as large until a write fails.
+            // Some filesystems do not report a size. Treat them as unlimited until a write fails.
             let reported = space(dir).ok().filter(|(_, size_bytes)| *size_bytes > 0);
             let (free_bytes, size_bytes) = reported.unwrap_or((u64::MAX, u64::MAX));
             Volume { free_bytes: if free_space == Room::None { 0 } else { free_bytes }, size_bytes }
@@ -177,8 +184,9 @@ impl Retention {
         }
     }
 
-    /// The states to keep if there is space, oldest first. Also returns how many of them only the history
-    /// needs, and the index from which they stay in any case.
+    /// Returns the states to keep if space allows, oldest first. Also returns how many of them are
+    /// needed only for the history, and the index of the first state that must be kept regardless
+    /// of space.
     fn wanted_states(&self, budget: &SpaceBudget, now_ms: i64) -> (Vec<Base>, usize, usize) {
         let inventory = &self.inventory;
         let mut states =
@@ -233,7 +241,8 @@ impl Retention {
         let slack = |margin| budget.slack(self.usage(kept), margin).unwrap_or(0);
         let mut wanted = SPARES_MAX * budget.segment_bytes();
         if !history.is_empty() {
-            // The segments of a base are released at once. As spares they save filling new ones with zeros.
+            // All segments of a base are released together. Keeping them as spares avoids
+            // zero-filling new ones.
             let bytes_max = self.history.bytes_max;
             wanted += (bytes_max - bases::bytes(history)).min(bytes_max / u64::from(bases::PARTS));
         }
@@ -241,8 +250,11 @@ impl Retention {
         wanted.min(slack(Margin::Generous)).max(one_spare)
     }
 
-    /// Snapshots go first and durably, because none may outlive the log that follows it. The current log
-    /// is left to its allocator.
+    /// Removes obsolete snapshots and past segments. The allocator removes the segments of the
+    /// current log.
+    ///
+    /// Snapshots are durably removed first, because a snapshot must not outlive the log that
+    /// follows it.
     fn remove(&self, through: Zxid, should_remove: impl Fn(Zxid) -> bool) -> Result<()> {
         for (zxid, path) in self.inventory.chains().flat_map(|chain| &chain.snapshots) {
             if should_remove(*zxid) {
@@ -293,7 +305,7 @@ mod tests {
     use super::*;
     use crate::disk::directory::layout::{list_snapshots, snapshot_path};
 
-    /// Writes a snapshot whose time in seconds is its zxid.
+    /// Writes a snapshot whose modification time, in seconds, equals its zxid.
     fn write_snapshot(dir: &DataDir, zxid: i64) {
         let mut file = SnapshotFile::create(dir.data(), Zxid(zxid), 1).unwrap();
         file.piece(b"state").unwrap();

@@ -1,6 +1,7 @@
-//! A snapshot file: a header, pieces that only the core understands, a trailer.
+//! Writes and reads snapshot files, which consist of a header, opaque pieces from the core, and a
+//! trailer.
 //!
-//! Little-endian:
+//! All integers are little-endian:
 //! ```text
 //! header   8 bytes "zkag.snp" | u32 format, 1 | u32 flags: 1 pieces are snappy blocks | u64 zxid |
 //!          u64 salt | u128 cluster id | u32 crc32c of the 48 bytes before
@@ -8,9 +9,9 @@
 //! trailer  u32 0 | u32 32 | u32 crc | u64 pieces | u64 bytes uncompressed | u64 zxid |
 //!          8 bytes "zkag.end"; the file ends here
 //! ```
-//! The crc (crc32c) of a piece and of the trailer covers the salt, the number of pieces before it,
-//! the two lengths, and the bytes that follow. A file is written under another name, synced,
-//! renamed, and its directory synced; so a snapshot under its own name was complete once.
+//! The CRC-32C of each piece and of the trailer covers the salt, the number of preceding pieces,
+//! both lengths and the payload. A snapshot is written under a temporary name and synced before it
+//! is durably renamed. Any snapshot with its final name was therefore complete when it was written.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -24,7 +25,7 @@ use crate::disk::log::zeros::YIELDING_BYTES;
 use crate::disk::source::{MappedFile, Source, Window};
 use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
 
-/// Bytes of a piece at most, uncompressed.
+/// The maximum uncompressed size of a piece.
 pub const PIECE_BYTES_MAX: usize = 1 << 30;
 
 const MAGIC: &[u8; 8] = b"zkag.snp";
@@ -34,7 +35,8 @@ const FLAG_SNAPPY: u32 = 1;
 const HEADER_BYTES: usize = 52;
 const PIECE_HEAD_BYTES: usize = 12;
 const TRAILER_BYTES: usize = 32;
-/// Bytes that may be dirty in the page cache at once: more would hold up the log's syncs.
+/// The amount of dirty data at which writeback starts. A larger backlog would delay the log's
+/// syncs.
 const PACE_BYTES: u64 = 2 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -50,23 +52,17 @@ pub struct SnapshotFile {
     raw_bytes: u64,
     offset: u64,
     flushed_offset: u64,
-    /// While set, the file goes to the disk in small pieces with pauses, so that the log is not delayed.
+    /// Whether to flush in small chunks with pauses in between, so that log writes are not delayed.
     pub yields: bool,
 }
 
 impl SnapshotFile {
-    /// Begins a snapshot under its temporary name.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Starts writing a snapshot in `dir`, under a temporary name.
     pub fn create(dir: &Path, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         SnapshotFile::create_as(snapshot_path(dir, zxid), zxid, cluster)
     }
 
-    /// As `create`, with this final name.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Like [`Self::create`], but uses `path` as the final name.
     pub fn create_as(path: PathBuf, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         let temporary = temporary_path(&path);
         let salt = random_u64()?;
@@ -95,13 +91,10 @@ impl SnapshotFile {
         })
     }
 
-    /// Adds a piece; an empty one is skipped.
-    ///
-    /// # Errors
-    /// An error of the operating system; the snapshot must be discarded then.
+    /// Appends a piece, unless it is empty. After an error, the snapshot must be discarded.
     ///
     /// # Panics
-    /// When the piece is larger than [`PIECE_BYTES_MAX`].
+    /// Panics if the piece is larger than [`PIECE_BYTES_MAX`].
     pub fn piece(&mut self, raw: &[u8]) -> io::Result<()> {
         assert!(raw.len() <= PIECE_BYTES_MAX, "a piece of {} bytes", raw.len());
         if raw.is_empty() {
@@ -113,10 +106,8 @@ impl SnapshotFile {
         self.pace()
     }
 
-    /// Writes the trailer and makes the snapshot durable under its name.
-    ///
-    /// # Errors
-    /// An error of the operating system; nothing is left behind.
+    /// Writes the trailer and makes the snapshot durable under its final name. The temporary file
+    /// is removed on failure.
     pub fn finish(mut self) -> io::Result<()> {
         let result = self.complete();
         if result.is_err() {
@@ -125,7 +116,7 @@ impl SnapshotFile {
         result
     }
 
-    /// Removes what was written.
+    /// Removes the unfinished file.
     pub fn discard(self) {
         let _ = fs::remove_file(&self.temporary);
     }
@@ -155,12 +146,13 @@ impl SnapshotFile {
         Ok(())
     }
 
-    /// Pushes a portion to the disk, and waits for the one before.
+    /// Limits dirty pages by starting writeback of the latest chunk and waiting for the previous
+    /// one.
     fn pace(&mut self) -> io::Result<()> {
         while self.yields && self.offset - self.flushed_offset >= YIELDING_BYTES as u64 {
             self.out.flush()?;
             let began = std::time::Instant::now();
-            // Whole pages only, because a page that is still being filled would be written twice.
+            // Flush only whole pages, because a partially filled page would be written twice.
             self.flushed_offset -= self.flushed_offset % YIELDING_BYTES as u64;
             finish_writeback(self.out.get_ref(), self.flushed_offset, YIELDING_BYTES as u64)?;
             self.flushed_offset += YIELDING_BYTES as u64;
@@ -174,7 +166,7 @@ impl SnapshotFile {
         let file = self.out.get_ref();
         start_writeback(file, self.flushed_offset, self.offset - self.flushed_offset)?;
         if let Some(before) = self.flushed_offset.checked_sub(PACE_BYTES) {
-            // Written pages stay in the page cache: the next start reads them from there.
+            // Leave the written pages in the page cache to speed up the next startup.
             finish_writeback(file, before, PACE_BYTES)?;
         }
         self.flushed_offset = self.offset;
@@ -190,19 +182,17 @@ fn crc_of(salt: u64, index: u64, lengths: &[u8], bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&prefix), bytes)
 }
 
-/// Why a snapshot cannot be read.
+/// An error from reading a snapshot.
 #[derive(Debug)]
 pub enum SnapshotError {
-    /// The operating system refused to read.
     Io(io::Error),
-    /// The bytes are not those of a complete snapshot.
+    /// The file is damaged or incomplete.
     Bad {
         /// The offset of the damage.
         offset: u64,
-        /// What is wrong.
         detail: String,
     },
-    /// It is intact, but belongs to another directory or was refused by the core.
+    /// The file is intact, but it belongs to another directory or the core rejected it.
     Refused(String),
 }
 
@@ -224,7 +214,7 @@ impl From<io::Error> for SnapshotError {
     }
 }
 
-/// Reads a snapshot from front to end and checks every byte of it.
+/// Reads a snapshot sequentially and verifies all of its checksums.
 pub struct SnapshotReader<'a> {
     window: Window<'a>,
     zxid: Zxid,
@@ -239,10 +229,7 @@ pub struct SnapshotReader<'a> {
 }
 
 impl<'a> SnapshotReader<'a> {
-    /// Reads the header.
-    ///
-    /// # Errors
-    /// When there is none, or a damaged one.
+    /// Reads and validates the snapshot header.
     pub fn new(source: impl Source + 'a) -> Result<SnapshotReader<'a>, SnapshotError> {
         let mut window = Window::new(source)?;
         let corrupt = |detail: &str| SnapshotError::Bad { offset: 0, detail: detail.to_owned() };
@@ -277,10 +264,7 @@ impl<'a> SnapshotReader<'a> {
         })
     }
 
-    /// Opens a snapshot, which must have this zxid and belong to the directory with this id.
-    ///
-    /// # Errors
-    /// When its header cannot be read or does not match.
+    /// Opens a snapshot, and checks that its header has the given zxid and directory ID.
     pub fn open(
         path: &Path,
         zxid: Zxid,
@@ -294,25 +278,24 @@ impl<'a> SnapshotReader<'a> {
         Ok(reader)
     }
 
-    /// The zxid of the snapshot.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
 
-    /// The id of the data directory that wrote it.
+    /// Returns the ID of the data directory that the snapshot belongs to.
     pub fn cluster(&self) -> u128 {
         self.cluster
     }
 
-    /// Bytes read and bytes in the file, for progress.
+    /// Returns the number of bytes read so far and the file size.
     pub fn progress(&self) -> (u64, u64) {
         (self.offset, self.window.size())
     }
 
-    /// The next piece; `None` once the trailer was found complete and in its place.
+    /// Returns the next piece, or `None` once the trailer has been read and verified.
     ///
     /// # Errors
-    /// When the file is damaged; nothing more can be read then.
+    /// Fails if the file is damaged. The reader must not be used after an error.
     pub fn next_piece(&mut self) -> Result<Option<&[u8]>, SnapshotError> {
         if self.ended {
             return Ok(None);
@@ -368,7 +351,7 @@ impl<'a> SnapshotReader<'a> {
     }
 }
 
-/// Whether header and trailer are intact: a cheap check that ignores the pieces.
+/// Returns whether the header and trailer are intact. This is a cheap check that skips the pieces.
 pub fn looks_complete(path: &Path) -> bool {
     let check = || -> Result<bool, SnapshotError> {
         let mut reader = SnapshotReader::new(MappedFile::open(path)?)?;
@@ -415,7 +398,7 @@ mod tests {
         assert_eq!(read(&bytes).unwrap(), (Zxid::new(1, 5), pieces));
     }
 
-    /// The format allows snappy blocks, although the writer makes none.
+    /// The format allows Snappy-compressed pieces, although the writer does not produce them.
     #[test]
     fn compressed_pieces_are_read() {
         let test = tempfile::tempdir().unwrap();
