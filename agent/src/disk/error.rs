@@ -115,14 +115,14 @@ impl DiskError {
             }
             DiskError::Locked { path } => {
                 format!(
-                    "{} is locked: another zk-agent runs on this data directory",
+                    "{} is locked: another zk-agent is using this data directory",
                     path.display()
                 )
             }
             DiskError::Identity { path, detail } => format!("{}: {detail}", path.display()),
             DiskError::Corrupt { path, offset, last_good, detail } => format!(
                 "{} is damaged at offset {offset}: {detail}; everything up to zxid {last_good} is \
-                 fine",
+                 intact",
                 path.display()
             ),
             DiskError::History { detail, .. }
@@ -147,8 +147,8 @@ impl std::fmt::Display for DiskError {
             // Only zk-agent's segments can be truncated. ZooKeeper's files are never modified.
             DiskError::Corrupt { path, offset, .. } if is_segment(path) => write!(
                 f,
-                "; restore the file from a copy, or give up what follows with `zk-agent log --cut \
-                 {offset} {}`",
+                "; restore the file from a copy, or discard the rest of the log with `zk-agent \
+                 log --cut {offset} {}`",
                 path.display()
             ),
             DiskError::Corrupt { .. } => f.write_str("; restore the file from a copy"),

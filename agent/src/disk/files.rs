@@ -16,7 +16,7 @@ pub const TEMPORARY_PREFIX: &str = "tmp-";
 
 /// Returns the path under which a file is written before it is renamed to `path`.
 pub fn temporary_path(path: &Path) -> PathBuf {
-    let name = path.file_name().expect("a file of ours has a name").to_string_lossy();
+    let name = path.file_name().expect("a data file path ends in a file name").to_string_lossy();
     path.with_file_name(format!("{TEMPORARY_PREFIX}{name}"))
 }
 

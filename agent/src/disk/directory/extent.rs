@@ -90,7 +90,7 @@ impl Extent {
 
     /// Starts a new generation whose last transaction is `zxid`.
     pub(crate) fn renew(folders: &Folders, zxid: Zxid, has_log: bool) -> Result<()> {
-        let generation = random_u64().context("draw an id for", &folders.logs)?;
+        let generation = random_u64().context("generate an ID for", &folders.logs)?;
         Extent { generation, zxid, has_log, ..Extent::default() }.save_in(folders)
     }
 
@@ -149,7 +149,7 @@ pub(crate) fn generation_of(logs: &Path) -> Result<Option<u64>> {
 
 fn encode_sector(generation: u64, lines: &str) -> Vec<u8> {
     let mut bytes = seal(format!("{TITLE}\ngeneration={generation:016x}\n{lines}"));
-    assert!(bytes.len() < SECTOR_BYTES, "{} bytes", bytes.len());
+    assert!(bytes.len() < SECTOR_BYTES, "{} bytes do not fit in one sector", bytes.len());
     bytes.resize(SECTOR_BYTES - 1, b' ');
     bytes.push(b'\n');
     bytes

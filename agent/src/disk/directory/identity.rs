@@ -36,9 +36,9 @@ const FILE_BYTES_MAX: u64 = 4096;
 const IDENTITY_TITLE: &str = "zk-agent identity";
 const EPOCHS_TITLE: &str = "zk-agent epochs";
 const IDENTITY_REMEDY: &str =
-    "restore the file from a copy, or move it away: the next start recreates it";
-const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it: the next start takes the \
-                             epoch of the newest txn";
+    "restore the file from a copy, or move it away so that the server recreates it at startup";
+const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it so that the server uses \
+                             the epoch of its newest transaction";
 
 /// The highest valid epoch. The epoch after it must still fit in a packet's 32-bit field.
 pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
@@ -84,8 +84,8 @@ impl Identity {
         let format: u32 = fields.number("format", 10)?;
         if format != FORMAT {
             return Err(fields.error(format!(
-                "format {format} was written by another version of zk-agent, this one reads \
-                 format {FORMAT}; start that version, or move the directory away"
+                "format {format} was written by another version of zk-agent, and this version \
+                 only reads format {FORMAT}; start that version, or move the directory away"
             )));
         }
 

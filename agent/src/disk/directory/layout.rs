@@ -92,7 +92,7 @@ impl DataDir {
             Some(identity) => identity,
             None => {
                 let identity =
-                    Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
+                    Identity::draw(server_id, wall_ms).context("generate an ID for", &path)?;
                 // Save the extent first. An identity without an extent would look like the
                 // directory of an older release, which must contain a log.
                 Extent::default().save(data)?;
@@ -108,9 +108,10 @@ impl DataDir {
         }
         if identity.server_id != server_id && server_id != 0 {
             let detail = format!(
-                "this directory belongs to server {}, but myid says {server_id}; set the right \
-                 dataDir or myid; to keep the data under new ids, stop all members, run `zk-agent recover` \
-                 on the one with the newest data and `zk-agent set-aside` on the others, and start them",
+                "this directory belongs to server {}, but myid is {server_id}; set the right \
+                 dataDir or myid; to keep the data under new IDs, stop all members, run `zk-agent \
+                 recover` on the member with the newest data and `zk-agent set-aside` on the \
+                 others, and then start them",
                 identity.server_id
             );
             return Err(DiskError::Identity { path, detail });

@@ -147,7 +147,7 @@ fn read_marker(new: &Folders, named: &Folders) -> Result<Option<(PathBuf, Vec<u8
             "a move from {} was interrupted, and its disk was too full to record the destination",
             new.data_dir.display()
         ),
-        "finish it with the new settings, or name the destination with --from to revert it",
+        "finish the move with the new settings, or pass its destination with --from to revert it",
     )
 }
 
@@ -177,7 +177,7 @@ fn find_interrupted_move(
     let dirs: Vec<PathBuf> =
         bytes.split(|byte| *byte == 0).map(|dir| OsStr::from_bytes(dir).into()).collect();
     let [old_data, old_logs, data, logs] = &dirs[..] else {
-        return refuse(format!("{} is damaged", path.display()), "copy it from the old folder");
+        return refuse(format!("{} is damaged", path.display()), "copy it from the old directory");
     };
     let from = Folders::new(old_data, Some(old_logs));
     let to = Folders::new(data, Some(logs));
@@ -190,19 +190,22 @@ fn find_interrupted_move(
     }
     refuse(
         format!(
-            "a move from {old_data:?} and {old_logs:?} to dataDir {data:?} and dataLogDir {logs:?} was interrupted"
+            "a move from {old_data:?} and {old_logs:?} to dataDir {data:?} and dataLogDir \
+             {logs:?} was interrupted"
         ),
-        "mount all four, and finish it with the new settings or take it back with the old ones",
+        "mount all four directories, then finish the move with the new settings or revert it with \
+         the old settings",
     )
 }
 
 /// Returns the old directories, or `None` if the files are already in the new ones.
 fn find_source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Option<Folders>> {
-    const REMEDY: &str = "name the old dataDir with --from, and the old dataLogDir with --from-log";
+    const REMEDY: &str =
+        "specify the old dataDir with --from, and the old dataLogDir with --from-log";
     let data = Folders::new(data_dir, None).data;
     let source_id = directory_id(&data)?;
     if source_id.is_none() {
-        return refuse(format!("{} holds no data of zk-agent", data_dir.display()), REMEDY);
+        return refuse(format!("{} contains no zk-agent data", data_dir.display()), REMEDY);
     }
 
     let recorded = Extent::load(&data)?.and_then(|extent| extent.log_dir);
@@ -213,7 +216,7 @@ fn find_source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result
     let old = Folders::new(data_dir, log_dir.or(recorded.as_deref()).or(fallback));
     if aside::is_unfinished(&old)? {
         return refuse(
-            format!("{} is being set aside", data_dir.display()),
+            format!("a command that sets aside the data in {} was interrupted", data_dir.display()),
             "repeat that command first",
         );
     }
@@ -243,8 +246,8 @@ fn make_like(dir: &Path, model: &Path) -> Result<()> {
 
 /// Checks that the move would neither overwrite files nor mix the data of two servers.
 fn check_target(old: &Folders, new: &Folders) -> Result<()> {
-    const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, run `zk-agent \
-                          set-aside` with the new settings first";
+    const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, \
+                          run `zk-agent set-aside` with the new settings first";
     let source_id = directory_id(&old.data)?;
     for (from, to, prefixes) in [
         (&old.data, &new.data, &[SNAPSHOT_PREFIX, EXTENT, EPOCHS, MOVING][..]),
@@ -253,12 +256,14 @@ fn check_target(old: &Folders, new: &Folders) -> Result<()> {
         let is_foreign = directory_id(to)?.is_some_and(|id| Some(id) != source_id);
         let has_data = names(to)?.iter().any(|name| has_any_prefix(name, prefixes));
         if !is_same(from, to) && (is_foreign || has_data) {
-            return refuse(format!("{} holds data already", to.display()), REMEDY);
+            return refuse(format!("{} already contains data", to.display()), REMEDY);
         }
     }
     if needs_zookeeper_files(old)? {
-        let detail =
-            format!("{} has no snapshot of its own yet, and needs version-2", old.data.display());
+        let detail = format!(
+            "{} has no snapshot yet, so it still depends on ZooKeeper's files in version-2",
+            old.data.display()
+        );
         return refuse(detail, "start the server once with the old settings");
     }
     Ok(())
@@ -278,10 +283,11 @@ fn check_space(old: &Folders, new: &Folders) -> Result<()> {
             files.filter_map(|name| Some(from.join(name).metadata().ok()?.len())).sum::<u64>();
         let (free, _) = space(to).context("find the free space of", to)?;
         if *bytes > free {
-            let detail = format!("{} has {free} bytes free, and needs {bytes}", to.display());
+            let detail =
+                format!("{} has {free} bytes free, but the move needs {bytes}", to.display());
             return refuse(
                 detail,
-                "nothing was moved; make room, or set the directories as they were",
+                "nothing was moved; free some disk space, or restore the previous settings",
             );
         }
     }

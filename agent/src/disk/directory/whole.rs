@@ -32,10 +32,12 @@ pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
     if !exists(&folders.data.join(MOVING))? && !exists(&folders.logs.join(MOVING))? {
         return Ok(());
     }
-    let detail = format!("a move of the files of {} was interrupted", folders.data_dir.display());
+    let detail = format!("a data move involving {} was interrupted", folders.data_dir.display());
     refuse(
         detail,
-        format!("repeat {MOVE}` with the new settings, or with the old ones to take it back"),
+        format!(
+            "repeat {MOVE}` with the new settings, or with the old settings to revert the move"
+        ),
     )
 }
 
@@ -66,10 +68,10 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
         |names| [EXTENT, SNAPSHOT_PREFIX, EPOCHS].iter().any(|prefix| has_prefix(names, prefix));
     if has_data_files(&logs) && !has_data_files(&data) && has_prefix(&data, LOG_PREFIX) {
         let detail = format!(
-            "dataDir {} holds the log, and dataLogDir the rest",
+            "dataDir {} contains the log, and dataLogDir contains the other data files",
             folders.data_dir.display()
         );
-        return refuse(detail, "exchange the two settings".into());
+        return refuse(detail, "swap the two settings".into());
     }
     if has_prefix(&logs, GENERATION) && !has_prefix(&data, EXTENT) {
         return refuse_missing_data(folders);
@@ -101,12 +103,12 @@ pub fn check_folders(folders: &Folders) -> Result<()> {
         (Some(extent), Some(generation)) if generation != extent.generation && !is_rewritten => {
             refuse(
                 format!(
-                    "the log in {} does not go with the snapshots in {}: one of them is an old copy",
+                    "the log in {} does not match the snapshots in {}: one of them is an old copy",
                     folders.logs.display(),
                     folders.data.display()
                 ),
                 format!(
-                    "set dataDir and dataLogDir as they were at the last start; {}",
+                    "set dataDir and dataLogDir to the values used at the last startup; {}",
                     if_lost(folders)
                 ),
             )
@@ -139,21 +141,25 @@ fn check_not_inner_dir(folders: &Folders) -> Result<()> {
         return Ok(());
     }
     refuse(
-        format!("{} itself holds the files of a server", folders.data_dir.display()),
-        format!("correct dataDir, or move them into {}", folders.data.display()),
+        format!(
+            "{} contains a server's data files directly instead of in a subdirectory",
+            folders.data_dir.display()
+        ),
+        format!("correct dataDir, or move the files into {}", folders.data.display()),
     )
 }
 
 fn refuse_missing_data(folders: &Folders) -> Result<()> {
     refuse(
         format!(
-            "{} lacks the file identity or extent, but {} holds files of a server that has run",
+            "the identity or extent file is missing from {}, but {} contains files from an \
+             earlier run",
             folders.data.display(),
             folders.logs.display()
         ),
         format!(
-            "mount or correct dataDir, or after a change of it run {MOVE} --from OLD_DATADIR`; to \
-             start without any data, run `zk-agent set-aside --config FILE`; {}",
+            "mount or correct dataDir; if you changed that setting, run {MOVE} --from \
+             OLD_DATADIR`; to start without any data, run `zk-agent set-aside --config FILE`; {}",
             if_lost(folders)
         ),
     )
@@ -167,7 +173,7 @@ fn refuse_missing_log(folders: &Folders, previous_dir: Option<&Path>) -> Result<
     refuse(
         format!("{} holds no log, but this server had one{place}", folders.logs.display()),
         format!(
-            "mount or correct dataLogDir, or after a change of it run {MOVE}{option}`; {}",
+            "mount or correct dataLogDir; if you changed that setting, run {MOVE}{option}`; {}",
             if_lost(folders)
         ),
     )
@@ -176,8 +182,8 @@ fn refuse_missing_log(folders: &Folders, previous_dir: Option<&Path>) -> Result<
 /// Returns the advice for an operator who cannot restore the missing files.
 pub fn if_lost(folders: &Folders) -> String {
     format!(
-        "if the files are lost, run `zkctl cluster replace` on a member, or go on alone with what is \
-         left: `zk-agent recover --config FILE --from {}`",
+        "if the files are lost, run `zkctl cluster replace` on a member, or continue with only \
+         this server's remaining data: `zk-agent recover --config FILE --from {}`",
         folders.data_dir.display()
     )
 }
@@ -201,16 +207,17 @@ pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) 
     let reason = if saw_damage {
         "are damaged"
     } else {
-        "are missing, or the log is an old copy, as when the files of a running server were copied"
+        "are missing, or the log is an old copy, which can happen if a running server's files \
+         were copied"
     };
     let detail = format!(
-        "this server has stored txns up to {stored}, but its snapshots and the log in {} end at \
-         {last}: files {reason}",
+        "this server has stored transactions up to {stored}, but its snapshots and the log in {} \
+         end at {last}: files {reason}",
         folders.logs.display()
     );
     let remedy = format!(
-        "bring the right files back, or correct dataLogDir; if an earlier release has run here after a \
-         downgrade, remove only the files extent and generation; {}",
+        "restore the correct files, or correct dataLogDir; if an earlier release has run here \
+         after a downgrade, remove only the files extent and generation; {}",
         if_lost(folders)
     );
     if saw_damage { Err(DiskError::Damaged { detail, remedy }) } else { refuse(detail, remedy) }

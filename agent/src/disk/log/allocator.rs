@@ -255,7 +255,7 @@ impl SegmentAllocator {
         self.pace().set_needed(true);
         loop {
             let segment = self.worker.wait_for_report()?;
-            assert_eq!(segment.header.serial, serial, "segments are made in order");
+            assert_eq!(segment.header.serial, serial, "segments are created in order");
             if segment.file.was_replaced(&segment.path)
                 || segment.file.was_truncated(&segment.path, segment.header.size)
             {
@@ -578,10 +578,10 @@ mod tests {
         let failed = |code| Err(io::Error::from_raw_os_error(code));
         let mut spares = vec![spare.clone()];
         assert!(segment_dir.recycle_if_full(failed(libc::EIO), 1, &mut spares).is_err());
-        assert!(spare.exists(), "a disk that fails is not a full one");
+        assert!(spare.exists(), "an I/O error must not be treated as a full disk");
         let begun = segment_dir.recycle_if_full(failed(libc::ENOSPC), 1, &mut spares).unwrap();
         assert_eq!((begun.header.serial, begun.path), (1, segment_path(&segment_dir.dir, 1)));
-        assert_ne!(begun.header.salt, used.header.salt, "old records must not fit");
+        assert_ne!(begun.header.salt, used.header.salt, "old records must become invalid");
         assert!(spares.is_empty() && !spare.exists());
         assert!(is_full(
             &segment_dir.recycle_if_full(failed(libc::ENOSPC), 1, &mut spares).unwrap_err()

@@ -55,7 +55,7 @@ mod tests {
         busy.begin();
         assert!(
             busy.ms() <= before.elapsed().as_millis() as i64 + 1,
-            "the next piece of work begins anew"
+            "each operation restarts the timer"
         );
         busy.end();
         assert_eq!(busy.ms(), 0);

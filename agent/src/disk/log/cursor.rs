@@ -88,7 +88,7 @@ impl RecordHead {
     /// Explains why this record does not follow `last`.
     pub fn describe_gap(&self, last: Zxid) -> String {
         let RecordHead { zxid, watermark, .. } = self;
-        format!("txn {zxid}, written when {watermark} was durable, does not follow {last}")
+        format!("transaction {zxid}, written when {watermark} was durable, does not follow {last}")
     }
 }
 
@@ -160,8 +160,8 @@ impl LaterRecords {
     /// Explains why these records prove that the log is damaged.
     pub fn describe_gap(&self) -> String {
         format!(
-            "no good record here, but {} further on, up to zxid {}, which were written when {} was \
-             durable",
+            "this record is unreadable, but {} intact records follow, up to zxid {}, which were \
+             written when {} was durable",
             self.count, self.zxid_max, self.watermark_max
         )
     }

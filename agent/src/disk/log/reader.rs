@@ -117,7 +117,7 @@ impl ReadPosition {
             |segment: &ListedSegment| segment.first.is_some_and(|first| first.zxid <= after);
         let segments = &segments[segments.iter().rposition(begins_below).unwrap_or(0)..];
         let Some(listed) = segments.first() else {
-            let detail = "there is no segment".to_owned();
+            let detail = "the directory contains no log segments".to_owned();
             return Err(DiskError::Replay { path: dir.to_owned(), detail });
         };
 
@@ -235,7 +235,7 @@ mod tests {
         let mut end = 4000;
         let mut pieces = 0;
         while last < 4500 {
-            let piece = reader.ask(last, end).expect("it can be read");
+            let piece = reader.ask(last, end).expect("the log is readable");
             assert_eq!(piece.before, Some(Zxid(last)));
             assert!(piece.bytes() <= 51_000);
             for (zxid, bytes) in piece.txns() {
@@ -295,7 +295,7 @@ mod tests {
         let dir = temp.path().join("zk-agent");
         let deadline = std::time::Instant::now() + PATIENCE;
         while list_segments(&dir).unwrap()[0].0 == 1 {
-            assert!(std::time::Instant::now() < deadline, "the log is not let go");
+            assert!(std::time::Instant::now() < deadline, "the first segment was not purged");
             std::thread::sleep(Duration::from_millis(5));
         }
         log.write(6001..=9000, TXN_BYTES);
@@ -312,7 +312,7 @@ mod tests {
                 _ => break last,
             }
         };
-        assert!(ended < 9000, "nothing was let go");
+        assert!(ended < 9000, "the purge did not end the read");
         let piece = reader.ask(2, 9000).unwrap();
         assert_eq!(piece.before, None, "the log begins later now");
     }

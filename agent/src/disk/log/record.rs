@@ -71,7 +71,7 @@ pub fn bytes_for(txn_bytes: usize) -> usize {
 /// # Panics
 /// Panics if the transaction is larger than [`TXN_BYTES_MAX`].
 pub fn draft(out: &mut Vec<u8>, kind: Kind, zxid: Zxid, txn: &[u8]) {
-    assert!(txn.len() <= TXN_BYTES_MAX, "a txn of {} bytes", txn.len());
+    assert!(txn.len() <= TXN_BYTES_MAX, "a transaction of {} bytes is too large", txn.len());
     let mut head = [0u8; HEAD_BYTES];
     head[4..8].copy_from_slice(&(txn.len() as u32).to_le_bytes());
     head[12..16].copy_from_slice(&kind.code().to_le_bytes());
@@ -137,11 +137,11 @@ fn crc_of(record: &[u8], salt: u64, offset: u64) -> u32 {
 }
 
 pub(crate) fn u32_at(bytes: &[u8], offset: usize) -> u32 {
-    u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
+    u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("the slice has four bytes"))
 }
 
 pub(crate) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
-    u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes"))
+    u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("the slice has eight bytes"))
 }
 
 #[cfg(test)]

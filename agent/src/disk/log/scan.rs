@@ -160,7 +160,7 @@ impl<'p> LogScan<'p> {
         if self.base.is_none_or(|base| zxid > base) {
             self.outcome.txns += 1;
             visit(segment.path, offset, zxid, txn).map_err(|detail| {
-                let detail = format!("txn {zxid} at offset {offset}: {detail}");
+                let detail = format!("transaction {zxid} at offset {offset}: {detail}");
                 DiskError::Replay { path: segment.path.to_owned(), detail }
             })?;
         }

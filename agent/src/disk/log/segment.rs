@@ -83,16 +83,17 @@ impl std::fmt::Display for HeaderError {
             Self::WrongMagic => {
                 f.write_str("this is not a log segment: the first eight bytes are wrong")
             }
-            Self::WrongChecksum => f.write_str("the crc of the header does not match"),
+            Self::WrongChecksum => f.write_str("the header checksum does not match"),
             Self::UnknownFormat(format) => {
-                write!(f, "format {format} is not known to this version")
+                write!(f, "format {format} is not supported by this version")
             }
             Self::WrongSize { size, expected } => {
                 write!(f, "the file has {size} bytes instead of {expected}")
             }
-            Self::WrongSerial => {
-                f.write_str("this segment belongs elsewhere: its header has another serial number")
-            }
+            Self::WrongSerial => f.write_str(
+                "this segment belongs elsewhere: the serial number in its header does not match \
+                 its name",
+            ),
         }
     }
 }
@@ -135,7 +136,7 @@ impl Header {
             serial: u64_at(&bytes, 16),
             salt: u64_at(&bytes, 24),
             size: u64_at(&bytes, 32),
-            cluster: u128::from_le_bytes(bytes[40..56].try_into().expect("sixteen bytes")),
+            cluster: u128::from_le_bytes(bytes[40..56].try_into().expect("the slice has 16 bytes")),
         };
         if header.size != size {
             return Ok(Err(HeaderError::WrongSize { size, expected: header.size }));
@@ -185,7 +186,7 @@ impl Segment {
     pub fn open(path: PathBuf, file: LogFile, header: Header, offset: u64) -> io::Result<Segment> {
         assert!(
             offset >= RECORDS_START && offset <= header.size,
-            "offset {offset} of {}",
+            "offset {offset} is outside the records of a {}-byte segment",
             header.size
         );
         assert_eq!(offset % 8, 0, "records are aligned");
@@ -202,7 +203,7 @@ impl Segment {
 
     /// Switches to the start of another segment, reusing the buffer.
     pub fn change(&mut self, path: PathBuf, file: LogFile, header: Header) {
-        assert!(!self.pending, "what the old segment was given is written before it is left");
+        assert!(!self.pending, "buffered records must be written before switching segments");
         self.path = path;
         self.file = file;
         self.header = header;
@@ -222,7 +223,11 @@ impl Segment {
     /// Copies sealed records into the buffer, and returns how many bytes fit. Call [`Self::write`]
     /// before appending the rest.
     pub fn append(&mut self, records: &[u8]) -> usize {
-        assert!(records.len() as u64 <= self.free_bytes(), "no room for {}", records.len());
+        assert!(
+            records.len() as u64 <= self.free_bytes(),
+            "{} bytes do not fit in the segment",
+            records.len()
+        );
         let accepted = &records[..records.len().min(BUFFER_BYTES - self.filled)];
         let from = self.aligned + self.filled;
         self.buffer[from..from + accepted.len()].copy_from_slice(accepted);

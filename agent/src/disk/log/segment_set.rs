@@ -40,7 +40,7 @@ impl From<LogGap> for DiskError {
         match gap {
             LogGap::MissingSegments { before, after } => DiskError::Damaged {
                 detail: format!(
-                    "{} is followed by {}: the log segments between are missing",
+                    "{} is followed by {}: the log segments between them are missing",
                     before.display(),
                     after.display()
                 ),
@@ -158,7 +158,7 @@ impl ListedSegment {
                         (later.describe_gap(), later.first)
                     } else if end.is_some_and(|end| end.counter() != 0) {
                         // No transaction has a counter of 0, so the log need not reach such a zxid.
-                        (format!("the txn after {last_good} is missing"), later.first)
+                        (format!("the transaction after {last_good} is missing"), later.first)
                     } else {
                         break;
                     }
@@ -216,8 +216,8 @@ impl SegmentSet {
         for ListedSegment { header, path, .. } in &self.segments {
             match *header {
                 Ok(header) if header.cluster != cluster => {
-                    let detail = "this segment belongs elsewhere: its header has the id of another data \
-                              directory";
+                    let detail = "this segment belongs elsewhere: its header has the ID of \
+                                  another data directory";
                     return Err(DiskError::Identity { path: path.clone(), detail: detail.into() });
                 }
                 Err(error @ HeaderError::UnknownFormat(_)) => {

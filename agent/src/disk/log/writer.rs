@@ -97,7 +97,7 @@ impl LogWriter {
                 let serial = segments.last().map_or(1, |segment| segment.serial + 1);
                 let created = segment_dir.begin(serial, SEGMENT_BYTES_MIN, &mut spares);
                 let EmptySegment { path, file, header } =
-                    created.context("make a segment in", &dir)?;
+                    created.context("create a segment in", &dir)?;
                 let size = header.size;
                 segments.push(SegmentInfo { serial, after: None, size, path: path.clone() });
                 let offset = super::segment::RECORDS_START;
@@ -153,7 +153,7 @@ impl LogWriter {
     /// Panics if `zxid` is not greater than the previous zxid.
     #[inline]
     pub fn append(&mut self, zxid: Zxid, txn: &[u8]) {
-        assert!(zxid > self.appended, "txn {zxid} after {}", self.appended);
+        assert!(zxid > self.appended, "zxid {zxid} must be greater than {}", self.appended);
         self.appended = zxid;
         record::draft(&mut self.draft, Kind::Txn, zxid, txn);
     }
@@ -285,7 +285,7 @@ impl LogWriter {
         match self.shared.lock().error.take() {
             Some(error) => Err(error),
             None if durable < self.appended => {
-                Err(format!("no free space on the disk for the txns after {durable}"))
+                Err(format!("no free space on the disk for the transactions after {durable}"))
             }
             None => Ok(()),
         }

@@ -200,10 +200,10 @@ impl LogThread {
                     .shared
                     .work
                     .wait_timeout_while(state, IDLE, |state| state.idle && !state.stop);
-                state = waited.expect("no thread panics with this lock").0;
+                state = waited.expect("the lock is not poisoned").0;
                 break;
             }
-            state = self.shared.work.wait(state).expect("no thread panics with this lock");
+            state = self.shared.work.wait(state).expect("the lock is not poisoned");
         }
 
         state.idle = false;
@@ -304,8 +304,8 @@ impl LogThread {
                 ),
                 Err(error) if is_full(&error) => self.wait_for_space(&error)?,
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                    let cause = "its directory was removed; create it again, and the server saves its \
-                                 state there";
+                    let cause = "its directory was removed; recreate the directory so that the \
+                                 server can save its state there";
                     self.wait_for_space(&std::io::Error::other(cause))?;
                 }
                 Err(error) => return Err(failed("restore", &self.segment.path, &error)),
@@ -330,7 +330,7 @@ impl LogThread {
             return Err(ExitReason::Stopped);
         }
         let start = Instant::now();
-        drop(self.shared.work.wait_timeout(state, RETRY).expect("no thread panics with this lock"));
+        drop(self.shared.work.wait_timeout(state, RETRY).expect("the lock is not poisoned"));
         self.waited += start.elapsed();
         self.shared.busy.begin();
         Ok(())

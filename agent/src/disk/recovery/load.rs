@@ -52,8 +52,8 @@ pub fn load(
     let without_acl = loading.loader.without_acl();
     if let Some(first) = without_acl.first() {
         log::error!(
-            "disk: acl_missing znodes={} first={first:?} (neither the snapshot of Apache's server nor \
-             its log holds their ACL; only the super user can use them: set an ACL)",
+            "disk: acl_missing znodes={} first={first:?} (their ACLs are missing from ZooKeeper's \
+             snapshot and log, so only the super user can access them; set a new ACL on each)",
             without_acl.len()
         );
     }

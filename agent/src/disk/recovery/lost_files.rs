@@ -86,7 +86,8 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     if lacks_identity && let Some(identity) = implied_identity(folders)? {
         identity.save(&identity_path)?;
         log::warn!(
-            "disk: identity_recreated file={} (it was missing; exclude this directory from cleanup jobs)",
+            "disk: identity_recreated file={} (it was missing; exclude this directory from \
+             cleanup jobs)",
             identity_path.display()
         );
     }
@@ -100,8 +101,9 @@ fn abstain(folders: &Folders, config: &Config) -> Result<bool> {
     let Some(abstaining) = stored.on_records_lost(config) else { return Ok(false) };
     provenance::save(&folders.data, abstaining)?;
     log::warn!(
-        "disk: abstaining dir={} (the file epochs or extent is missing, so this member does not vote \
-         until it has caught up with a leader; if all members lack it, see `zkctl cluster recover`)",
+        "disk: abstaining dir={} (the epochs or extent file is missing, so this member does not \
+         vote until it has caught up with a leader; if it is missing on all members, see `zkctl \
+         cluster recover`)",
         folders.data.display()
     );
     Ok(true)

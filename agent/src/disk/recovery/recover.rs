@@ -36,7 +36,7 @@ use crate::disk::snapshots::ahead::each_piece;
 use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
 use crate::sys::file::{is_full, sync_dir};
 
-const ONLY_HISTORY_LOST: &str = "the state is whole, but the history has a gap";
+const ONLY_HISTORY_LOST: &str = "the current state is complete, but the history has a gap";
 
 /// The result of a successful recovery.
 #[derive(Debug)]
@@ -94,7 +94,8 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         if last > cut {
             return Err(DiskError::History {
                 detail: format!("the log cannot be cut to {cut}: the oldest state is {last}"),
-                remedy: "move the data directory away; the server gets its state from the others"
+                remedy: "move the data directory away so that the server fetches its data from \
+                         the leader"
                     .into(),
             });
         }
@@ -306,14 +307,14 @@ fn load_initial_state(
             Some(zxid) => {
                 return Err(DiskError::History {
                     detail: format!(
-                        "the first start read {} up to {zxid}, now it ends at {}, and there is no \
-                         snapshot of our own yet",
+                        "{} was imported up to {zxid}, but now it ends at {}, and zk-agent has \
+                         not written a snapshot yet",
                         dir.apache_data.display(),
                         state.base
                     ),
                     remedy: format!(
-                        "restore version-2 as it was, or move {} away to read it again and lose \
-                         what was written since",
+                        "restore the original version-2 directory, or move {} away to import it \
+                         again, which loses all writes since the first import",
                         dir.data.display()
                     ),
                 });
@@ -323,12 +324,13 @@ fn load_initial_state(
 
     if has_own_data && began != Some(state.base) {
         let detail = format!(
-            "{} holds no snapshot that can be read, and the log does not begin at the first txn",
+            "{} holds no snapshot that can be read, and the log does not begin at the first \
+             transaction",
             dir.data.display()
         );
         let remedy =
             "these files hold no complete state, so restore a snapshot from a copy, or use a \
-                      backup"
+             backup"
                 .into();
         return Err(if has_snapshots {
             DiskError::Damaged { detail, remedy }
@@ -351,21 +353,22 @@ fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
     let agent_dir = dir.data().display();
     if newest > imported {
         return Some(format!(
-            "{zookeeper_dir} holds files of an Apache server that are not part of this state and are not read; \
-             to start from them, move {agent_dir} away"
+            "{zookeeper_dir} contains ZooKeeper files that are not part of this state and are \
+             ignored; to start from them, move {agent_dir} away"
         ));
     }
     let imported = imported?;
     if newest.is_none() {
         log::info!(
-            "disk: the data imported from {zookeeper_dir} is now in {agent_dir}; to start empty, run `zk-agent \
-             set-aside`"
+            "disk: the data imported from {zookeeper_dir} is now in {agent_dir}; to start empty, \
+             run `zk-agent set-aside`"
         );
         return None;
     }
     Some(format!(
-        "{zookeeper_dir} is stale: it ends at {imported}, and the current data is in {agent_dir}; make backups with \
-         `zk-agent backup`, and remove the stale directory when you no longer need it"
+        "{zookeeper_dir} is stale: it ends at {imported}, and the current data is in {agent_dir}; \
+         make backups with `zk-agent backup`, and remove the stale directory when you no longer \
+         need it"
     ))
 }
 
@@ -404,7 +407,7 @@ fn prepare_log(
 ) -> Result<LogPosition> {
     let cluster = dir.identity().cluster;
     let segment_dir = SegmentDir { dir: dir.logs().to_owned(), cluster, force_sync: true };
-    let end = outcome.end.expect("replay_log gives one to every log");
+    let end = outcome.end.expect("replay_log always sets the end");
     let last = outcome.last.unwrap_or(base).max(base);
 
     // Retire segments newest first, and before wiping. After a crash at any point, recovery then
@@ -429,8 +432,8 @@ fn prepare_log(
             if end.dirty {
                 wipe_after(&segment, end.offset)?;
                 let what = match cut {
-                    None => "an unfinished batch after it, never acknowledged, was wiped",
-                    Some(_) => "what followed it was wiped",
+                    None => "an unfinished batch that was never acknowledged has been wiped",
+                    Some(_) => "the rest of the log has been wiped",
                 };
                 notes.push(format!(
                     "{} ends at offset {} with txn {last}; {what} records={}",
@@ -444,7 +447,7 @@ fn prepare_log(
                 current = segment.header.ok().map(|header| (path.clone(), header, end.offset));
             } else {
                 notes.push(format!(
-                    "{} ends below the snapshot at {base}; the log goes on in a new segment",
+                    "{} ends below the snapshot at {base}; the log continues in a new segment",
                     path.display()
                 ));
             }
@@ -499,7 +502,7 @@ fn proven_epochs(
     let current = if was_catching_up { 0 } else { saved.current.max(last.epoch()) };
     let epochs = Epochs { accepted: saved.accepted.max(current), current };
     check_epoch(epochs.accepted).map_err(|detail| DiskError::History {
-        detail: format!("the newest txn is {last}: {detail}"),
+        detail: format!("the newest transaction is {last}: {detail}"),
         remedy: format!("restore {} from a copy", dir.data().display()),
     })?;
     if saved != Epochs::default() && saved != epochs {

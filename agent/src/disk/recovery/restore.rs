@@ -27,7 +27,7 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
     let mut loading = Loading::new(&Config { seed, ..config.clone() }, None);
     let summary = read_stream(snapshot, &mut loading)?;
     if let Some(path) = loading.loader.without_acl().first() {
-        return Err(format!("it lacks the ACL of {path:?}"));
+        return Err(format!("the ACL of {path:?} is missing"));
     }
     loading.loader.snapshot_end(Zxid::ZERO)?;
     let mut state = loading.loader.finish();
@@ -40,7 +40,7 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
         last = last.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
     }
     if last < Zxid::ZERO || last.0 > i64::MAX / 2 {
-        return Err(format!("its zxid {last} is impossible"));
+        return Err(format!("its zxid {last} is out of range"));
     }
     state.tree.applied(last);
     Ok(state)

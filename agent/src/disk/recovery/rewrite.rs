@@ -31,7 +31,7 @@ use crate::sys::file::sync_dir;
 
 const DAMAGED_PREFIX: &str = "damaged-";
 const TITLE: &str = "zk-agent rewrite";
-const REMEDY: &str = "restore the file from a copy, or remove it to start from the data as it is";
+const REMEDY: &str = "restore the file from a copy, or remove it to start with the existing data";
 
 /// A pending change to the stored data, as recorded in the `rewrite` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,11 +129,12 @@ impl Rewrite {
         if !looks_complete(replacement) {
             return Err(DiskError::History {
                 detail: format!(
-                    "{} is to replace all data of this server and is missing or not complete",
+                    "the snapshot {}, which should replace this server's data, is missing or not \
+                     complete",
                     replacement.display()
                 ),
                 remedy: format!(
-                    "restore it from a copy, or remove {} to start from the data before",
+                    "restore it from a copy, or remove {} to start with the previous data",
                     path(dir).display()
                 ),
             });

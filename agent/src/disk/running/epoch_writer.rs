@@ -89,8 +89,8 @@ impl EpochWriter {
     fn wait_for_space(&mut self, epochs: Epochs, error: &DiskError) {
         if !std::mem::replace(&mut self.has_logged_full_disk, true) {
             log::error!(
-                "disk: waits_for_room for=epochs accepted={} current={} error=\"{error}\" (this server \
-                 takes no part in the new epoch until they are written; free some space)",
+                "disk: waits_for_room for=epochs accepted={} current={} error=\"{error}\" (this \
+                 server cannot join the new epoch until the file is written; free some space)",
                 epochs.accepted,
                 epochs.current
             );
@@ -131,7 +131,10 @@ mod tests {
         writer.save(epochs);
         let deadline = Instant::now() + PATIENCE;
         while writer.waiting.is_none() {
-            assert!(writer.next_report().is_none(), "reported without room");
+            assert!(
+                writer.next_report().is_none(),
+                "the epochs were reported although the disk is full"
+            );
             assert!(Instant::now() < deadline, "the full disk was not noticed");
         }
         assert!(!test.path().join("epochs").exists());

@@ -91,8 +91,8 @@ impl Housekeeping {
         }
         if outcome.is_incomplete && !self.last_purge.is_incomplete {
             log::error!(
-                "{FILES_REMOVED} (the next start would lack a snapshot or a log segment, so the \
-                 server writes a new snapshot; exclude the data directory from cleanup jobs)"
+                "{FILES_REMOVED} (a snapshot or log segment needed for recovery is missing, so \
+                 the server writes a new snapshot; exclude the data directory from cleanup jobs)"
             );
         }
         self.last_purge = outcome.clone();
@@ -114,8 +114,8 @@ impl Housekeeping {
 
         if !missing.is_empty() && !self.lacked_files {
             log::error!(
-                "{FILES_REMOVED} files={missing:?} (the server writes them again; exclude the data \
-                 directory from cleanup jobs)"
+                "{FILES_REMOVED} files={missing:?} (the server will recreate them; exclude the \
+                 data directory from cleanup jobs)"
             );
         }
         self.lacked_files = !missing.is_empty();

@@ -527,7 +527,7 @@ impl Disk {
             Err(error) if error.is_full() => {
                 if !is_retry {
                     log::error!(
-                        "disk: waits_for_room for={} error=\"{error}\" (it is tried again every second; \
+                        "disk: waits_for_room for={} error=\"{error}\" (retrying every second; \
                          free some space)",
                         task.name()
                     );

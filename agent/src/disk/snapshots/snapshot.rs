@@ -96,7 +96,7 @@ impl SnapshotFile {
     /// # Panics
     /// Panics if the piece is larger than [`PIECE_BYTES_MAX`].
     pub fn piece(&mut self, raw: &[u8]) -> io::Result<()> {
-        assert!(raw.len() <= PIECE_BYTES_MAX, "a piece of {} bytes", raw.len());
+        assert!(raw.len() <= PIECE_BYTES_MAX, "a piece of {} bytes is too large", raw.len());
         if raw.is_empty() {
             return Ok(());
         }
@@ -131,7 +131,7 @@ impl SnapshotFile {
         self.out.flush()?;
         self.out.get_ref().sync_all()?;
         fs::rename(&self.temporary, &self.path)?;
-        sync_dir(self.path.parent().expect("a file of ours has a directory"))
+        sync_dir(self.path.parent().expect("a snapshot path has a parent directory"))
     }
 
     fn write_frame(&mut self, stored: u32, raw: u32, bytes: &[u8]) -> io::Result<()> {
@@ -233,23 +233,25 @@ impl<'a> SnapshotReader<'a> {
     pub fn new(source: impl Source + 'a) -> Result<SnapshotReader<'a>, SnapshotError> {
         let mut window = Window::new(source)?;
         let corrupt = |detail: &str| SnapshotError::Bad { offset: 0, detail: detail.to_owned() };
-        let header =
-            window.view(0, HEADER_BYTES)?.ok_or_else(|| corrupt("too short for a header"))?;
+        let header = window
+            .view(0, HEADER_BYTES)?
+            .ok_or_else(|| corrupt("the file is too short for a header"))?;
         if &header[..8] != MAGIC {
             return Err(corrupt("this is not a snapshot: the first eight bytes are wrong"));
         }
         if u32_at(header, 48) != crc32c::crc32c(&header[..48]) {
-            return Err(corrupt("the crc of the header does not match"));
+            return Err(corrupt("the header checksum does not match"));
         }
         let format = u32_at(header, 8);
         let flags = u32_at(header, 12);
         if format != FORMAT || flags & !FLAG_SNAPPY != 0 {
-            return Err(corrupt("this format is not known to this version"));
+            return Err(corrupt("the snapshot format is not supported by this version"));
         }
 
         let zxid = Zxid(u64_at(header, 16) as i64);
         let salt = u64_at(header, 24);
-        let cluster = u128::from_le_bytes(header[32..48].try_into().expect("sixteen bytes"));
+        let cluster =
+            u128::from_le_bytes(header[32..48].try_into().expect("the slice has 16 bytes"));
         Ok(SnapshotReader {
             window,
             zxid,
@@ -272,7 +274,8 @@ impl<'a> SnapshotReader<'a> {
     ) -> Result<SnapshotReader<'a>, SnapshotError> {
         let reader = SnapshotReader::new(MappedFile::open(path)?)?;
         if reader.zxid != zxid || reader.cluster != cluster {
-            let detail = "its header has another zxid or cluster id than its place";
+            let detail =
+                "the zxid or directory ID in its header does not match its name and location";
             return Err(SnapshotError::Refused(detail.to_owned()));
         }
         Ok(reader)
@@ -317,7 +320,7 @@ impl<'a> SnapshotReader<'a> {
         let size = self.window.size();
         let body = self.window.view(body_offset, bytes)?.ok_or_else(truncated)?;
         if crc != crc_of(self.salt, self.pieces, &lengths, body) {
-            return Err(corrupt("the crc does not match".to_owned()));
+            return Err(corrupt("the checksum does not match".to_owned()));
         }
         self.offset = body_offset + bytes as u64;
 
@@ -341,12 +344,12 @@ impl<'a> SnapshotReader<'a> {
             return Ok(Some(body));
         }
         if raw as usize > PIECE_BYTES_MAX {
-            return Err(corrupt(format!("a piece of {raw} bytes")));
+            return Err(corrupt(format!("a piece of {raw} bytes exceeds the size limit")));
         }
         self.unpacked.resize(raw as usize, 0);
         match snap::raw::Decoder::new().decompress(body, &mut self.unpacked) {
             Ok(bytes) if bytes == raw as usize => Ok(Some(&self.unpacked)),
-            _ => Err(corrupt("the piece cannot be uncompressed".to_owned())),
+            _ => Err(corrupt("the piece cannot be decompressed".to_owned())),
         }
     }
 }

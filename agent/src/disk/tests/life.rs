@@ -290,7 +290,7 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
     assert_eq!(log.wait(|_| true), Report::Space(false));
     assert!(!log.writer.has_space());
     let error = log.writer.close().unwrap_err();
-    assert!(error.contains("no free space on the disk for the txns after 0x0"), "{error}");
+    assert!(error.contains("no free space on the disk for the transactions after 0x0"), "{error}");
 }
 
 fn block_third_segment(test: &TempDir) -> std::path::PathBuf {

@@ -81,7 +81,7 @@ fn another_myid_is_refused() {
     std::fs::write(ensemble.data_dir(1).join("myid"), b"3\n").expect("a test may write");
     let from = ensemble.servers[1].output().len();
     ensemble.servers[1].respawn();
-    let said = "this directory belongs to server 2, but myid says 3; set the right dataDir or myid";
+    let said = "this directory belongs to server 2, but myid is 3; set the right dataDir or myid";
     ensemble.wait_until("being refused", |all| all.printed(1, from).contains(said));
     ensemble.wait_until("the end of the process", |all| !all.servers[1].runs());
 }
