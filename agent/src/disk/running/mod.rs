@@ -10,6 +10,7 @@ pub mod housekeeping;
 pub mod schedule;
 pub mod snapshotter;
 mod upkeep;
+mod blocking;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -17,21 +18,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use zk_core::provenance::{Provenance, StoredList};
-use zk_core::zab::epoch::first_zxid;
 use zk_core::{Cluster, Config, Epochs, PeerId, Recovered};
 use zk_wire::Zxid;
 
 use super::directory::layout::DataDir;
 use super::directory::provenance::{Encoded, encode_list, encode_provenance};
 use super::error::{Context, DiskError};
-use super::log::allocator::RETRY;
 use super::log::reader::{Answer, Ask, CatchUpReader};
 use super::log::record::bytes_for;
 use super::log::report::Report;
 use super::log::writer::{LogPosition, LogStats, LogWriter};
-use super::recovery::load::{load, without_data};
 use super::recovery::preload::preload;
-use super::recovery::rewrite::{Rewrite, replace_and_set_aside, replace_history};
 use super::running::epoch_writer::EpochWriter;
 use super::running::housekeeping::Housekeeping;
 use super::running::provenance_writer::ProvenanceWriter;
@@ -302,31 +299,6 @@ impl Disk {
         }
     }
 
-    /// Saves the ensemble ID. Blocking is acceptable because this happens only when the ID is first
-    /// established.
-    pub fn save_cluster(&mut self, cluster: Cluster) {
-        // The new ID supersedes any ID that is still waiting for disk space.
-        self.retries.retain(|(task, _)| !matches!(task, BlockingTask::Cluster(_)));
-        self.perform(BlockingTask::Cluster(cluster), false);
-    }
-
-    /// Reloads the state, after truncating the log if `cut` is set. This blocks, but no clients are
-    /// being served at that point.
-    pub fn reload(&mut self, cut: Option<Zxid>) {
-        self.sets_aside = false;
-        if matches!(self.log, LogState::Closed | LogState::Failed(_)) {
-            return;
-        }
-        match self.close_log() {
-            Ok(()) => {
-                let report = self.perform(BlockingTask::Reload(cut), false);
-                self.local_reports.extend(report);
-            }
-            Err(error) => self.fail(error),
-        }
-        (self.wake)();
-    }
-
     /// Starts reading about `bytes_max` bytes of durable transactions for a learner. The result
     /// arrives as [`DiskReport::LogRead`].
     pub fn read_log(&mut self, peer: PeerId, after: Zxid, through: Zxid, bytes_max: usize) {
@@ -392,26 +364,6 @@ impl Disk {
     /// Returns the number of slow-sync warnings so far.
     pub fn slow_syncs(&self) -> u64 {
         self.slow_syncs
-    }
-
-    /// Replaces all data with the snapshot in the `received` file, and blocks until that is
-    /// durable.
-    ///
-    /// Returns `false` if the disk has failed. The next startup then either finds the old data or
-    /// completes the change.
-    pub fn restore(&mut self, zxid: Zxid) -> bool {
-        let standalone_after = Some(first_zxid(zxid.epoch()));
-        self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
-        let replaced = self.close_log().and_then(|()| {
-            self.end_snapshots()
-                .and_then(|()| self.replace(zxid))
-                .map_err(|error| error.to_string())
-        });
-        if let Err(error) = replaced {
-            self.fail(error);
-            return false;
-        }
-        true
     }
 
     /// Records a fatal error. After this, nothing is written and only the error is reported.
@@ -493,62 +445,6 @@ impl Disk {
         writer.close()
     }
 
-    /// Retries the oldest task that is waiting for disk space, if its delay has passed.
-    fn retry_if_due(&mut self) -> Option<DiskReport> {
-        let (_, retry_at) = self.retries.front()?;
-        if *retry_at > Instant::now() {
-            return None;
-        }
-        let (task, _) = self.retries.pop_front()?;
-        self.perform(task, true)
-    }
-
-    /// Runs `task`, and schedules a retry if the disk is full.
-    fn perform(&mut self, task: BlockingTask, is_retry: bool) -> Option<DiskReport> {
-        let result = match task {
-            BlockingTask::Cluster(cluster) => {
-                self.dir.save_ensemble(cluster.id, cluster.agreed).map(|()| None)
-            }
-            BlockingTask::Reload(cut) => {
-                self.reload_state(cut).map(|state| Some(DiskReport::Reloaded(Box::new(state))))
-            }
-            BlockingTask::Replace(zxid) => {
-                self.replace(zxid).map(|()| Some(DiskReport::SnapshotTaken(zxid)))
-            }
-        };
-
-        match result {
-            Ok(report) => {
-                if is_retry {
-                    log::info!("disk: has_room_again for={}", task.name());
-                }
-                report
-            }
-            Err(error) if error.is_full() => {
-                if !is_retry {
-                    log::error!(
-                        "disk: waits_for_room for={} error=\"{error}\" (retrying every second; \
-                         free some space)",
-                        task.name()
-                    );
-                }
-                self.retries.push_back((task, Instant::now() + RETRY));
-                None
-            }
-            Err(error) => {
-                // Do not suggest `log --cut` to a member, which would lose transactions that it has
-                // acknowledged.
-                if error.is_damage() && self.config.ensemble.is_some() {
-                    self.fail(error.cause() + "; the next start repairs this member if possible");
-                } else {
-                    self.fail(error.to_string());
-                }
-                (self.wake)();
-                None
-            }
-        }
-    }
-
     fn open_log(&mut self, position: LogPosition) -> Result<(), DiskError> {
         self.snapshots.keep(position.base);
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
@@ -557,55 +453,6 @@ impl Disk {
         self.snapshots.want_purge(self.options.housekeeping.retention.history);
         self.expects_snapshot = false;
         Ok(())
-    }
-
-    fn replace(&mut self, zxid: Zxid) -> Result<(), DiskError> {
-        self.provenance.flush()?;
-        let stored = match self.config.ensemble {
-            Some(_) => super::directory::provenance::load(self.dir.data())?.provenance,
-            None => None,
-        };
-        let position = if self.sets_aside {
-            // Unless this is a repair, the old files may belong to a different lineage.
-            let committed =
-                stored.filter(|stored| stored.repair.is_some()).map(|stored| stored.floor);
-            let (position, folder) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
-            log::warn!("disk: set_aside folder={}", folder.display());
-            self.sets_aside = false;
-            self.aside = Some(folder);
-            position
-        } else {
-            let committed = stored.map(|stored| stored.floor);
-            if let Some(committed) = committed {
-                super::log::tail::save(&self.dir, committed);
-            }
-            replace_history(&mut self.dir, zxid, committed)?
-        };
-        self.open_log(position)
-    }
-
-    /// Restarts the snapshot thread, so that a snapshot of the old data cannot complete after the
-    /// data has changed.
-    fn end_snapshots(&mut self) -> Result<(), DiskError> {
-        let fresh = SnapshotWriter::start(self.options.clone(), &self.wake);
-        let fresh = fresh.context("start a thread for", self.dir.data())?;
-        drop(std::mem::replace(&mut self.snapshots, fresh));
-        Ok(())
-    }
-
-    fn reload_state(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
-        self.end_snapshots()?;
-        if matches!(self.log, LogState::Damaged) {
-            return without_data(&self.dir, &self.config);
-        }
-        if let Some(cut) = cut
-            && Rewrite::can_cut(&self.dir, cut)?
-        {
-            Rewrite::Cut(cut).save(&self.dir)?;
-        }
-        let (recovered, position, _) = load(&mut self.dir, &self.config)?;
-        self.open_log(position)?;
-        Ok(recovered)
     }
 
     fn warn_of_slow_syncs(&mut self, stats: LogStats) {

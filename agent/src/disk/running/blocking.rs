@@ -1,0 +1,170 @@
+//! Implements the rare storage operations that block the event loop: saving the ensemble ID,
+//! reloading the state, and replacing all data with a received snapshot.
+
+use std::time::Instant;
+
+use zk_core::provenance::Provenance;
+use zk_core::zab::epoch::first_zxid;
+use zk_core::{Cluster, Recovered};
+use zk_wire::Zxid;
+
+use super::snapshotter::SnapshotWriter;
+use super::{BlockingTask, Disk, DiskReport, LogState};
+use crate::disk::directory::provenance;
+use crate::disk::error::{Context, DiskError};
+use crate::disk::log::allocator::RETRY;
+use crate::disk::log::tail;
+use crate::disk::recovery::load::{load, without_data};
+use crate::disk::recovery::rewrite::{Rewrite, replace_and_set_aside, replace_history};
+
+impl Disk {
+    /// Saves the ensemble ID. Blocking is acceptable because this happens only when the ID is first
+    /// established.
+    pub fn save_cluster(&mut self, cluster: Cluster) {
+        // The new ID supersedes any ID that is still waiting for disk space.
+        self.retries.retain(|(task, _)| !matches!(task, BlockingTask::Cluster(_)));
+        self.perform(BlockingTask::Cluster(cluster), false);
+    }
+
+    /// Reloads the state, after truncating the log if `cut` is set. This blocks, but no clients are
+    /// being served at that point.
+    pub fn reload(&mut self, cut: Option<Zxid>) {
+        self.sets_aside = false;
+        if matches!(self.log, LogState::Closed | LogState::Failed(_)) {
+            return;
+        }
+        match self.close_log() {
+            Ok(()) => {
+                let report = self.perform(BlockingTask::Reload(cut), false);
+                self.local_reports.extend(report);
+            }
+            Err(error) => self.fail(error),
+        }
+        (self.wake)();
+    }
+
+    /// Replaces all data with the snapshot in the `received` file, and blocks until that is
+    /// durable.
+    ///
+    /// Returns `false` if the disk has failed. The next startup then either finds the old data or
+    /// completes the change.
+    pub fn restore(&mut self, zxid: Zxid) -> bool {
+        let standalone_after = Some(first_zxid(zxid.epoch()));
+        self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
+        let replaced = self.close_log().and_then(|()| {
+            self.end_snapshots()
+                .and_then(|()| self.replace(zxid))
+                .map_err(|error| error.to_string())
+        });
+        if let Err(error) = replaced {
+            self.fail(error);
+            return false;
+        }
+        true
+    }
+
+    /// Retries the oldest task that is waiting for disk space, if its delay has passed.
+    pub(super) fn retry_if_due(&mut self) -> Option<DiskReport> {
+        let (_, retry_at) = self.retries.front()?;
+        if *retry_at > Instant::now() {
+            return None;
+        }
+        let (task, _) = self.retries.pop_front()?;
+        self.perform(task, true)
+    }
+
+    /// Runs `task`, and schedules a retry if the disk is full.
+    pub(super) fn perform(&mut self, task: BlockingTask, is_retry: bool) -> Option<DiskReport> {
+        let result = match task {
+            BlockingTask::Cluster(cluster) => {
+                self.dir.save_ensemble(cluster.id, cluster.agreed).map(|()| None)
+            }
+            BlockingTask::Reload(cut) => {
+                self.reload_state(cut).map(|state| Some(DiskReport::Reloaded(Box::new(state))))
+            }
+            BlockingTask::Replace(zxid) => {
+                self.replace(zxid).map(|()| Some(DiskReport::SnapshotTaken(zxid)))
+            }
+        };
+
+        match result {
+            Ok(report) => {
+                if is_retry {
+                    log::info!("disk: has_room_again for={}", task.name());
+                }
+                report
+            }
+            Err(error) if error.is_full() => {
+                if !is_retry {
+                    log::error!(
+                        "disk: waits_for_room for={} error=\"{error}\" (retrying every second; \
+                         free some space)",
+                        task.name()
+                    );
+                }
+                self.retries.push_back((task, Instant::now() + RETRY));
+                None
+            }
+            Err(error) => {
+                // Do not suggest `log --cut` to a member, which would lose transactions that it has
+                // acknowledged.
+                if error.is_damage() && self.config.ensemble.is_some() {
+                    self.fail(error.cause() + "; the next start repairs this member if possible");
+                } else {
+                    self.fail(error.to_string());
+                }
+                (self.wake)();
+                None
+            }
+        }
+    }
+
+    fn replace(&mut self, zxid: Zxid) -> Result<(), DiskError> {
+        self.provenance.flush()?;
+        let stored = match self.config.ensemble {
+            Some(_) => provenance::load(self.dir.data())?.provenance,
+            None => None,
+        };
+        let position = if self.sets_aside {
+            // Unless this is a repair, the old files may belong to a different lineage.
+            let committed =
+                stored.filter(|stored| stored.repair.is_some()).map(|stored| stored.floor);
+            let (position, folder) = replace_and_set_aside(&mut self.dir, zxid, committed)?;
+            log::warn!("disk: set_aside folder={}", folder.display());
+            self.sets_aside = false;
+            self.aside = Some(folder);
+            position
+        } else {
+            let committed = stored.map(|stored| stored.floor);
+            if let Some(committed) = committed {
+                tail::save(&self.dir, committed);
+            }
+            replace_history(&mut self.dir, zxid, committed)?
+        };
+        self.open_log(position)
+    }
+
+    /// Restarts the snapshot thread, so that a snapshot of the old data cannot complete after the
+    /// data has changed.
+    fn end_snapshots(&mut self) -> Result<(), DiskError> {
+        let fresh = SnapshotWriter::start(self.options.clone(), &self.wake);
+        let fresh = fresh.context("start a thread for", self.dir.data())?;
+        drop(std::mem::replace(&mut self.snapshots, fresh));
+        Ok(())
+    }
+
+    fn reload_state(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
+        self.end_snapshots()?;
+        if matches!(self.log, LogState::Damaged) {
+            return without_data(&self.dir, &self.config);
+        }
+        if let Some(cut) = cut
+            && Rewrite::can_cut(&self.dir, cut)?
+        {
+            Rewrite::Cut(cut).save(&self.dir)?;
+        }
+        let (recovered, position, _) = load(&mut self.dir, &self.config)?;
+        self.open_log(position)?;
+        Ok(recovered)
+    }
+}
