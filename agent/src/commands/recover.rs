@@ -18,7 +18,7 @@ use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::names::ApacheFiles;
 use crate::disk::directory::extent::Extent;
-use crate::disk::directory::folders::Folders;
+use crate::disk::directory::folders::{EPOCHS, Folders, IDENTITY};
 use crate::disk::directory::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
 use crate::disk::directory::{aside, provenance, whole};
@@ -211,7 +211,7 @@ fn highest_epoch(folders: &Folders) -> i64 {
         .map(|entry| entry.path())
         .filter(|path| path.is_dir() && !path.ends_with(aside::PREPARED));
     let of_ours = |dir: PathBuf| {
-        let accepted = load_epochs(&dir.join("epochs")).ok().flatten().map(|it| it.accepted);
+        let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|it| it.accepted);
         accepted.max(Extent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
     };
     let apaches = read_epoch(&folders.apache_data.join("acceptedEpoch")).ok().flatten();
@@ -259,7 +259,7 @@ fn write(state: &mut Recovered, former: Cluster, dir: &Path, now_ms: i64) -> Res
     let path = snapshot_path(dir, zxid);
     restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;
     files::own_like(&path, dir)?;
-    save_epochs(&dir.join("epochs"), Epochs { accepted: epoch, current: epoch })?;
+    save_epochs(&dir.join(EPOCHS), Epochs { accepted: epoch, current: epoch })?;
     Extent { zxid, ..Extent::default() }.save(dir)?;
-    identity.save(&dir.join("identity"))
+    identity.save(&dir.join(IDENTITY))
 }
