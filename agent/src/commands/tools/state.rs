@@ -5,7 +5,6 @@ use std::io::{self, BufWriter, Read, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use zk_core::tree::acl_table::OPEN;
 use zk_core::tree::znode::ROOT;
 use zk_core::tree::{DataTree, Kind};
 use zk_core::{Config, Recovered};
@@ -15,7 +14,7 @@ use super::describe::{Data, acl_json, utc};
 use super::json::{Json, quoted};
 use crate::disk::apache::export::{ApacheSnapshotWriter, Export};
 use crate::disk::apache::names::{ApacheFiles, Packing};
-use crate::disk::apache::snapshot::{OPEN_ACL_ID, read_snapshot};
+use crate::disk::apache::snapshot::read_snapshot;
 use crate::disk::directory::identity::Identity;
 use crate::disk::directory::layout::{DataDir, list_snapshots};
 use crate::disk::error::{Context, DiskError, Result};
@@ -126,7 +125,7 @@ pub fn show(state: &Recovered, what: Show, data: Data, out: &mut dyn Write) -> i
         writeln!(out, "digest={:#x}", tree.digest())?;
         return out.flush();
     }
-    walk(tree, true, &mut |number, depth| {
+    walk(tree, &mut |number, depth| {
         let line = if what == Show::Json {
             znode_json(tree, number, data)
         } else {
@@ -140,19 +139,13 @@ pub fn show(state: &Recovered, what: Show, data: Data, out: &mut dyn Write) -> i
 }
 
 /// Visits every znode, parents first, with its depth.
-fn walk(
-    tree: &DataTree,
-    sorted: bool,
-    visit: &mut dyn FnMut(u32, usize) -> io::Result<()>,
-) -> io::Result<()> {
+fn walk(tree: &DataTree, visit: &mut dyn FnMut(u32, usize) -> io::Result<()>) -> io::Result<()> {
     let mut stack = vec![(ROOT, 0)];
     while let Some((number, depth)) = stack.pop() {
         visit(number, depth)?;
         let start = stack.len();
         stack.extend(tree.children(number).map(|child| (child, depth + 1)));
-        if sorted {
-            stack[start..].sort_by(|a, b| tree.name(b.0).cmp(tree.name(a.0)));
-        }
+        stack[start..].sort_by(|a, b| tree.name(b.0).cmp(tree.name(a.0)));
     }
     Ok(())
 }
@@ -314,25 +307,11 @@ fn find_txn(logs: &Path, zxid: Zxid) -> Result<Option<Vec<u8>>> {
 /// # Errors
 /// An error while writing.
 pub(super) fn write_state(state: &Recovered, sections: bool, file: impl Write) -> io::Result<()> {
-    // A null list would stop Apache's reader; an empty one means the same.
-    const NULL: [u8; 4] = [0xff; 4];
-    const EMPTY: [u8; 4] = [0; 4];
     let tree = &state.tree;
-    let sessions = state.sessions.iter().map(|(id, timeout_ms)| (*id, *timeout_ms));
-    let mut writer = ApacheSnapshotWriter::new(BufWriter::new(file), sessions)?;
-    let lists: Vec<(i64, &[u8])> = tree
-        .acls
-        .iter()
-        .filter(|(number, _)| *number != OPEN)
-        .map(|(number, list)| (number.into(), if list == NULL { &EMPTY[..] } else { list }))
-        .collect();
-    writer.acls(lists.into_iter())?;
-    walk(tree, false, &mut |number, _| {
-        let node = tree.node(number);
-        let acl_id = if node.acl == OPEN { OPEN_ACL_ID } else { node.acl.into() };
-        let path = if number == ROOT { String::new() } else { tree.path(number) };
-        writer.znode(&path, tree.data(number), acl_id, &node.persisted())
-    })?;
+    let sessions: Vec<_> =
+        state.sessions.iter().map(|(id, timeout_ms)| (*id, *timeout_ms)).collect();
+    let mut writer = ApacheSnapshotWriter::begin(BufWriter::new(file));
+    tree.export(&sessions, |bytes| writer.encoded(bytes))?;
     writer.finish(tree.last_zxid(), sections.then_some(tree.digest() as i64))?;
     Ok(())
 }

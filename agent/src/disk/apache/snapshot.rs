@@ -24,8 +24,6 @@ use super::stream::{Stream, invalid, open};
 
 /// What every complete plain snapshot ends with.
 pub const LAST_BYTES: [u8; 5] = [0, 0, 0, 1, b'/'];
-/// The ACL id that stands for `world:anyone` with all permissions.
-pub const OPEN_ACL_ID: i64 = -1;
 
 const MAGIC: &[u8; 4] = b"ZKSN";
 const DIGEST_VERSION: i32 = 2;
