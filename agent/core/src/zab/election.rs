@@ -18,7 +18,8 @@ const NON_VOTERS_MAX: usize = 64;
 /// The wait doubles up to this, in ms. Apache's servers go up to a minute.
 const RESEND_MS_MAX: i64 = 2_000;
 
-/// How long a withdrawn server waits for another candidate, in ms. Every voter repeats its vote sooner.
+/// How long a withdrawn server waits for another candidate, in ms. Every voter repeats its vote
+/// sooner.
 const WITHDRAWN_MS: i64 = RESEND_MS_MAX + 500;
 
 /// The state that a server reports.
@@ -221,7 +222,8 @@ impl Election {
         self.trusted = false;
         self.stood.retain(|_, vote| !vote.is_for_non_voter(electorate));
         self.own = self.own_vote(electorate);
-        // An abstention in epoch 0 would make voters with empty disks believe that this one is empty too.
+        // An abstention in epoch 0 would make voters with empty disks believe that this one is
+        // empty too.
         let hides_data = self.own.epoch == 0 && self.own.zxid != Zxid::ZERO;
         if self.own.leader != self.me || self.abstains() || hides_data {
             self.withdrawn_until_ms = None;
@@ -245,15 +247,17 @@ impl Election {
         }
     }
 
-    /// Keeps this server from winning the next election, because the others seem unable to connect to it.
+    /// Keeps this server from winning the next election, because the others seem unable to connect
+    /// to it.
     ///
-    /// It abstains until it hears of another candidate that is at least as current as itself, and then
-    /// votes for that one. If there is none, it becomes a candidate again after a short time.
+    /// It abstains until it hears of another candidate that is at least as current as itself, and
+    /// then votes for that one. If there is none, it becomes a candidate again after a short time.
     pub fn withdraw(&mut self) {
         self.withdrawn_until_ms = Some(i64::MAX);
     }
 
-    /// Whether a withdrawn server may support this vote without putting its own transactions at risk.
+    /// Whether a withdrawn server may support this vote without putting its own transactions at
+    /// risk.
     fn may_replace_own(&self, vote: &Vote, electorate: &Electorate<'_>) -> bool {
         let is_current = (vote.epoch, vote.zxid) >= (self.own.epoch, self.own.zxid);
         vote.leader != self.me
@@ -365,8 +369,8 @@ impl Election {
         }
     }
 
-    /// Ends the wait for a better vote if none can come: each voter has voted as this server has, or
-    /// is down. The candidate and a quorum must be up.
+    /// Ends the wait for a better vote if none can come: each voter has voted as this server has,
+    /// or is down. The candidate and a quorum must be up.
     pub fn stop_waiting_if_complete(
         &mut self,
         now_ms: i64,
@@ -587,8 +591,8 @@ impl Election {
         }
     }
 
-    /// Settles on the leader that others have settled on. If this server could have voted for it, its promise
-    /// counts as if it had: the leader may need that promise for its quorum.
+    /// Settles on the leader that others have settled on. If this server could have voted for it,
+    /// its promise counts as if it had: the leader may need that promise for its quorum.
     fn join(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.trusted = !self.abstains() && vote.rank() >= self.own.rank();
         self.settle(vote, out);

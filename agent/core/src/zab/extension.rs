@@ -20,7 +20,8 @@ pub const CLUSTER: u32 = 4;
 pub const DUPLICATES: u32 = 8;
 /// The leader refuses: another server has the learner's id.
 pub const DUPLICATE: u32 = 16;
-/// The sender stores its provenance and its list. The records of [`message`](super::message) follow the id.
+/// The sender stores its provenance and its list. The records of [`message`](super::message) follow
+/// the id.
 pub const PROVENANCE: u32 = 32;
 /// The learner understands [`Message::Moved`](super::message::Message::Moved).
 pub const MOVES: u32 = 64;

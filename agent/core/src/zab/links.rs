@@ -1,8 +1,8 @@
 //! The connections of the election port, without I/O: bytes come in, and actions go out.
 //!
 //! Of two servers the one with the larger id dials. The other one connects to announce itself, and
-//! Apache's server closes that connection. Two of ours use it until the right one is made, because a
-//! name server may still have the old address of a server that has moved.
+//! Apache's server closes that connection. Two of ours use it until the right one is made, because
+//! a name server may still have the old address of a server that has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -117,7 +117,8 @@ impl Links {
         self.active.contains_key(&sid)
     }
 
-    /// Whether a server's connection has ended or could not be made, and it has not connected since.
+    /// Whether a server's connection has ended or could not be made, and it has not connected
+    /// since.
     pub fn is_down(&self, sid: Sid) -> bool {
         self.down.contains(&sid) && !self.interim.contains_key(&sid)
     }
@@ -164,8 +165,8 @@ impl Links {
         self.links.iter().find(|(_, link)| link.probed == Some(sid)).map(|(peer, _)| *peer)
     }
 
-    /// Asks the server at a member's address for one notification. The probe introduces itself as an
-    /// observer without an id, so it displaces no connection and counts in no election.
+    /// Asks the server at a member's address for one notification. The probe introduces itself as
+    /// an observer without an id, so it displaces no connection and counts in no election.
     pub fn probe(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
         if let Some(old) = self.pending_probe(sid) {
             self.links.remove(&old);

@@ -1,4 +1,5 @@
-//! What servers with the extension [`PROVENANCE`](super::extension::PROVENANCE) send each other, as jute.
+//! What servers with the extension [`PROVENANCE`](super::extension::PROVENANCE) send each other, as
+//! jute.
 //!
 //! ```text
 //! after the mark of LearnerInfo   the version of its list, Claim
@@ -95,8 +96,8 @@ impl Terms {
 pub struct Comparison {
     /// The txn.
     pub zxid: Zxid,
-    /// The learner's digest minus the leader's. A digest is a sum over the znodes, so two learners with
-    /// equal trees mostly have the same difference at different txns too.
+    /// The learner's digest minus the leader's. A digest is a sum over the znodes, so two learners
+    /// with equal trees mostly have the same difference at different txns too.
     pub difference: u64,
 }
 
@@ -119,8 +120,8 @@ pub enum Message {
     HandOver(Sid, bool),
     /// To a learner: the client of this session has connected to another server.
     Moved(i64),
-    /// To a learner: at this time on its clock the leader had a quorum, and knew its active sessions. It
-    /// answers with [`Message::Active`].
+    /// To a learner: at this time on its clock the leader had a quorum, and knew its active
+    /// sessions. It answers with [`Message::Active`].
     Confirmed(i64),
     /// To the leader: the time on the learner's clock, and the active sessions with their timeouts.
     Active(i64, Vec<(i64, i32)>),

@@ -1,6 +1,7 @@
 //! Apache's quorum protocol: its packets, its election, and our extensions.
 //!
-//! The leader and the learner are in `replica/ensemble`. `agent/core/README.md` describes the protocol.
+//! The leader and the learner are in `replica/ensemble`. `agent/core/README.md` describes the
+//! protocol.
 
 pub mod election;
 pub mod packet;

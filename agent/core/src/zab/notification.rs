@@ -24,7 +24,8 @@ pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
     out.put_buffer(Some(config.as_bytes()));
 }
 
-/// A notification that only asks for an answer. It has no candidate and, as in 3.4, no configuration.
+/// A notification that only asks for an answer. It has no candidate and, as in 3.4, no
+/// configuration.
 pub fn question() -> Vec<u8> {
     let mut out = Vec::new();
     out.put_int(State::Looking.number());

@@ -1,6 +1,9 @@
-//! The database on the wire, as a SNAP carries it: sessions, ACLs, znodes with parents first, a mark.
+//! The database on the wire, as a SNAP carries it: sessions, ACLs, znodes with parents first, a
+//! mark.
 //!
 //! It is read as it comes, in pieces cut anywhere; no more than one record is kept.
+
+use std::fmt;
 
 use zk_wire::StatPersisted;
 use zk_wire::jute::{DecodeError, Reader};
@@ -51,7 +54,7 @@ impl Receiver {
     ///
     /// # Errors
     /// If the database is malformed; one line that names the place.
-    pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, String> {
+    pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, Failure> {
         let held = self.rest.len();
         let mut joined = std::mem::take(&mut self.rest);
         let all = if held == 0 {
@@ -62,15 +65,16 @@ impl Receiver {
         };
         let mut used = 0;
         while self.part != Part::Done {
-            match self.record(&all[used..]) {
-                Ok(None) => {
+            let mut reader = Reader::new(&all[used..]);
+            match self.read(&mut reader) {
+                Ok(()) => used += reader.position(),
+                Err(Failure::Decode(DecodeError::End { .. })) => {
                     if all.len() - used > RECORD_BYTES_MAX {
-                        return Err(format!("a record above {RECORD_BYTES_MAX} bytes"));
+                        return Err(Failure::RecordTooLarge);
                     }
                     self.rest = all[used..].to_vec();
                     return Ok(Progress::More);
                 }
-                Ok(Some(count)) => used += count,
                 Err(error) => return Err(error),
             }
         }
@@ -81,17 +85,6 @@ impl Receiver {
     pub fn finish(self) -> Recovered {
         assert!(self.part == Part::Done, "the database is not complete");
         self.loader.finish()
-    }
-
-    /// Takes one record and returns its length; `None` if it is incomplete.
-    fn record(&mut self, bytes: &[u8]) -> Result<Option<usize>, String> {
-        let mut reader = Reader::new(bytes);
-        match self.read(&mut reader) {
-            Ok(()) => Ok(Some(reader.position())),
-            Err(Failure::Decode(DecodeError::End { .. })) => Ok(None),
-            Err(Failure::Decode(error)) => Err(error.to_string()),
-            Err(Failure::Load(error)) => Err(error),
-        }
     }
 
     fn read(&mut self, reader: &mut Reader<'_>) -> Result<(), Failure> {
@@ -115,9 +108,7 @@ impl Receiver {
             Part::Znodes => self.znode(reader)?,
             Part::Signature => {
                 if reader.buffer("snapshot.signature")? != Some(SIGNATURE) {
-                    return Err(Failure::Load(
-                        "the signature at the database's end is wrong".to_owned(),
-                    ));
+                    return Err(Failure::BadSignature);
                 }
                 Part::Done
             }
@@ -139,10 +130,29 @@ impl Receiver {
     }
 }
 
-enum Failure {
+/// The reason why a received snapshot was rejected.
+#[derive(Debug)]
+pub enum Failure {
     Decode(DecodeError),
     Load(String),
+    RecordTooLarge,
+    BadSignature,
 }
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Decode(error) => write!(f, "{error}"),
+            Self::Load(error) => write!(f, "{error}"),
+            Self::RecordTooLarge => {
+                write!(f, "a snapshot record is larger than {RECORD_BYTES_MAX} bytes")
+            }
+            Self::BadSignature => f.write_str("the snapshot ends with an invalid signature"),
+        }
+    }
+}
+
+impl std::error::Error for Failure {}
 
 impl From<DecodeError> for Failure {
     fn from(error: DecodeError) -> Failure {

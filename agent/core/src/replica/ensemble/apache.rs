@@ -1,8 +1,9 @@
 //! Which members run Apache's server. While one does, nothing is committed that it cannot take.
 //!
-//! Our servers recognise each other by the mark of `zab::extension`, which a leader and a learner exchange.
-//! Each server remembers the kind of the members that it has met since its start. A member that it has
-//! not met may be Apache's, unless the ensemble has an agreed id: only our voters agree on one.
+//! Our servers recognise each other by the mark of `zab::extension`, which a leader and a learner
+//! exchange. Each server remembers the kind of the members that it has met since its start. A
+//! member that it has not met may be Apache's, unless the ensemble has an agreed id: only our
+//! voters agree on one.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,8 @@ use crate::members::{Known, Sid};
 use crate::replica::cx::Cx;
 use crate::replica::rate_limit::LogRateLimit;
 
-/// The largest request that Apache's servers accept, in bytes. `jute.maxbuffer` in `zoo.cfg` does not
-/// change it; only a system property on each of them does.
+/// The largest request that Apache's servers accept, in bytes. `jute.maxbuffer` in `zoo.cfg` does
+/// not change it; only a system property on each of them does.
 const REQUEST_BYTES_MAX: usize = crate::config::APACHE_REQUEST_BYTES_MAX;
 /// Bytes of a request's header.
 const HEADER_BYTES: usize = 8;
@@ -59,8 +60,8 @@ impl Kinds {
         })
     }
 
-    /// Refuses a write that is too large for Apache's servers, with the error that their clients see. A
-    /// member that cannot read a txn leaves the ensemble and cannot return.
+    /// Refuses a write that is too large for Apache's servers, with the error that their clients
+    /// see. A member that cannot read a txn leaves the ensemble and cannot return.
     pub fn refuse(&mut self, cx: &mut Cx, (sid, what): Suspect, body_bytes: usize) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(

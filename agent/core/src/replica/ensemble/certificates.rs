@@ -1,9 +1,10 @@
 //! With TLS between servers, a certificate must name the host of the server that presents it.
 //!
 //! The shell has verified the issuer. That alone makes no member, because the same CA may issue
-//! certificates to clients. The names are compared as text with the hosts of the server list, in force
-//! or proposed; nothing is looked up. An accepted connection must at first name any member, and then the
-//! one whose id it claims. For a server that has no line in the list, any member's certificate is accepted.
+//! certificates to clients. The names are compared as text with the hosts of the server list, in
+//! force or proposed; nothing is looked up. An accepted connection must at first name any member,
+//! and then the one whose id it claims. For a server that has no line in the list, any member's
+//! certificate is accepted.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,8 @@ use crate::replica::cx::Cx;
 use crate::replica::rate_limit::LogRateLimit;
 use crate::zab::links;
 
-/// Pause between two log lines about one certificate, in ms: a server connects several times a second.
+/// Pause between two log lines about one certificate, in ms: a server connects several times a
+/// second.
 const LINE_PAUSE_MS: i64 = 60_000;
 /// Different lines that are logged within that time.
 const LINES_MAX: usize = 64;
@@ -59,9 +61,9 @@ impl Certificates {
         self.unchecked.remove(&peer).map(|certificate| certificate.head).unwrap_or_default()
     }
 
-    /// Keeps bytes of the election port until their initial message is complete, and then returns the id
-    /// that it claims, or `Some(None)` if it is malformed. The claim must be checked before the message is
-    /// used, because a server's newer connection replaces its older one.
+    /// Keeps bytes of the election port until their initial message is complete, and then returns
+    /// the id that it claims, or `Some(None)` if it is malformed. The claim must be checked before
+    /// the message is used, because a server's newer connection replaces its older one.
     pub fn hold(&mut self, peer: PeerId, bytes: &[u8]) -> Option<Option<Sid>> {
         let head = &mut self.unchecked.get_mut(&peer)?.head;
         head.extend_from_slice(bytes);
@@ -69,8 +71,8 @@ impl Certificates {
         Some(hello.ok().map(|(sid, _)| sid))
     }
 
-    /// Whether a connection must be closed because its certificate does not name server `sid`; without
-    /// `sid`, because it names no member. Logs the reason.
+    /// Whether a connection must be closed because its certificate does not name server `sid`;
+    /// without `sid`, because it names no member. Logs the reason.
     pub fn rejects(&mut self, cx: &mut Cx, known: &Known, peer: PeerId, sid: Option<Sid>) -> bool {
         let Some(fault) = self.unchecked.get(&peer).and_then(|it| it.fault(sid, known)) else {
             return false;

@@ -1,6 +1,8 @@
-//! Keeps copies of a member away from the ensemble, and stops the members that a recovery has replaced.
+//! Keeps copies of a member away from the ensemble, and stops the members that a recovery has
+//! replaced.
 //!
-//! Both rules trust a server only after a [probe](super::probes) has reached it at its stored address.
+//! Both rules trust a server only after a [probe](super::probes) has reached it at its stored
+//! address.
 
 use zk_wire::Zxid;
 
@@ -36,7 +38,8 @@ impl Host<'_> {
             && !self.confirm_address(sid, process)
     }
 
-    /// Takes note of a process that uses a member's id, and returns whether it duplicates that member.
+    /// Takes note of a process that uses a member's id, and returns whether it duplicates that
+    /// member.
     pub fn check_for_duplicate(&mut self, sid: Sid, process: ServerProcess) -> bool {
         if sid == self.peers.me || !self.peers.known().has_member(sid) {
             return false;
@@ -98,14 +101,16 @@ impl Host<'_> {
             return false;
         }
         if !is_duplicate && self.peers.known().has_member(from) {
-            self.peers.voting.process_ids.insert(from, process.id);
+            self.peers.voting.probes.on_admitted(from, process.id);
         }
         true
     }
 
-    /// Ends the role when a recovered ensemble runs at a member's address, or when it no longer does.
+    /// Ends the role when a recovered ensemble runs at a member's address, or when it no longer
+    /// does.
     ///
-    /// A recovered server without a quorum stops nobody: the operator may still discard that recovery.
+    /// A recovered server without a quorum stops nobody: the operator may still discard that
+    /// recovery.
     pub fn check_for_recovery(&mut self) -> RoleResult {
         let before = self.peers.custody.replaced_by();
         let mut answers = self.peers.voting.probes.answers().iter();

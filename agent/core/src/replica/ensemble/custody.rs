@@ -124,8 +124,8 @@ impl Custody {
         self.set_diverged(cx, why);
     }
 
-    /// Whether this server's history is from before a recovery. That is reported. `last`: its last txn,
-    /// or the beginning of its current epoch if that is later.
+    /// Whether this server's history is from before a recovery. That is reported. `last`: its last
+    /// txn, or the beginning of its current epoch if that is later.
     pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
         let predates = self.is_before(last, recovery);

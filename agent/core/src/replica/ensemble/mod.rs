@@ -1,7 +1,9 @@
-//! The ensemble: the election, leading and following. `agent/core/README.md` describes the protocol.
+//! The ensemble: the election, leading and following. `agent/core/README.md` describes the
+//! protocol.
 //!
-//! [`Peers`] holds what lasts from one role to the next. A leader or a learner owns the state of its
-//! role, and borrows everything else as a [`Host`]. It ends its role by returning [`host::Leave`].
+//! [`Peers`] holds what lasts from one role to the next. A leader or a learner owns the state of
+//! its role, and borrows everything else as a [`Host`]. It ends its role by returning
+//! [`host::Leave`].
 
 mod report;
 mod apache;
@@ -44,7 +46,8 @@ pub enum ServerRole {
     /// It is not in an ensemble.
     #[default]
     Standalone,
-    /// It serves no clients: it looks for a leader, or has not finished becoming a leader or a learner.
+    /// It serves no clients: it looks for a leader, or has not finished becoming a leader or a
+    /// learner.
     Looking,
     /// It looks for a leader, and serves read-only clients meanwhile.
     ReadOnly,
@@ -76,8 +79,8 @@ impl Ensemble {
         Ensemble { role: Role::Flushing, peers }
     }
 
-    /// Takes an event of the peers, the disk or the clock. A snapshot's result arrives here only if the
-    /// snapshot was a received database.
+    /// Takes an event of the peers, the disk or the clock. A snapshot's result arrives here only if
+    /// the snapshot was a received database.
     pub fn step(
         &mut self,
         cx: &mut Cx,

@@ -22,8 +22,8 @@ use crate::time::Now;
 use crate::zab::epoch;
 use crate::zab::notification::Trailer;
 
-/// How long the votes of a server with another ensemble's data, or an impossible epoch, are ignored,
-/// in ms. It could win every election and then have no followers.
+/// How long the votes of a server with another ensemble's data, or an impossible epoch, are
+/// ignored, in ms. It could win every election and then have no followers.
 const IGNORED_MS: i64 = 10_000;
 /// Answers to orders that are kept; more than the admin port has connections.
 const ANSWERS_MAX: usize = 128;
@@ -163,7 +163,7 @@ impl Peers {
         let ports_of = |sid| {
             Some(PeerPorts {
                 sid,
-                process_id: *self.voting.process_ids.get(&sid).filter(|id| **id != 0)?,
+                process_id: self.voting.probes.admitted_process(sid)?,
                 election: known.addresses(sid, Port::Election),
                 quorum: known.addresses(sid, Port::Quorum),
             })

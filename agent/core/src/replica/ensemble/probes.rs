@@ -49,11 +49,14 @@ pub struct AddressProbes {
     answers: BTreeMap<Sid, ProbeAnswer>,
     /// Oldest first.
     claimants: BTreeMap<Sid, Vec<Claimant>>,
+    /// The sender of each member's latest accepted notification. It is never a known duplicate, but
+    /// a probe may not have reached it.
+    admitted: BTreeMap<Sid, u64>,
 }
 
 impl AddressProbes {
-    /// Records that a process uses a member's id. Returns true if the caller must probe that member,
-    /// because the last probe has not found this process there.
+    /// Records that a process uses a member's id. Returns true if the caller must probe that
+    /// member, because the last probe has not found this process there.
     pub fn on_claim(&mut self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         if process_id == 0 {
             return false;
@@ -69,6 +72,16 @@ impl AddressProbes {
         // An earlier probe must be replaced, because the previous process may have answered it.
         self.begun_ms.remove(&sid);
         true
+    }
+
+    /// Records that a notification from a process was accepted as coming from member `sid`.
+    pub fn on_admitted(&mut self, sid: Sid, process_id: u64) {
+        self.admitted.insert(sid, process_id);
+    }
+
+    /// Returns the process ID in a member's latest accepted notification, if it contained one.
+    pub fn admitted_process(&self, sid: Sid) -> Option<u64> {
+        self.admitted.get(&sid).copied().filter(|id| *id != 0)
     }
 
     fn claimant(&self, sid: Sid, process_id: u64) -> Option<&Claimant> {
@@ -129,8 +142,8 @@ impl AddressProbes {
 
     /// Whether this process has answered at the address of member `sid`.
     ///
-    /// Earlier releases send no process id. For them it is enough that such a server has just answered
-    /// there and has a leader: a leader admits only one server with each id.
+    /// Earlier releases send no process id. For them it is enough that such a server has just
+    /// answered there and has a leader: a leader admits only one server with each id.
     pub fn confirms(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         let fits = |answer: &ProbeAnswer| {
             let has_leader = answer.state != State::Looking && now_ms - answer.at_ms < PAUSE_MS;

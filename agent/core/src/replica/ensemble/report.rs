@@ -52,8 +52,9 @@ pub struct LearnerStatus {
     pub requests: u64,
 }
 
-/// Where this server would dial another voter. Only voters that run this release or a later one have
-/// such a record: they listen on both ports in every role, and ignore a connection without bytes.
+/// Where this server would dial another voter. Only voters that run this release or a later one
+/// have such a record: they listen on both ports in every role, and ignore a connection without
+/// bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPorts {
     /// The voter's id.

@@ -31,7 +31,8 @@ const WAITING_PEERS_MAX: usize = 64;
 const WAITING_BYTES_MAX: usize = 64 << 10;
 /// How long a server may be without a role after a routine change before it warns, in ms.
 const CHANGE_MS_MAX: i64 = 5_000;
-/// The first and the longest pause, in ms, before a database that could not be written is requested again.
+/// The first and the longest pause, in ms, before a database that could not be written is requested
+/// again.
 const NO_ROOM_PAUSES_MS: (i64, i64) = (1_000, 60_000);
 
 #[derive(Debug)]
@@ -218,7 +219,8 @@ impl Role {
         elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
     }
 
-    /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an election.
+    /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an
+    /// election.
     fn enter(&mut self, host: &mut Host, leader: Sid, designated: bool) -> RoleResult {
         if leader == host.peers.me && host.peers.custody.abstains() {
             return leave("it cannot lead while it repairs itself");
@@ -272,7 +274,8 @@ impl Role {
         let trailer = Trailer::of(payload);
         let (origin, logged) = (trailer.unwrap_or_default(), host.pipeline.logged());
         let is_foreign = peers.is_foreign(cx, from, &origin);
-        // No vote or list of another history counts. A settled server answers, so that the other knows why.
+        // No vote or list of another history counts. A settled server answers, so that the other
+        // knows why.
         if matches!(self, Role::Looking) {
             if peers.custody.predates(cx, history_end, origin.recovery) {
                 return Ok(());
@@ -413,8 +416,8 @@ pub fn warn_if_change_lasts(host: &mut Host) {
     }
 }
 
-/// Lets the election end with the next tick if no better vote can come. Not among Apache's servers: they
-/// wait all the same, and as leaders refuse a learner that comes early.
+/// Lets the election end with the next tick if no better vote can come. Not among Apache's servers:
+/// they wait all the same, and as leaders refuse a learner that comes early.
 pub fn hasten_election(host: &mut Host) {
     if host.peers.apache_member().is_none() {
         let (now_ms, Peers { voting, members, .. }) = (host.now_ms(), &mut *host.peers);

@@ -25,8 +25,6 @@ pub struct Voting {
     pub election: Election,
     pub links: Links,
     pub probes: AddressProbes,
-    /// The process id in the last notification of each member.
-    pub process_ids: BTreeMap<Sid, u64>,
     /// The newest notification of each new process, while the probe of its member is pending.
     pub deferred: BTreeMap<Sid, Vec<u8>>,
     /// The next leader, if a reconfig has named one. Then no election is held.
@@ -59,7 +57,6 @@ impl Voting {
             election,
             links,
             probes: AddressProbes::default(),
-            process_ids: BTreeMap::new(),
             deferred: BTreeMap::new(),
             designated: None,
             list: String::new(),

@@ -170,8 +170,9 @@ fn who_lost_its_disk_remembers_the_best_that_it_heard() {
     assert!(room.settled.is_empty(), "{:?}", room.settled);
 }
 
-/// Goal: a server with an empty disk never votes for a server that is no voter in its configuration.
-/// It would ignore all votes for that server, and never follow it: no leader would get its quorum.
+/// Goal: a server with an empty disk never votes for a server that is no voter in its
+/// configuration. It would ignore all votes for that server, and never follow it: no leader would
+/// get its quorum.
 #[test]
 fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
     let (three, four) = (members(3, 0), members(4, 0));
@@ -252,8 +253,9 @@ fn nobody_votes_for_itself_with_what_it_lost() {
     assert!(!says.contains(&ElectionAction::Settled(1)), "{says:?}");
 }
 
-/// Goal: the promise of an empty server counts when the leader that it voted for settles first. It does not count
-/// when the server has not heard every voter, or has heard of a longer history than the leader's.
+/// Goal: the promise of an empty server counts when the leader that it voted for settles first. It
+/// does not count when the server has not heard every voter, or has heard of a longer history than
+/// the leader's.
 #[test]
 fn an_empty_server_counts_when_its_leader_settles_first() {
     let members = members(3, 0);
@@ -274,8 +276,9 @@ fn an_empty_server_counts_when_its_leader_settles_first() {
     }
 }
 
-/// Goal: the wait for a better vote ends early only when none can come, and never for a candidate that
-/// is down or without a quorum that is up. Method: servers 1, 4 and 5 of five vote for server 5.
+/// Goal: the wait for a better vote ends early only when none can come, and never for a candidate
+/// that is down or without a quorum that is up. Method: servers 1, 4 and 5 of five vote for server
+/// 5.
 #[test]
 fn the_wait_ends_when_no_better_vote_can_come() {
     let members = members(5, 0);

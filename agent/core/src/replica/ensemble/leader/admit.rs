@@ -1,20 +1,21 @@
 //! Which learners a leader admits: not one with another ensemble's data, and not two with one id.
 //!
-//! **The ensemble's id.** At first no server has one. A serving leader that is connected to all voters,
-//! all of them ours, hands one out: one that any of them has, or else a new one. Each server stores it
-//! and answers. When every voter has it, it is agreed, and each stores that too. So once one server has
-//! an agreed id, every server that could hand out another has it too. Servers with different agreed ids
-//! refuse each other; servers without one, and Apache's, are accepted.
+//! **The ensemble's id.** At first no server has one. A serving leader that is connected to all
+//! voters, all of them ours, hands one out: one that any of them has, or else a new one. Each
+//! server stores it and answers. When every voter has it, it is agreed, and each stores that too.
+//! So once one server has an agreed id, every server that could hand out another has it too.
+//! Servers with different agreed ids refuse each other; servers without one, and Apache's, are
+//! accepted.
 //!
-//! **Duplicate server ids.** Two processes with one id would make the leader count a false quorum. A new
-//! connection replaces the old one unless that one was active just now. A process that has exited has
-//! closed its connection, and a host that lost power was silent for long enough. At worst a legitimate
-//! server is refused once. Probes also detect two processes that connect to different leaders.
+//! **Duplicate server ids.** Two processes with one id would make the leader count a false quorum.
+//! A new connection replaces the old one unless that one was active just now. A process that has
+//! exited has closed its connection, and a host that lost power was silent for long enough. At
+//! worst a legitimate server is refused once. Probes also detect two processes that connect to
+//! different leaders.
 
 use zk_wire::Zxid;
 
-use super::Leader;
-use super::follower::Follower;
+use super::{Follower, Leader};
 use crate::ids::{Cluster, PeerId};
 use crate::members::Sid;
 use crate::replica::ensemble::host::{Host, PacketResult, duplicate_id, refuse};
@@ -25,12 +26,38 @@ use crate::zab::packet::{PROTOCOL, kind};
 /// A learner that has sent something this recently is active, in ms; see [`extension::PING_MS`].
 const ACTIVE_MS: i64 = 1_000;
 
+/// The progress of distributing the ensemble ID to one learner.
+#[derive(Debug)]
+pub(super) struct EnsembleIdState {
+    /// The ID that the learner has stored, or `None` if it does not support ensemble IDs.
+    stored: Option<Cluster>,
+    /// An ID that was sent in a ping, and the number of ping replies until it is confirmed.
+    in_flight: Option<(Cluster, usize)>,
+}
+
+impl EnsembleIdState {
+    pub fn new(stored: Option<Cluster>) -> EnsembleIdState {
+        EnsembleIdState { stored, in_flight: None }
+    }
+
+    pub fn on_ping_reply(&mut self) {
+        match self.in_flight.take() {
+            Some((id, ..=1)) => self.stored = Some(id),
+            Some((id, replies)) => self.in_flight = Some((id, replies - 1)),
+            None => {}
+        }
+    }
+}
+
 /// Whether a learner has sent something just now. Apache's are pinged only every half tick.
 pub(super) fn is_active(host: &Host, follower: &Follower) -> bool {
-    let apache_ms = ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2);
-    host.now_ms()
-        < follower.heard_ms
-            + if follower.supports(extension::PINGS) { ACTIVE_MS } else { apache_ms }
+    let window_ms = if follower.supports(extension::PINGS) {
+        ACTIVE_MS
+    } else {
+        // ZooKeeper learners are pinged only twice per tick.
+        ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2)
+    };
+    host.now_ms() < follower.pings.last_packet_ms() + window_ms
 }
 
 impl Leader {
@@ -94,7 +121,8 @@ impl Leader {
         }
     }
 
-    /// A voter that does not follow may have been recovered, and would then never call this ensemble.
+    /// A voter that does not follow may have been recovered, and would then never call this
+    /// ensemble.
     pub(super) fn probe_missing_voters(&self, host: &mut Host) {
         let is_missing =
             |sid: &Sid| *sid != self.me && self.learners.values().all(|f| f.sid != *sid);
@@ -111,15 +139,16 @@ impl Leader {
         if let Some(next) = self.next_id(host) {
             host.peers.save_id(&mut host.cx, next);
         }
-        let (ours, round) = (host.peers.id, self.round);
+        let ours = host.peers.id;
+        let round = self.clock.round();
         for (peer, follower) in &mut self.learners {
-            let lacks = follower.id.is_some_and(|theirs| theirs.yields_to(ours));
-            if lacks && follower.serves() && follower.id_sent.is_none() {
+            let lacks_id = follower.ensemble_id.stored.is_some_and(|theirs| theirs.yields_to(ours));
+            if lacks_id && follower.serves() && follower.ensemble_id.in_flight.is_none() {
                 let mut data = Vec::new();
                 extension::put_cluster(ours, &mut data);
                 host.cx.send_packet(*peer, kind::PING, host.pipeline.logged(), Some(&data));
-                follower.pings.push_back((round, host.cx.now.mono_ms));
-                follower.id_sent = Some((ours, follower.pings.len()));
+                follower.pings.on_sent(round, host.cx.now.mono_ms);
+                follower.ensemble_id.in_flight = Some((ours, follower.pings.unanswered_count()));
             }
         }
     }
@@ -127,7 +156,7 @@ impl Leader {
     fn next_id(&self, host: &Host) -> Option<Cluster> {
         let ours = Some(host.peers.id).filter(|ours| !ours.agreed)?;
         let serving = self.learners.values().filter(|f| f.serves());
-        let theirs = serving.filter_map(|f| Some((f.sid, f.id?)));
+        let theirs = serving.filter_map(|f| Some((f.sid, f.ensemble_id.stored?)));
         if let Some((_, agreed)) = theirs.clone().find(|(_, id)| id.agreed) {
             return Some(agreed);
         }

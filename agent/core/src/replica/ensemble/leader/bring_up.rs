@@ -56,8 +56,8 @@ fn after_database(last: Zxid, top: Zxid) -> Zxid {
 }
 
 impl Leader {
-    /// The zxid to which a learner is brought now. A committed txn is history even while this server's
-    /// own disk lags: no learner may truncate it.
+    /// The zxid to which a learner is brought now. A committed txn is history even while this
+    /// server's own disk lags: no learner may truncate it.
     pub(super) fn top(&self, pipeline: &Pipeline) -> Zxid {
         match self.serves() {
             true if bugs::on(Bug::CommittedCutOff) => pipeline.applied(),
@@ -160,9 +160,9 @@ impl Leader {
         self.move_to(host.peers, peer, Stage::Offered, top);
     }
 
-    /// Begins to send the database, unless the snapshot cursor is in use or committed txns are not applied
-    /// yet. The database replaces the learner's log, and the txns after it may never arrive, so it must
-    /// hold everything that the learner has acknowledged.
+    /// Begins to send the database, unless the snapshot cursor is in use or committed txns are not
+    /// applied yet. The database replaces the learner's log, and the txns after it may never
+    /// arrive, so it must hold everything that the learner has acknowledged.
     fn send_database(&mut self, host: &mut Host, peer: PeerId) {
         host.pipeline.end_export();
         if host.pipeline.tree().snapshot_runs() {

@@ -4,8 +4,7 @@ use std::ops::Range;
 
 use zk_wire::Zxid;
 
-use super::follower::Follower;
-use super::{Leader, Leading};
+use super::{Follower, Leader, Leading};
 use crate::bugs::{self, Bug};
 use crate::effect::Effect;
 use crate::ids::PeerId;
@@ -14,6 +13,30 @@ use crate::replica::clients::ServerContext;
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, refuse};
 use crate::zab::packet::{self, kind};
+
+/// The state that determines when the leader commits next.
+#[derive(Debug)]
+pub(super) struct CommitState {
+    /// Whether acknowledgments have arrived since the last commit. Always false between steps.
+    has_new_acks: bool,
+    /// A transaction that a quorum must have before anything more is committed. See
+    /// [`Leader::propose_barrier`].
+    barrier: Zxid,
+}
+
+impl CommitState {
+    pub fn new() -> CommitState {
+        CommitState { has_new_acks: false, barrier: Zxid::ZERO }
+    }
+
+    pub fn take_new_acks(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_acks)
+    }
+
+    pub fn set_barrier(&mut self, zxid: Zxid) {
+        self.barrier = zxid;
+    }
+}
 
 impl Leader {
     /// Sends a new txn to the followers. `txn` is a range of the effects' bytes.
@@ -39,7 +62,7 @@ impl Leader {
         if let Some((_, sent_ms)) = follower.lag.take_if(|(oldest, _)| *oldest <= zxid) {
             host.cx.measures.add_ack(follower.sid, host.cx.now.mono_ms - sent_ms);
         }
-        self.has_new_acks = true;
+        self.commits.has_new_acks = true;
         Ok(())
     }
 
@@ -68,10 +91,10 @@ impl Leader {
         self.reached_by_quorum(electorate, durable, |f| f.acked)
     }
 
-    /// How far to commit next. The old configuration commits the txns before a reconfig, both together
-    /// commit the reconfig by itself, and the new one commits the txns after it.
+    /// How far to commit next. The old configuration commits the txns before a reconfig, both
+    /// together commit the reconfig by itself, and the new one commits the txns after it.
     fn committable(&self, known: &Known, durable: Zxid, committed: Zxid) -> Option<Zxid> {
-        let is_due = |zxid: &Zxid| *zxid > committed && *zxid >= self.barrier;
+        let is_due = |zxid: &Zxid| *zxid > committed && *zxid >= self.commits.barrier;
         let by = |electorate| self.on_quorum(&electorate, durable).filter(is_due);
         match known.proposed.as_ref().map(|next| next.version) {
             None => by(known.electorate()),
@@ -109,7 +132,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Sends the commits after `before` through `last`. For a reconfig, `leader` is the next leader.
+    /// Sends the commits after `before` through `last`. For a reconfig, `leader` is the next
+    /// leader.
     pub(super) fn send_commits(&mut self, host: &mut Host, before: Zxid, last: Zxid, leader: Sid) {
         let txns = host.pipeline.pending().txns_after(before).take_while(|(zxid, _)| *zxid <= last);
         // The zxids of an epoch have no gaps.

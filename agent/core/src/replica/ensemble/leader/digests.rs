@@ -4,8 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use super::Leader;
-use super::follower::Follower;
+use zk_wire::Zxid;
+
+use super::{Follower, Leader};
 use crate::bugs::{self, Bug};
 use crate::ids::PeerId;
 use crate::replica::ensemble::host::{Host, RoleResult};
@@ -15,26 +16,63 @@ use crate::zab::message::{Comparison, Message};
 /// Time for a learner that was ordered to repair itself to connect again, in ms.
 const RETURN_MS: i64 = 2_000;
 
+/// The results of one learner's digest comparisons.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct DigestCheck {
+    latest: Option<Comparison>,
+    /// The transaction at which the learner first reported the current mismatch.
+    differs_since: Option<Zxid>,
+    /// Whether the learner is currently allowed to repair itself.
+    may_repair: bool,
+}
+
+impl DigestCheck {
+    pub fn has_mismatch(&self) -> bool {
+        self.differs_since.is_some()
+    }
+
+    fn is_match(&self) -> bool {
+        self.latest.is_some_and(|comparison| comparison.difference == 0)
+    }
+
+    fn difference(&self) -> u64 {
+        self.latest.map_or(0, |comparison| comparison.difference)
+    }
+}
+
+/// Delays each repair until the previously repaired learner has had time to reconnect.
+#[derive(Debug)]
+pub(super) struct RepairPacing {
+    next_allowed_ms: i64,
+}
+
+impl RepairPacing {
+    pub fn new(now_ms: i64) -> RepairPacing {
+        RepairPacing { next_allowed_ms: now_ms }
+    }
+}
+
 impl Leader {
     pub(super) fn on_compared(&mut self, peer: PeerId, compared: Comparison, may_repair: bool) {
         if compared.zxid.epoch() == self.epoch {
-            let follower = self.follower(peer);
-            (follower.compared, follower.may_repair) = (Some(compared), may_repair);
-            let since = follower.differs_since.unwrap_or(compared.zxid);
-            follower.differs_since = (compared.difference != 0).then_some(since);
+            let digest = &mut self.follower(peer).digest;
+            digest.latest = Some(compared);
+            digest.may_repair = may_repair;
+            let since = digest.differs_since.unwrap_or(compared.zxid);
+            digest.differs_since = (compared.difference != 0).then_some(since);
         }
     }
 
     /// Does nothing unless a tree is in doubt.
     pub(super) fn compare_trees(&mut self, host: &mut Host) -> RoleResult {
-        let differing = self.peers_where(|f| f.differs_since.is_some());
+        let differing = self.peers_where(|f| f.digest.has_mismatch());
         if differing.is_empty() && host.pipeline.comparison().difference == 0 {
             return Ok(());
         }
         for peer in self.peers_where(Follower::takes_messages) {
             host.cx.send_message(peer, &Message::Compare);
         }
-        let agreeing = self.with_leader(|f| f.compared.is_some_and(|it| it.difference == 0));
+        let agreeing = self.with_leader(|f| f.digest.is_match());
         if host.peers.electorate().is_quorum(&agreeing) {
             host.pipeline.set_difference(0);
         }
@@ -47,18 +85,20 @@ impl Leader {
 
     /// If a quorum has the tree of this learner, the leader's own is wrong.
     fn step_down_if_outvoted(&self, host: &mut Host, peer: PeerId) -> RoleResult {
-        let difference = |f: &Follower| f.compared.map_or(0, |it| it.difference);
-        let (learner, electorate) = (&self.learners[&peer], host.peers.electorate());
-        let is_alike = |f: &Follower| difference(f) == difference(learner) && f.is_settled();
+        let learner = &self.learners[&peer];
+        let electorate = host.peers.electorate();
+        let difference = learner.digest.difference();
+        let is_alike =
+            |other: &Follower| other.digest.difference() == difference && other.is_settled();
         let alike: BTreeSet<_> =
-            self.learners.values().filter(|f| is_alike(f)).map(|f| f.sid).collect();
+            self.learners.values().filter(|other| is_alike(other)).map(|other| other.sid).collect();
         if !electorate.is_quorum(&alike)
             || !electorate.committed.is_voter(learner.sid)
             || bugs::on(Bug::LeaderAlwaysRight)
         {
             return Ok(());
         }
-        host.pipeline.set_difference(difference(learner).wrapping_neg());
+        host.pipeline.set_difference(difference.wrapping_neg());
         if host.peers.custody.may_repair(&host.cx) {
             host.peers.custody.repair_tree(&mut host.cx);
         }
@@ -67,14 +107,14 @@ impl Leader {
 
     /// One learner repairs itself at a time.
     fn order_repair_if_outvoted(&mut self, host: &mut Host, peer: PeerId) {
-        let Follower { differs_since, may_repair, .. } = self.learners[&peer];
+        let DigestCheck { differs_since, may_repair, .. } = self.learners[&peer].digest;
         let agrees = |it: Comparison| it.difference == 0 && Some(it.zxid) >= differs_since;
-        let agreeing = self.with_leader(|f| f.compared.is_some_and(agrees));
-        let is_free = host.now_ms() >= self.next_repair_ms
+        let agreeing = self.with_leader(|f| f.digest.latest.is_some_and(agrees));
+        let is_free = host.now_ms() >= self.repairs.next_allowed_ms
             && self.learners.values().all(|f| f.is_settled() || !f.supports(extension::PROVENANCE));
         let is_outvoted = host.peers.electorate().is_quorum(&agreeing);
         if may_repair && is_free && (is_outvoted || bugs::on(Bug::LeaderAlwaysRight)) {
-            self.next_repair_ms = host.now_ms() + RETURN_MS;
+            self.repairs.next_allowed_ms = host.now_ms() + RETURN_MS;
             host.cx.send_message(peer, &Message::Repair);
         }
     }

@@ -1,12 +1,12 @@
 //! From the election to an established leader: three quorums report, promise and synchronise.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
+use super::admit::EnsembleIdState;
 use super::follower::Stage;
-use super::pings::Clock;
 use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
 use crate::effect::Level;
@@ -19,13 +19,39 @@ use crate::zab::extension;
 use crate::zab::message::read_claim;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
-/// How long a new leader waits for the next voter to connect, in ms. The others may have elected another
-/// server. The wait doubles with each failure in a row, up to `initLimit`, so slow connections succeed.
+/// How long a new leader waits for the next voter to connect, in ms. The others may have elected
+/// another server. The wait doubles with each failure in a row, up to `initLimit`, so slow
+/// connections succeed.
 const CONNECT_MS: i64 = 2_000;
-/// How long a leader that does not serve yet waits for another voter after one that it needs has left, in
-/// ms. A server that is looking follows no leader without a quorum, so this one may block the election.
-/// The wait doubles each time, or a voter that always leaves could keep a slow one from ever joining.
-pub(super) const DESERTED_MS: i64 = 500;
+/// How long a leader that does not serve yet waits for another voter after one that it needs has
+/// left, in ms. A server that is looking follows no leader without a quorum, so this one may block
+/// the election. The wait doubles each time, or a voter that always leaves could keep a slow one
+/// from ever joining.
+const DESERTED_MS: i64 = 500;
+
+/// The times at which a leader steps down if it is not serving yet.
+#[derive(Debug)]
+pub(super) struct PhaseDeadlines {
+    /// The deadline for completing the current phase.
+    phase_ms: i64,
+    /// The deadline for regaining a quorum after a voter has disconnected.
+    deserted_ms: Option<i64>,
+}
+
+impl PhaseDeadlines {
+    pub fn new(host: &Host) -> PhaseDeadlines {
+        PhaseDeadlines { phase_ms: host.now_ms() + connect_wait_ms(host), deserted_ms: None }
+    }
+
+    pub fn earliest_ms(&self) -> i64 {
+        self.phase_ms.min(self.deserted_ms.unwrap_or(i64::MAX))
+    }
+
+    pub fn on_quorum_lost(&mut self, host: &Host) {
+        let wait_ms = DESERTED_MS << host.peers.attempts.desertions.min(16);
+        self.deserted_ms = Some(host.now_ms() + wait_ms);
+    }
+}
 
 /// The servers that have completed each step. The leader itself must be among them.
 #[derive(Debug, Default)]
@@ -43,8 +69,19 @@ pub(super) struct Quorums {
 }
 
 impl Quorums {
-    /// Whether a learner has txns that the leader lacks and that a quorum may have. If no quorum can have
-    /// them they were never committed, and the learner truncates them. `version` is that of its list.
+    pub fn new(host: &Host) -> Quorums {
+        Quorums {
+            own: (host.peers.epochs.saved.current, host.pipeline.logged()),
+            elected_ms: host.now_ms(),
+            reported: BTreeSet::from([host.peers.me]),
+            covered: BTreeSet::from([host.peers.me]),
+            ..Quorums::default()
+        }
+    }
+
+    /// Whether a learner has txns that the leader lacks and that a quorum may have. If no quorum
+    /// can have them they were never committed, and the learner truncates them. `version` is that
+    /// of its list.
     fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid), version: i64) -> bool {
         if history <= self.own {
             // A learner that reports no zxid does not know what it has acknowledged.
@@ -56,8 +93,9 @@ impl Quorums {
         has_newer_list || known.electorate().is_quorum(&(&known.voters() - &self.covered))
     }
 
-    /// The voters of a proposed list that must still promise, because they are a quorum of it with servers
-    /// that may have lost a disk. Those do not know that list, so they cannot wait for its voters themselves.
+    /// The voters of a proposed list that must still promise, because they are a quorum of it with
+    /// servers that may have lost a disk. Those do not know that list, so they cannot wait for its
+    /// voters themselves.
     fn awaited(&self, known: &Known) -> Vec<Sid> {
         let changed = known.proposed.as_ref().filter(|list| !list.same_quorums(&known.committed));
         let Some(list) = changed else { return Vec::new() };
@@ -80,6 +118,23 @@ fn epoch_after(accepted: i64) -> i64 {
     if bugs::on(Bug::EpochReused) { accepted.max(1) } else { accepted + 1 }
 }
 
+/// Returns the epoch that a new leader chooses before any learner has reported its own.
+pub(super) fn initial_epoch(host: &Host) -> i64 {
+    // The epoch file may be an old copy, so the log can have a newer epoch.
+    let epochs = &host.peers.epochs;
+    let mut newest = epochs.saved.accepted.max(epochs.heard).max(host.pipeline.logged().epoch());
+    if host.peers.custody.lineage().skipped_epoch() == Some(newest + 1) {
+        newest += 1;
+    }
+
+    // A restore does not roll back the membership version, so its epoch can be newer too.
+    let membership_epoch = Zxid(host.peers.known().newest().version).epoch();
+    if is_credible(0, membership_epoch) && !bugs::on(Bug::EpochBelowVersion) {
+        newest = newest.max(membership_epoch);
+    }
+    epoch_after(newest)
+}
+
 /// The planted bug needs snapshots that hold uncommitted txns.
 fn provoke_bug_4837(host: &mut Host) {
     if bugs::on(Bug::Zk4837) {
@@ -88,41 +143,6 @@ fn provoke_bug_4837(host: &mut Host) {
 }
 
 impl Leader {
-    pub fn new(host: &Host) -> Leader {
-        let (me, epochs, now_ms) = (host.peers.me, &host.peers.epochs, host.now_ms());
-        let last = host.pipeline.logged();
-        let (own, reported, covered) = ((epochs.saved.current, last), [me].into(), [me].into());
-        // The file of epochs may be an old copy, and a restore leaves the list's version as it was.
-        let known = epochs.saved.accepted.max(epochs.heard).max(last.epoch());
-        let skipped = host.peers.custody.lineage().skipped_epoch();
-        let known = skipped.filter(|epoch| *epoch == known + 1).unwrap_or(known);
-        let listed = Zxid(host.peers.known().newest().version).epoch();
-        let counts = is_credible(0, listed) && !bugs::on(Bug::EpochBelowVersion);
-        Leader {
-            me,
-            phase: Phase::Discovery,
-            phase_due_ms: now_ms + connect_wait_ms(host),
-            deserted_due_ms: None,
-            epoch: epoch_after(if counts { known.max(listed) } else { known }),
-            quorums: Quorums { own, elected_ms: now_ms, reported, covered, ..Quorums::default() },
-            learners: BTreeMap::new(),
-            clock: Clock::new(now_ms),
-            round: 0,
-            syncs: VecDeque::new(),
-            has_new_acks: false,
-            barrier: Zxid::ZERO,
-            unreadable: Zxid::NONE,
-            rollover: None,
-            empty: BTreeSet::new(),
-            elected_by_empty: None,
-            next_repair_ms: now_ms,
-            logs_resumes: host.cx.config.hold_ms > 0,
-            revalidations: VecDeque::new(),
-            first_peers: BTreeMap::new(),
-            last_confirmed_ms: now_ms,
-        }
-    }
-
     /// Takes the learners that connected during the election.
     pub fn begin(&mut self, host: &mut Host) -> RoleResult {
         provoke_bug_4837(host);
@@ -137,7 +157,7 @@ impl Leader {
         assert!(phase > self.phase, "from {:?} to {phase:?}", self.phase);
         self.phase = phase;
         let due_ms = host.now_ms() + host.peers.limits.init_ms;
-        self.phase_due_ms = if self.serves() { i64::MAX } else { due_ms };
+        self.deadlines.phase_ms = if self.serves() { i64::MAX } else { due_ms };
     }
 
     /// Whether the learners that have introduced themselves make a quorum with the leader.
@@ -148,11 +168,27 @@ impl Leader {
     /// Server `sid` has begun another election. A voter will not connect then unless a quorum has.
     pub fn on_later_election(&mut self, now_ms: i64, known: &Known, sid: Sid) {
         if self.phase == Phase::Discovery && known.electorate().counts(sid) {
-            self.phase_due_ms = self.phase_due_ms.min(now_ms + CONNECT_MS);
+            self.deadlines.phase_ms = self.deadlines.phase_ms.min(now_ms + CONNECT_MS);
         }
     }
 
-    pub(super) fn on_phase_timeout(&self, host: &mut Host) -> RoleResult {
+    /// Steps down if a phase has taken too long or a lost quorum has not been regained in time.
+    pub(super) fn check_deadlines(&self, host: &mut Host) -> RoleResult {
+        let now_ms = host.now_ms();
+        if now_ms >= self.deadlines.phase_ms {
+            return self.on_phase_timeout(host);
+        }
+        if self.deadlines.deserted_ms.is_some_and(|due_ms| now_ms >= due_ms) {
+            host.peers.attempts.desertions += 1;
+            return leave(format!(
+                "a voter that the quorum needs has left in phase {:?}",
+                self.phase
+            ));
+        }
+        Ok(())
+    }
+
+    fn on_phase_timeout(&self, host: &mut Host) -> RoleResult {
         if self.phase != Phase::Discovery {
             return leave(self.why_no_quorum(host));
         }
@@ -205,13 +241,9 @@ impl Leader {
                     return Ok(());
                 }
                 let lineage = self.offered_lineage(host);
-                let had_data = &self.quorums.promised - &self.empty;
-                if host.peers.members.binds() && !electorate.is_quorum(&had_data) {
-                    let last = lineage.txn_through(host.pipeline.logged());
-                    self.elected_by_empty = Some(last).filter(|last| last.epoch() > 0);
-                }
+                self.empty_disks.on_quorum_promised(host, &self.quorums.promised, &lineage);
                 let before = lineage.epoch_before(epoch);
-                host.clients.on_epoch(&mut host.cx, epoch, before, self.logs_resumes);
+                host.clients.on_epoch(&mut host.cx, epoch, before, self.resumes.is_logging());
                 self.enter(host, Phase::Entering);
                 host.store_list();
                 host.peers.custody.set_lineage(&mut host.cx, lineage);
@@ -256,8 +288,8 @@ impl Leader {
         host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
 
-    /// FOLLOWERINFO or OBSERVERINFO. A server outside the configuration may follow without a vote, so that
-    /// it is up to date when it joins.
+    /// FOLLOWERINFO or OBSERVERINFO. A server outside the configuration may follow without a vote,
+    /// so that it is up to date when it joins.
     pub(super) fn on_introduction(
         &mut self,
         host: &mut Host,
@@ -294,15 +326,16 @@ impl Leader {
         }
         self.check_duplicate(host, peer, sid, extensions)?;
         host.peers.kinds.meet(sid, extensions & extension::PINGS != 0);
-        let holds = self.logs_resumes && extensions & extension::HOLDS != 0;
-        let first_peer = holds.then(|| *self.first_peers.entry(sid).or_insert(peer));
         let follower = self.follower(peer);
-        (follower.sid, follower.id, follower.first_peer) = (sid, id, first_peer);
+        follower.sid = sid;
+        follower.ensemble_id = EnsembleIdState::new(id);
         follower.list_version = config;
         (follower.observer, follower.stage) =
             (packet.kind == kind::OBSERVERINFO, Stage::Introduced);
+        self.register_session_owner(peer);
+
         if self.has_quorum_connected(host) {
-            self.deserted_due_ms = None;
+            self.deadlines.deserted_ms = None;
         }
         self.on_report(host, sid, accepted)?;
         // During a rollover a new learner waits for the next epoch.
@@ -319,15 +352,15 @@ impl Leader {
         if self.phase == Phase::Discovery {
             self.epoch = self.epoch.max(epoch_after(accepted));
             if self.quorums.reported.insert(if is_voter { sid } else { -1 }) {
-                self.phase_due_ms = self.quorums.elected_ms + host.peers.limits.init_ms;
+                let mut due_ms = self.quorums.elected_ms + host.peers.limits.init_ms;
                 if !bugs::on(Bug::MinorityLeaderWaits) {
-                    self.phase_due_ms =
-                        self.phase_due_ms.min(host.now_ms() + connect_wait_ms(host));
+                    due_ms = due_ms.min(host.now_ms() + connect_wait_ms(host));
                 }
+                self.deadlines.phase_ms = due_ms;
             }
         }
-        // This learner cannot follow the present epoch. If no rollover is possible, a voter causes an
-        // election, and any other learner waits for one.
+        // This learner cannot follow the present epoch. If no rollover is possible, a voter causes
+        // an election, and any other learner waits for one.
         let is_above = self.serves() && self.rollover.is_none() && accepted > self.epoch;
         if is_above && !self.begin_rollover(host, accepted + 1) && is_voter {
             host.peers.epochs.heard = host.peers.epochs.heard.max(accepted);
@@ -336,7 +369,8 @@ impl Leader {
         Ok(())
     }
 
-    /// ACKEPOCH. Its epoch is -1 if the learner has made this promise before, perhaps to another leader.
+    /// ACKEPOCH. Its epoch is -1 if the learner has made this promise before, perhaps to another
+    /// leader.
     pub(super) fn on_promise(
         &mut self,
         host: &mut Host,
@@ -387,7 +421,9 @@ impl Leader {
     fn establish(&mut self, host: &mut Host) -> RoleResult {
         let (epoch, history_end) = (self.epoch, host.pipeline.logged());
         self.enter(host, Phase::Serving);
-        (self.deserted_due_ms, host.peers.attempts.desertions) = (None, 0);
+        self.deadlines.deserted_ms = None;
+        host.peers.attempts.desertions = 0;
+
         host.pipeline.commit(history_end);
         self.apply(host);
         assert!(

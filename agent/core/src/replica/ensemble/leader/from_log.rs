@@ -1,8 +1,8 @@
 //! Sends a learner txns from the log on disk, when it lacks more than memory holds.
 //!
-//! The shell reads one piece, and the next one when the network has taken that. The first piece shows
-//! whether the learner's log is a part of the leader's. If the log is gone or unreadable, the learner is
-//! sent the database.
+//! The shell reads one piece, and the next one when the network has taken that. The first piece
+//! shows whether the learner's log is a part of the leader's. If the log is gone or unreadable, the
+//! learner is sent the database.
 
 use zk_wire::Zxid;
 
@@ -18,8 +18,8 @@ use crate::zab::packet::{self, kind};
 const PIECE_BYTES: usize = 256 << 10;
 /// Bytes of a znode in a database that is sent, without its path and its data.
 const ZNODE_BYTES: u64 = 76;
-/// A log of this many times the txns in memory is sent however small the database is, because a learner
-/// that gets the database cannot keep its clients.
+/// A log of this many times the txns in memory is sent however small the database is, because a
+/// learner that gets the database cannot keep its clients.
 const SHORT_LOG_FACTOR: u64 = 5;
 
 impl Leader {
@@ -93,7 +93,8 @@ impl Leader {
     }
 }
 
-/// Whether the rest of the log is short, or short enough beside the database (`snapshotSizeFactor`).
+/// Whether the rest of the log is short, or short enough beside the database
+/// (`snapshotSizeFactor`).
 fn is_worth_sending(host: &Host, piece: &LogPiece) -> bool {
     let tree = host.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;

@@ -1,9 +1,10 @@
 //! A leader compares each learner's history with its own, before that learner has any effect.
 
+use std::collections::BTreeSet;
+
 use zk_wire::Zxid;
 
-use super::follower::Follower;
-use super::{Leader, Phase};
+use super::{Follower, Leader, Phase};
 use crate::bugs::{self, Bug};
 use crate::hash::hash;
 use crate::ids::PeerId;
@@ -17,6 +18,26 @@ use crate::zab::extension;
 use crate::zab::message::Terms;
 use crate::zab::packet::{PROTOCOL, kind};
 
+/// Detects when a quorum of the voters has lost its data, so that the leader can warn about it.
+#[derive(Debug, Default)]
+pub(super) struct EmptyDiskTracker {
+    /// The learners that have connected with empty disks.
+    learners: BTreeSet<Sid>,
+    /// The leader's last transaction when it was elected, if it needed empty voters for its quorum.
+    /// It is cleared when the warning is logged.
+    last_txn: Option<Zxid>,
+}
+
+impl EmptyDiskTracker {
+    pub fn on_quorum_promised(&mut self, host: &Host, promised: &BTreeSet<Sid>, lineage: &Lineage) {
+        let with_data = promised - &self.learners;
+        if host.peers.members.binds() && !host.peers.electorate().is_quorum(&with_data) {
+            let last = lineage.txn_through(host.pipeline.logged());
+            self.last_txn = (last.epoch() > 0).then_some(last);
+        }
+    }
+}
+
 /// This server's lineage once it has entered `epoch` with the history through `after`.
 pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     let mut lineage = host.peers.custody.lineage().clone();
@@ -28,8 +49,8 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     lineage
 }
 
-/// Whether this server's history ends before the reconfig that created its membership. A quorum of that
-/// membership has the reconfig unless disks were replaced, so this is reported.
+/// Whether this server's history ends before the reconfig that created its membership. A quorum of
+/// that membership has the reconfig unless disks were replaced, so this is reported.
 pub(super) fn lacks_reconfig(host: &mut Host) -> bool {
     let required = host.peers.members.required();
     let lacks = host.history_end() < required && !bugs::on(Bug::ReconfigUnchecked);
@@ -82,7 +103,7 @@ impl Leader {
     ) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         if follower.supports(extension::PINGS) {
-            let bits = if self.logs_resumes { extension::RESUMES } else { 0 };
+            let bits = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
             extension::put_with(bits, host.peers.id, &mut data);
             let binds = host.peers.members.voter_without_list().is_none();
             let list = binds.then(|| host.peers.known().committed.text.clone());
@@ -99,7 +120,8 @@ impl Leader {
         }
     }
 
-    /// Verifies a learner by its claim. One that is refused is sent the verdict, so that it can report it.
+    /// Verifies a learner by its claim. One that is refused is sent the verdict, so that it can
+    /// report it.
     pub(super) fn check_claim(
         &mut self,
         host: &mut Host,
@@ -118,7 +140,9 @@ impl Leader {
         let verdict = lineage.verify(claim, end, || by_digest(host, claim));
         self.follower(peer).verdict = verdict;
         if verdict != Verdict::Diverged {
-            self.empty.extend((claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO).then_some(sid));
+            if claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO {
+                self.empty_disks.learners.insert(sid);
+            }
             return Ok(());
         }
         // A candidate that lacks txns has only won an election too early.
@@ -149,19 +173,26 @@ impl Leader {
         Ok(())
     }
 
-    /// Warns once if this leader was elected with empty voters that are a quorum: they alone may have had
-    /// txns.
+    /// Warns once if this leader was elected with empty voters that are a quorum: they alone may
+    /// have had txns.
     pub(super) fn warn_of_empty_quorum(&mut self, host: &mut Host) {
-        let is_quorum = |_: &mut Zxid| host.peers.known().committed.is_quorum(&self.empty);
-        let Some(last) = self.elected_by_empty.take_if(is_quorum) else { return };
-        let time = txn_at(host, last).map_or(String::new(), |Txn { header, .. }| {
-            let age_s = host.cx.now.wall_ms.saturating_sub(header.time_ms) / 1000;
-            format!(" (Unix time {}, {age_s} s before this election)", header.time_ms / 1000)
-        });
+        let Some(last) = self.empty_disks.last_txn else { return };
+        if !host.peers.known().committed.is_quorum(&self.empty_disks.learners) {
+            return;
+        }
+        self.empty_disks.last_txn = None;
+
+        let time = match txn_at(host, last) {
+            Some(Txn { header, .. }) => {
+                let age_s = host.cx.now.wall_ms.saturating_sub(header.time_ms) / 1000;
+                format!(" (Unix time {}, {age_s} s before this election)", header.time_ms / 1000)
+            }
+            None => String::new(),
+        };
         let text = format!(
             "servers {:?}, a quorum, have returned with empty disks and take this server's data; writes \
              after {last}{time} may be missing",
-            Vec::from_iter(&self.empty)
+            Vec::from_iter(&self.empty_disks.learners)
         );
         host.peers.custody.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);
     }

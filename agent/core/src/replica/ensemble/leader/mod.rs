@@ -1,5 +1,5 @@
-//! The leader. Discovery chooses an epoch that a quorum promises to follow, synchronisation brings a
-//! quorum to the leader's history, and broadcast commits what a quorum has on disk.
+//! The leader. Discovery chooses an epoch that a quorum promises to follow, synchronisation brings
+//! a quorum to the leader's history, and broadcast commits what a quorum has on disk.
 
 mod follower;
 mod pings;
@@ -17,7 +17,7 @@ mod resumes;
 mod rollover;
 mod upstream;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Zxid;
 
@@ -27,13 +27,14 @@ use super::peers::{Limits, Peers};
 use super::report::{LearnerStatus, ZabPhase};
 use crate::event::Event;
 use crate::ids::PeerId;
+use crate::measures::Queued;
 use crate::members::Sid;
+use crate::provenance::{ServerProcess, Verdict};
 use crate::replica::pipeline::Pipeline;
 use crate::zab::message::Message;
 use crate::zab::packet::{Packet, kind};
 
-use follower::{Follower, Stage};
-use requests::SyncFrom;
+use follower::Stage;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -55,42 +56,83 @@ pub struct Leader {
     me: Sid,
     /// It only moves forward.
     phase: Phase,
-    /// When the leader gives up if the phase has not ended.
-    phase_due_ms: i64,
-    /// When it gives up because a voter that its quorum needs has left. `None` in `Serving`.
-    deserted_due_ms: Option<i64>,
+    deadlines: discovery::PhaseDeadlines,
     /// During discovery: the smallest epoch above all that were reported.
     epoch: i64,
     quorums: discovery::Quorums,
     /// One entry for each connection in [`Peers::inbox`].
     learners: BTreeMap<PeerId, Follower>,
     clock: pings::Clock,
-    /// The round of the newest pings.
-    round: u64,
-    /// Syncs that wait for a round of pings, oldest first.
-    syncs: VecDeque<requests::Sync>,
-    /// Acknowledgements have arrived since the last commit. False between steps.
-    has_new_acks: bool,
-    /// Nothing more is committed until a quorum has this txn: see [`Leader::propose_barrier`].
-    barrier: Zxid,
+    syncs: requests::PendingSyncs,
+    commits: broadcast::CommitState,
     /// The log on disk could not be read after this txn.
     unreadable: Zxid,
     /// The change to the next epoch, while it runs. Only in `Serving`.
     rollover: Option<rollover::Rollover>,
-    /// The learners that have come with empty disks.
-    empty: BTreeSet<Sid>,
-    /// The last txn at the election, if empty voters were a part of its quorum and no warning is out yet.
-    elected_by_empty: Option<Zxid>,
-    /// When the next learner may be ordered to repair itself.
-    next_repair_ms: i64,
-    /// Learners rely on it, so it does not change with the settings.
-    logs_resumes: bool,
-    /// Oldest first.
-    revalidations: VecDeque<resumes::Revalidation>,
-    /// The first connection of each learner that may hold its clients.
-    first_peers: BTreeMap<Sid, PeerId>,
-    /// When a ping was sent that a quorum has answered.
-    last_confirmed_ms: i64,
+    empty_disks: lineage::EmptyDiskTracker,
+    repairs: digests::RepairPacing,
+    resumes: resumes::ResumeTracker,
+}
+
+/// The leader's state for one connected follower or observer.
+#[derive(Debug)]
+pub struct Follower {
+    /// The learner's server ID, or a negative number if it has none.
+    sid: Sid,
+    stage: Stage,
+    observer: bool,
+    /// Whether a reconfig has turned this follower into an observer. The follower closes the
+    /// connection when it learns of the change.
+    is_demoted: bool,
+    /// The `zab::extension` flags that the learner supports, or 0 if it runs ZooKeeper.
+    extensions: u32,
+    /// The result of comparing the learner's history with the leader's.
+    verdict: Verdict,
+    process: ServerProcess,
+    /// The version of the learner's active membership when it introduced itself.
+    list_version: i64,
+    /// The last zxid that the learner has reported or has been sent during synchronization.
+    position: Zxid,
+    /// The newest epoch that the learner has entered under this leader, or -1.
+    entered: i64,
+    /// The zxid through which the learner has all transactions on disk.
+    acked: Zxid,
+    /// An unacknowledged proposal, and the time at which the leader began to wait for it.
+    lag: Option<(Zxid, i64)>,
+    /// Metrics about the packets that are waiting to be sent to the learner.
+    queued: Queued,
+    traffic: follower::LearnerTraffic,
+    pings: pings::PingState,
+    ensemble_id: admit::EnsembleIdState,
+    file: orders::ReportedFile,
+    digest: digests::DigestCheck,
+    resumes: resumes::ResumeState,
+}
+
+impl Follower {
+    fn new(deadline_tick: i64, now_ms: i64) -> Follower {
+        Follower {
+            sid: -1,
+            stage: Stage::Connected,
+            observer: false,
+            is_demoted: false,
+            extensions: 0,
+            verdict: Verdict::Continues,
+            process: ServerProcess::default(),
+            list_version: 0,
+            position: Zxid::NONE,
+            entered: -1,
+            acked: Zxid::NONE,
+            lag: None,
+            queued: Queued::default(),
+            traffic: follower::LearnerTraffic::default(),
+            pings: pings::PingState::new(deadline_tick, now_ms),
+            ensemble_id: admit::EnsembleIdState::new(None),
+            file: orders::ReportedFile::default(),
+            digest: digests::DigestCheck::default(),
+            resumes: resumes::ResumeState::default(),
+        }
+    }
 }
 
 /// The leader, borrowed by the pipeline and the clients.
@@ -117,6 +159,26 @@ pub struct LeadingStatus {
 }
 
 impl Leader {
+    pub fn new(host: &Host) -> Leader {
+        let now_ms = host.now_ms();
+        Leader {
+            me: host.peers.me,
+            phase: Phase::Discovery,
+            deadlines: discovery::PhaseDeadlines::new(host),
+            epoch: discovery::initial_epoch(host),
+            quorums: discovery::Quorums::new(host),
+            learners: BTreeMap::new(),
+            clock: pings::Clock::new(now_ms),
+            syncs: requests::PendingSyncs::default(),
+            commits: broadcast::CommitState::new(),
+            unreadable: Zxid::NONE,
+            rollover: None,
+            empty_disks: lineage::EmptyDiskTracker::default(),
+            repairs: digests::RepairPacing::new(now_ms),
+            resumes: resumes::ResumeTracker::new(host.cx.config.hold_ms > 0, now_ms),
+        }
+    }
+
     /// The epoch, once a quorum has the history.
     pub fn established(&self) -> Option<i64> {
         self.serves().then_some(self.epoch)
@@ -131,9 +193,8 @@ impl Leader {
     }
 
     pub fn deadline_ms(&self) -> i64 {
-        let rollover_ms = self.rollover.as_ref().map_or(i64::MAX, |rollover| rollover.due_ms);
-        let gives_up_ms = self.phase_due_ms.min(self.deserted_due_ms.unwrap_or(i64::MAX));
-        self.clock.deadline_ms().min(gives_up_ms).min(rollover_ms)
+        let rollover_ms = self.rollover.as_ref().map_or(i64::MAX, rollover::Rollover::deadline_ms);
+        self.clock.deadline_ms().min(self.deadlines.earliest_ms()).min(rollover_ms)
     }
 
     pub fn status(&self, peers: &Peers) -> LeadingStatus {
@@ -159,24 +220,16 @@ impl Leader {
     }
 
     pub fn learner_statuses(&self) -> Vec<LearnerStatus> {
-        let known = self.learners.iter().filter(|(_, f)| f.stage != Stage::Connected);
-        let status = |(peer, f): (&PeerId, &Follower)| LearnerStatus {
-            sid: f.sid,
-            peer: *peer,
-            observer: f.observer,
-            serves: f.serves(),
-            has: f.acked.max(f.position),
-            owes_since_ms: f.lag.map(|(_, sent_ms)| sent_ms),
-            since_ms: f.since_ms.unwrap_or(0),
-            packets: f.packets,
-            requests: f.requests,
-        };
-        known.map(status).collect()
+        self.learners
+            .iter()
+            .filter(|(_, f)| f.stage != Stage::Connected)
+            .map(|(peer, f)| f.status(*peer))
+            .collect()
     }
 
     pub fn reset_observer_counts(&mut self) {
         for observer in self.learners.values_mut().filter(|f| f.observer) {
-            (observer.packets, observer.requests) = (0, 0);
+            observer.traffic.reset_counts();
         }
     }
 
@@ -199,13 +252,6 @@ impl Leader {
         self.learners.insert(peer, Follower::new(self.clock.tick() + ticks, now_ms));
     }
 
-    /// Gives a learner `syncLimit` ticks from now. Until it serves, it keeps the rest of `initLimit`.
-    fn extend_time(&mut self, limits: Limits, peer: PeerId) {
-        let due = self.clock.tick() + limits.sync_ms / limits.tick_ms;
-        let follower = self.follower(peer);
-        follower.tick_due = if follower.serves() { due } else { follower.tick_due.max(due) };
-    }
-
     fn drop_learner(&mut self, host: &mut Host, peer: PeerId, why: &str) {
         host.peers.close(&mut host.cx, peer, Some(why));
         self.on_learner_gone(host, peer);
@@ -218,10 +264,10 @@ impl Leader {
         let had_quorum = self.has_quorum_connected(host);
         self.learners.remove(&peer);
         if had_quorum && !self.serves() && !self.has_quorum_connected(host) {
-            let wait_ms = discovery::DESERTED_MS << host.peers.attempts.desertions.min(16);
-            self.deserted_due_ms = Some(host.now_ms() + wait_ms);
+            self.deadlines.on_quorum_lost(host);
         }
-        self.syncs.retain(|sync| sync.from != SyncFrom::Learner(peer));
+
+        self.syncs.remove_learner(peer);
         self.pin_history(host.peers);
         self.bring_up_waiting(host);
     }
@@ -251,7 +297,7 @@ impl Leader {
         }
         self.take_packets(host, peer)?;
         // Many acknowledgements arrive together, and one commit serves them all.
-        if std::mem::take(&mut self.has_new_acks) {
+        if self.commits.take_new_acks() {
             self.commit(host)?;
             self.continue_rollover(host);
         }
@@ -282,9 +328,8 @@ impl Leader {
     fn on_packet(&mut self, host: &mut Host, peer: PeerId, packet: &Packet<'_>) -> PacketResult {
         self.extend_time(host.peers.limits, peer);
         let follower = self.follower(peer);
-        follower.heard_ms = host.now_ms();
-        follower.since_ms.get_or_insert(host.cx.now.wall_ms);
-        follower.packets += 1;
+        follower.pings.on_packet(host.now_ms());
+        follower.traffic.count_packet(host.cx.now.wall_ms);
         host.cx.measures.counts.revalidations += u64::from(packet.kind == kind::REVALIDATE);
         match (follower.stage, packet.kind) {
             (Stage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
@@ -311,8 +356,8 @@ impl Leader {
     fn on_message(&mut self, host: &mut Host, peer: PeerId, message: Message) -> PacketResult {
         match message {
             Message::File(text, has_edit) => {
-                let (follower, file) = (self.follower(peer), membership::parse(text.as_bytes())?);
-                (follower.file, follower.has_edit) = (Some(file), has_edit);
+                let members = membership::parse(text.as_bytes())?;
+                self.follower(peer).file = orders::ReportedFile::new(members, has_edit);
             }
             Message::Order(number, order) => self.on_order(host, &order, |host, answer| {
                 host.cx.send_message(peer, &Message::Answer(number, answer));

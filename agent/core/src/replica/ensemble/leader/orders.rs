@@ -3,8 +3,8 @@
 use zk_wire::ensemble::{Ensemble, Rules};
 
 use super::admit::is_active;
-use super::follower::{Follower, Stage};
-use super::{Leader, Leading};
+use super::follower::Stage;
+use super::{Follower, Leader, Leading};
 use crate::effect::Level;
 use crate::log_events::HANDING_OVER;
 use crate::members::{LENIENT, Members, Sid};
@@ -13,9 +13,33 @@ use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
 use crate::zab::extension;
 use crate::zab::message::Message;
 
+/// The membership in a learner's configuration file, as reported by that learner.
+#[derive(Debug, Default)]
+pub(super) struct ReportedFile {
+    members: Option<Members>,
+    /// Whether the file contains an edit that is waiting for a reconfig.
+    has_edit: bool,
+}
+
+impl ReportedFile {
+    pub fn new(members: Members, has_edit: bool) -> ReportedFile {
+        ReportedFile { members: Some(members), has_edit }
+    }
+
+    /// Returns the membership, which a learner only reports once it is serving and is not repairing
+    /// itself.
+    pub fn members(&self) -> Option<&Members> {
+        self.members.as_ref()
+    }
+
+    pub fn clear_edit(&mut self) {
+        self.has_edit = false;
+    }
+}
+
 /// Whether a learner could take over now.
 fn is_able(host: &Host, follower: &Follower) -> bool {
-    follower.is_settled() && follower.differs_since.is_none() && is_active(host, follower)
+    follower.is_settled() && !follower.digest.has_mismatch() && is_active(host, follower)
 }
 
 impl Leader {
@@ -87,19 +111,20 @@ impl Leader {
         Ok(())
     }
 
-    /// The edit of a voter. One that removes voters counts only from the process at the voter's stored
-    /// address, because the removed voters are not asked.
+    /// The edit of a voter. One that removes voters counts only from the process at the voter's
+    /// stored address, because the removed voters are not asked.
     fn edit_of<'a>(host: &mut Host, follower: &'a Follower) -> Option<&'a Members> {
         let active = &host.peers.known().committed;
-        if !follower.has_edit || !active.is_voter(follower.sid) {
+        if !follower.file.has_edit || !active.is_voter(follower.sid) {
             return None;
         }
-        let edit = follower.file.as_ref().filter(|file| !host.peers.members.supersedes(file))?;
+        let edit = follower.file.members().filter(|file| !host.peers.members.supersedes(file))?;
         let keeps_voters = active.voters().all(|sid| edit.is_voter(sid));
         (keeps_voters || host.confirm_address(follower.sid, follower.process)).then_some(edit)
     }
 
-    /// Begins the reconfig that a voter's edited file asks for, once the new voters follow with that list.
+    /// Begins the reconfig that a voter's edited file asks for, once the new voters follow with
+    /// that list.
     pub(super) fn follow_edits(&mut self, host: &mut Host) {
         let edits = Vec::from_iter(self.learners.values().filter_map(|f| Leader::edit_of(host, f)));
         let members = &host.peers.members;
@@ -110,7 +135,7 @@ impl Leader {
                 file.same_quorums(edit)
                     && !(known.committed.is_voter(sid) && members.supersedes(file))
             };
-            let agrees = |f: &Follower| match &f.file {
+            let agrees = |f: &Follower| match f.file.members() {
                 _ if f.stage == Stage::Connected || !edit.is_voter(f.sid) => true,
                 Some(file) => file_agrees(f.sid, file),
                 None => f.is_settled(),
@@ -125,12 +150,13 @@ impl Leader {
         };
         let agreed = known.edited.iter().chain(edits).filter(is_agreed);
         let agreed: Vec<_> = agreed.flat_map(|it| Ensemble::parse(&it.text, &LENIENT)).collect();
-        // A refused change is tried again. Meanwhile the server with the edited file shows a warning.
+        // A refused change is tried again. Meanwhile the server with the edited file shows a
+        // warning.
         let _begun = agreed.into_iter().any(|next| self.change_members(host, next).is_ok());
     }
 
-    /// A learner's list has a newer version. If this history has passed that zxid, the list is from before a
-    /// restore. A reconfig to the same members then makes the list in force the newer one.
+    /// A learner's list has a newer version. If this history has passed that zxid, the list is from
+    /// before a restore. A reconfig to the same members then makes the list in force the newer one.
     pub(super) fn supersede_list(&mut self, host: &mut Host, version: i64) {
         if self.serves()
             && version <= host.pipeline.committed().0
@@ -155,7 +181,8 @@ impl Leader {
         Err(format!("server {sid} {fault}; choose another leader"))
     }
 
-    /// Names the next leader, which has been sent every proposal. `is_right`: whose tree was found right.
+    /// Names the next leader, which has been sent every proposal. `is_right`: whose tree was found
+    /// right.
     pub(super) fn hand_over(
         &self,
         host: &mut Host,

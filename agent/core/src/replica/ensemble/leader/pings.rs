@@ -1,17 +1,17 @@
 //! The leader's timers: it pings its learners, drops silent ones, and steps down without a quorum.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
-use super::Leader;
-use super::follower::Follower;
+use super::{Follower, Leader};
 use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave};
+use crate::replica::ensemble::peers::Limits;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::extension;
 use crate::zab::packet::{self, Packet, kind};
@@ -22,6 +22,8 @@ pub(super) struct Clock {
     /// Half ticks since the election. All learners are pinged at each of them.
     half_ticks: i64,
     next_half_tick_ms: i64,
+    /// The number of the latest round of pings.
+    round: u64,
     /// When our own learners are pinged next, and the leader checks its disk.
     next_check_ms: i64,
     /// The leader's durable zxid while a quorum of followers has more, and since when.
@@ -30,7 +32,17 @@ pub(super) struct Clock {
 
 impl Clock {
     pub fn new(now_ms: i64) -> Clock {
-        Clock { half_ticks: 0, next_half_tick_ms: now_ms, next_check_ms: now_ms, lagging: None }
+        Clock {
+            half_ticks: 0,
+            next_half_tick_ms: now_ms,
+            round: 0,
+            next_check_ms: now_ms,
+            lagging: None,
+        }
+    }
+
+    pub fn round(&self) -> u64 {
+        self.round
     }
 
     pub fn tick(&self) -> i64 {
@@ -42,22 +54,83 @@ impl Clock {
     }
 }
 
+/// The timeout and the outstanding pings of one learner. All times are on the monotonic clock.
+#[derive(Debug)]
+pub(super) struct PingState {
+    /// The tick by which the learner must send its next packet.
+    deadline_tick: i64,
+    last_packet_ms: i64,
+    /// The round and the send time of each unanswered ping, oldest first.
+    unanswered: VecDeque<(u64, i64)>,
+    answered_round: u64,
+    answered_ms: i64,
+}
+
+impl PingState {
+    pub fn new(deadline_tick: i64, now_ms: i64) -> PingState {
+        PingState {
+            deadline_tick,
+            last_packet_ms: 0,
+            unanswered: VecDeque::new(),
+            answered_round: 0,
+            answered_ms: now_ms,
+        }
+    }
+
+    pub fn on_packet(&mut self, now_ms: i64) {
+        self.last_packet_ms = now_ms;
+    }
+
+    pub fn on_sent(&mut self, round: u64, now_ms: i64) {
+        self.unanswered.push_back((round, now_ms));
+    }
+
+    pub fn last_packet_ms(&self) -> i64 {
+        self.last_packet_ms
+    }
+
+    pub fn unanswered_count(&self) -> usize {
+        self.unanswered.len()
+    }
+
+    /// Returns the latest round that the learner has answered.
+    pub fn answered_round(&self) -> u64 {
+        self.answered_round
+    }
+
+    /// Returns the send time of the latest answered ping, or the time at which the learner
+    /// connected if it has not answered one yet.
+    pub fn answered_ms(&self) -> i64 {
+        self.answered_ms
+    }
+}
+
 impl Leader {
+    /// Resets a learner's timeout to `syncLimit` ticks. A learner that is not serving yet keeps the
+    /// rest of `initLimit` if that is longer.
+    pub(super) fn extend_time(&mut self, limits: Limits, peer: PeerId) {
+        let deadline_tick = self.clock.tick() + limits.sync_ms / limits.tick_ms;
+        let follower = self.follower(peer);
+        if follower.serves() || deadline_tick > follower.pings.deadline_tick {
+            follower.pings.deadline_tick = deadline_tick;
+        }
+    }
+
     /// The leader, and the followers that get proposals and were heard in time.
     pub(super) fn up_to_date(&self) -> BTreeSet<Sid> {
-        self.with_leader(|f| f.acknowledges() && f.tick_due >= self.clock.tick())
+        self.with_leader(|f| f.acknowledges() && f.pings.deadline_tick >= self.clock.tick())
     }
 
     /// Pings every serving learner, in a new round.
     pub(super) fn begin_round(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
-        self.round += 1;
+        self.clock.round += 1;
         self.ping(cx, pipeline, |_| true);
     }
 
     fn ping(&mut self, cx: &mut Cx, pipeline: &Pipeline, wanted: impl Fn(&Follower) -> bool) {
         let bytes = cx.encode(|out| packet::put(kind::PING, pipeline.logged(), None, out));
         for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.serves() && wanted(f)) {
-            follower.pings.push_back((self.round, cx.now.mono_ms));
+            follower.pings.on_sent(self.clock.round, cx.now.mono_ms);
             follower.queued.add(1, cx.now.mono_ms);
             cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
         }
@@ -77,12 +150,10 @@ impl Leader {
         }
         host.pipeline.sessions_mut().touch_reported(reported);
         let follower = self.follower(peer);
-        if let Some((round, sent_ms)) = follower.pings.pop_front() {
-            (follower.round, follower.answered_ms) = (round, sent_ms);
-            match follower.id_sent.take() {
-                Some((id, ..=1)) => follower.id = Some(id),
-                sent => follower.id_sent = sent.map(|(id, pings)| (id, pings - 1)),
-            }
+        if let Some((round, sent_ms)) = follower.pings.unanswered.pop_front() {
+            follower.pings.answered_round = round;
+            follower.pings.answered_ms = sent_ms;
+            follower.ensemble_id.on_ping_reply();
         }
         self.answer_syncs(host);
         Ok(())
@@ -108,13 +179,8 @@ impl Leader {
             self.check_counter(host)?;
         }
         self.on_rollover_tick(host)?;
-        if now_ms >= self.phase_due_ms {
-            return self.on_phase_timeout(host);
-        }
-        if self.deserted_due_ms.is_some_and(|due_ms| now_ms >= due_ms) {
-            host.peers.attempts.desertions += 1;
-            return leave(format!("a voter of the quorum has left, in phase {:?}", self.phase));
-        }
+        self.check_deadlines(host)?;
+
         if now_ms < self.clock.next_half_tick_ms {
             return Ok(());
         }
@@ -125,7 +191,7 @@ impl Leader {
 
     fn on_half_tick(&mut self, host: &mut Host) -> RoleResult {
         let (tick, oldest_ms) = (self.clock.tick(), host.now_ms() - host.peers.limits.sync_ms);
-        let is_heard = |f: &Follower| f.tick_due >= tick && f.follows();
+        let is_heard = |f: &Follower| f.pings.deadline_tick >= tick && f.follows();
         if self.clock.half_ticks % 2 == 0
             && !host.peers.electorate().is_quorum(&self.with_leader(is_heard))
         {
@@ -137,7 +203,7 @@ impl Leader {
         }
         self.time_open_proposals(host);
         let lags = |f: &Follower| f.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
-        for peer in self.peers_where(|f| f.tick_due < tick || lags(f)) {
+        for peer in self.peers_where(|f| f.pings.deadline_tick < tick || lags(f)) {
             self.drop_learner(host, peer, "it lags behind or is silent");
         }
         self.begin_round(&mut host.cx, host.pipeline);
@@ -145,8 +211,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Only a new proposal starts a follower's timer. Without this, one whose disk stops after the first of two
-    /// proposals would serve its old tree for as long as nobody writes.
+    /// Only a new proposal starts a follower's timer. Without this, one whose disk stops after the
+    /// first of two proposals would serve its old tree for as long as nobody writes.
     fn time_open_proposals(&mut self, host: &Host) {
         let last = self.last_proposed(host.pipeline);
         let owes = |f: &Follower| f.acknowledges() && last.counter() > 0 && f.acked < last;
@@ -155,8 +221,8 @@ impl Leader {
         }
     }
 
-    /// Steps down if the leader's own disk makes no progress while a quorum of followers has more. The
-    /// followers' writes go on meanwhile, so it hurries only if syncs wait for this disk.
+    /// Steps down if the leader's own disk makes no progress while a quorum of followers has more.
+    /// The followers' writes go on meanwhile, so it hurries only if syncs wait for this disk.
     fn check_disk(&mut self, host: &Host) -> RoleResult {
         let (durable, now_ms) = (host.pipeline.durable(), host.now_ms());
         let others = self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |f| f.acked);

@@ -6,8 +6,7 @@ use zk_wire::ensemble::{Ensemble, Rules};
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
-use super::follower::Follower;
-use super::{Leader, Leading};
+use super::{Follower, Leader, Leading};
 use crate::bugs::{self, Bug};
 use crate::config::Config;
 use crate::members::{Known, Members, Sid};
@@ -57,7 +56,7 @@ impl Leader {
         self.apply(host);
         let roles_change = !next.same_roles(&host.peers.known().committed);
         for follower in self.learners.values_mut() {
-            follower.has_edit = false;
+            follower.file.clear_edit();
             if roles_change {
                 follower.on_roles_changed(&next, !host.cx.config.reconfig_enabled);
             }
@@ -75,12 +74,13 @@ impl Leader {
         leave_routinely("the configuration has another leader")
     }
 
-    /// Txns were proposed between a reconfig and its commit. New voters may have them without knowing that they
-    /// vote, and would then let the old ones elect a leader that lacks them. So these txns are committed only with
-    /// a later one, which each server logs after it has stored the list.
+    /// Txns were proposed between a reconfig and its commit. New voters may have them without
+    /// knowing that they vote, and would then let the old ones elect a leader that lacks them. So
+    /// these txns are committed only with a later one, which each server logs after it has stored
+    /// the list.
     fn propose_barrier(&mut self, host: &mut Host) {
         host.pipeline.log_no_op(&mut host.cx, &mut Leading { leader: self, peers: host.peers });
-        self.barrier = host.pipeline.logged();
+        self.commits.set_barrier(host.pipeline.logged());
     }
 
     /// The voter of `next` that has most txns on disk, and at least the reconfig.

@@ -1,6 +1,9 @@
-//! What learners ask of the leader for their clients: writes, syncs, and whether a session is alive.
+//! What learners ask of the leader for their clients: writes, syncs, and whether a session is
+//! alive.
 //!
 //! A sync is answered when a quorum has confirmed, after the sync was sent, that this server leads.
+
+use std::collections::VecDeque;
 
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
@@ -27,12 +30,32 @@ pub enum SyncFrom {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sync {
-    pub from: SyncFrom,
+struct Sync {
+    from: SyncFrom,
     /// The newest proposal when it arrived.
     after: Zxid,
     /// The round of pings that confirms it; 0 if it needs none.
     round: u64,
+}
+
+/// The sync requests that the leader has not answered yet, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct PendingSyncs {
+    queue: VecDeque<Sync>,
+}
+
+impl PendingSyncs {
+    pub fn len(&self) -> usize {
+        self.queue.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    pub fn remove_learner(&mut self, peer: PeerId) {
+        self.queue.retain(|sync| sync.from != SyncFrom::Learner(peer));
+    }
 }
 
 impl Leader {
@@ -51,7 +74,9 @@ impl Leader {
         let (session, xid) = (body.long("REQUEST.session")?, body.int("REQUEST.cxid")?);
         let op = Op(body.int("REQUEST.type")?);
         // A sync without a session is the learner's own, and does not count as a client's request.
-        self.follower(peer).requests += u64::from(session != 0);
+        if session != 0 {
+            self.follower(peer).traffic.count_request();
+        }
         if op == Op::SYNC {
             self.on_sync(host, peer);
             return Ok(());
@@ -84,15 +109,15 @@ impl Leader {
         Ok(())
     }
 
-    /// A follower takes the answer only while it still follows, which confirms the leader as its reply to
-    /// a ping would. So if the two are a quorum, no round of pings is needed.
+    /// A follower takes the answer only while it still follows, which confirms the leader as its
+    /// reply to a ping would. So if the two are a quorum, no round of pings is needed.
     fn on_sync(&mut self, host: &mut Host, peer: PeerId) {
         let (from, follower) = (SyncFrom::Learner(peer), &self.learners[&peer]);
         // One that repairs itself needs a ping to end that.
         let counts = follower.acknowledges() && follower.is_settled();
         let confirms = |sid| sid == self.me || (counts && sid == follower.sid);
         if host.peers.electorate().has_quorum(confirms) || bugs::on(Bug::SyncOfMinority) {
-            self.syncs.push_back(Sync { from, after: host.pipeline.logged(), round: 0 });
+            self.syncs.queue.push_back(Sync { from, after: host.pipeline.logged(), round: 0 });
         } else {
             self.begin_sync(&mut host.cx, host.pipeline, from);
         }
@@ -128,7 +153,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Reports to the other learners that a session has moved, before they get a txn of its new connection.
+    /// Reports to the other learners that a session has moved, before they get a txn of its new
+    /// connection.
     pub fn announce_move(&self, cx: &mut Cx, session: i64, to: Option<PeerId>) {
         for (peer, follower) in &self.learners {
             if Some(*peer) != to && follower.serves() && follower.supports(extension::MOVES) {
@@ -147,10 +173,10 @@ impl Leader {
     }
 
     pub fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, from: SyncFrom) {
-        let round = self.round + 1;
-        self.syncs.push_back(Sync { from, after: pipeline.logged(), round });
+        let round = self.clock.round() + 1;
+        self.syncs.queue.push_back(Sync { from, after: pipeline.logged(), round });
         // While an earlier sync waits for its round, the next round begins when that one has ended.
-        if self.syncs[0].round == round {
+        if self.syncs.queue[0].round == round {
             self.begin_round(cx, pipeline);
         }
     }
@@ -171,15 +197,15 @@ impl Leader {
         peers: &Peers,
     ) -> Option<Client> {
         loop {
-            let first = *self.syncs.front()?;
+            let first = *self.syncs.queue.front()?;
             let is_confirmed = first.round <= self.confirmed_round(peers);
-            if !is_confirmed && first.round > self.round {
+            if !is_confirmed && first.round > self.clock.round() {
                 self.begin_round(cx, pipeline);
             }
             if !is_confirmed || first.after > pipeline.applied() {
                 return None;
             }
-            self.syncs.pop_front();
+            self.syncs.queue.pop_front();
             match first.from {
                 SyncFrom::Learner(peer) => cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None),
                 SyncFrom::Client(client) => return Some(client),
@@ -189,23 +215,25 @@ impl Leader {
 
     /// The newest round of pings that a quorum has answered.
     pub(super) fn confirmed_round(&self, peers: &Peers) -> u64 {
+        let round = self.clock.round();
         if bugs::on(Bug::SyncUnconfirmed) {
-            return self.round + 1;
+            return round + 1;
         }
-        self.reached_by_quorum(&peers.electorate(), self.round, |f| f.round).unwrap_or(0)
+        self.reached_by_quorum(&peers.electorate(), round, |f| f.pings.answered_round())
+            .unwrap_or(0)
     }
 
-    /// The txns after `sent` through `last` are committed now. Their quorum also confirms the learners'
-    /// syncs that arrived before `last` was proposed. Apache's learners match replies to requests by their
-    /// order, so each SYNC is sent between the commits of earlier and of later proposals. Returns the zxid
-    /// through which commits were sent.
+    /// The txns after `sent` through `last` are committed now. Their quorum also confirms the
+    /// learners' syncs that arrived before `last` was proposed. Apache's learners match replies to
+    /// requests by their order, so each SYNC is sent between the commits of earlier and of later
+    /// proposals. Returns the zxid through which commits were sent.
     pub(super) fn answer_syncs_before(
         &mut self,
         host: &mut Host,
         mut sent: Zxid,
         last: Zxid,
     ) -> Zxid {
-        let mut syncs = std::mem::take(&mut self.syncs);
+        let mut syncs = std::mem::take(&mut self.syncs.queue);
         syncs.retain(|sync| match sync.from {
             SyncFrom::Learner(peer) if sync.after < last => {
                 if sync.after > sent {
@@ -217,7 +245,7 @@ impl Leader {
             }
             _ => true,
         });
-        self.syncs = syncs;
+        self.syncs.queue = syncs;
         sent
     }
 }

@@ -1,23 +1,64 @@
 //! What a leader does so that members can hold their clients when it is lost.
 //!
-//! It logs each resume of a session as a txn, so that a held connection learns from the history that its
-//! client has moved. And it reports to each learner until when that one's clients were safe from expiry.
+//! It logs each resume of a session as a txn, so that a held connection learns from the history
+//! that its client has moved. And it reports to each learner until when that one's clients were
+//! safe from expiry.
+
+use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::Zxid;
 
-use super::follower::Follower;
-use super::{Leader, Leading};
+use super::{Follower, Leader, Leading};
 use crate::ids::PeerId;
+use crate::members::Sid;
 use crate::replica::clients::Contact;
 use crate::replica::ensemble::host::Host;
 use crate::replica::ensemble::peers::Peers;
 use crate::zab::extension;
 use crate::zab::message::Message;
 
-/// A REVALIDATE of a learner that does not sync after it. It is answered when its txn is applied, and in
-/// order: Apache's observer masters match an answer only with their oldest question.
+/// The leader's state for resuming sessions and confirming its quorum to the learners.
+#[derive(Debug)]
+pub(super) struct ResumeTracker {
+    /// Whether resumes are logged. Learners rely on this, so a reload does not change it.
+    is_logging: bool,
+    /// The unanswered revalidations, oldest first.
+    revalidations: VecDeque<Revalidation>,
+    /// The first connection of each learner that can hold its clients.
+    first_peers: BTreeMap<Sid, PeerId>,
+    /// The send time of the latest ping that a quorum is known to have answered.
+    confirmed_ms: i64,
+}
+
+impl ResumeTracker {
+    pub fn new(is_logging: bool, now_ms: i64) -> ResumeTracker {
+        ResumeTracker {
+            is_logging,
+            revalidations: VecDeque::new(),
+            first_peers: BTreeMap::new(),
+            confirmed_ms: now_ms,
+        }
+    }
+
+    pub fn is_logging(&self) -> bool {
+        self.is_logging
+    }
+}
+
+/// The leader's state for the sessions of one learner.
+#[derive(Debug, Default)]
+pub(super) struct ResumeState {
+    /// The send time (on the learner's clock) and the arrival time (on the leader's clock) of the
+    /// latest report of active sessions.
+    last_report: Option<(i64, i64)>,
+    /// The learner's first connection to this leader, if the learner can hold its clients.
+    first_peer: Option<PeerId>,
+}
+
+/// A REVALIDATE of a learner that does not sync after it. It is answered when its txn is applied,
+/// and in order: Apache's observer masters match an answer only with their oldest question.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Revalidation {
+struct Revalidation {
     zxid: Zxid,
     peer: PeerId,
     session: i64,
@@ -28,26 +69,29 @@ impl Leader {
     /// `None` unless this leader serves and logs resumes.
     pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
         let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmed_ms(peers, now_ms) };
-        (self.serves() && self.logs_resumes).then_some(contact)
+        (self.serves() && self.resumes.is_logging).then_some(contact)
     }
 
-    /// When the newest ping was sent that a quorum has answered. No other leader has served before that.
+    /// When the newest ping was sent that a quorum has answered. No other leader has served before
+    /// that.
     pub(super) fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
-        let newest = self.reached_by_quorum(&peers.electorate(), now_ms, |f| f.answered_ms);
-        newest.map_or(self.last_confirmed_ms, |ms| ms.max(self.last_confirmed_ms))
+        let previous_ms = self.resumes.confirmed_ms;
+        let newest = self.reached_by_quorum(&peers.electorate(), now_ms, |f| f.pings.answered_ms());
+        newest.unwrap_or(previous_ms).max(previous_ms)
     }
 
-    /// Sends each learner the newest time, on its own clock, at which this leader had both a quorum and
-    /// that learner's report of active sessions.
+    /// Sends each learner the newest time, on its own clock, at which this leader had both a quorum
+    /// and that learner's report of active sessions.
     pub(super) fn send_confirmations(&mut self, host: &mut Host) {
         let confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
         // Otherwise a report that merely travels faster would look like a new confirmation.
-        let has_advanced = confirmed_ms > self.last_confirmed_ms;
-        self.last_confirmed_ms = confirmed_ms;
-        host.clients.on_leader_confirmed(&host.cx, self.last_confirmed_ms);
+        let has_advanced = confirmed_ms > self.resumes.confirmed_ms;
+        self.resumes.confirmed_ms = confirmed_ms;
+        host.clients.on_leader_confirmed(&host.cx, confirmed_ms);
+
         let holds = |f: &Follower| f.serves() && f.supports(extension::HOLDS);
         for (peer, follower) in self.learners.iter().filter(|(_, f)| holds(f)) {
-            let at_ms = match follower.reported {
+            let at_ms = match follower.resumes.last_report {
                 Some((their_ms, arrived_ms)) if has_advanced => {
                     their_ms.saturating_sub((arrived_ms - confirmed_ms).max(0))
                 }
@@ -66,33 +110,46 @@ impl Leader {
         sessions: Vec<(i64, i32)>,
     ) {
         host.pipeline.sessions_mut().touch_reported(sessions);
-        self.follower(peer).reported = Some((their_ms, host.now_ms()));
+        self.follower(peer).resumes.last_report = Some((their_ms, host.now_ms()));
+    }
+
+    /// Determines the ID under which a newly introduced learner owns sessions.
+    pub(super) fn register_session_owner(&mut self, peer: PeerId) {
+        let follower = &self.learners[&peer];
+        if self.resumes.is_logging && follower.supports(extension::HOLDS) {
+            let first_peer = *self.resumes.first_peers.entry(follower.sid).or_insert(peer);
+            self.follower(peer).resumes.first_peer = Some(first_peer);
+        }
     }
 
     /// The id under which a learner owns sessions. A learner that may hold its clients keeps the id
     /// of its first connection, so it still owns their sessions after it has connected again.
     pub(super) fn owner(&self, peer: PeerId) -> PeerId {
-        self.learners.get(&peer).and_then(|f| f.first_peer).unwrap_or(peer)
+        self.learners.get(&peer).and_then(|f| f.resumes.first_peer).unwrap_or(peer)
     }
 
-    /// Logs that a client has resumed its session at a learner, and answers that learner. One of ours
-    /// syncs before it lets the client in. Any other gets its answer only after the commit.
+    /// Logs that a client has resumed its session at a learner, and answers that learner. One of
+    /// ours syncs before it lets the client in. Any other gets its answer only after the commit.
     pub(super) fn on_resumed_at(&mut self, host: &mut Host, peer: PeerId, session: i64) {
         let up = &mut Leading { leader: self, peers: host.peers };
         host.pipeline.log_resume(&mut host.cx, up, session);
         if self.follower(peer).supports(extension::MOVES) {
             return self.answer_revalidate(&mut host.cx, peer, session, true);
         }
-        let zxid = if self.logs_resumes { host.pipeline.logged() } else { Zxid::ZERO };
-        self.revalidations.push_back(Revalidation { zxid, peer, session, was_alive: true });
+        let zxid = if self.resumes.is_logging { host.pipeline.logged() } else { Zxid::ZERO };
+        self.resumes.revalidations.push_back(Revalidation { zxid, peer, session, was_alive: true });
         self.answer_revalidations(host);
     }
 
     /// Answers for a session that has ended, or as soon as its end is applied.
     pub(super) fn refuse_resume(&mut self, host: &mut Host, peer: PeerId, session: i64) {
         if !self.follower(peer).supports(extension::MOVES) {
-            let zxid = Zxid::ZERO;
-            self.revalidations.push_back(Revalidation { zxid, peer, session, was_alive: false });
+            self.resumes.revalidations.push_back(Revalidation {
+                zxid: Zxid::ZERO,
+                peer,
+                session,
+                was_alive: false,
+            });
             self.answer_revalidations(host);
         } else if let Some(closing) = host.pipeline.sessions_mut().find_mut(session) {
             closing.asked.push(peer);
@@ -105,21 +162,21 @@ impl Leader {
     pub(super) fn renew_revalidating_sessions(&self, host: &mut Host) {
         let sessions = host.pipeline.sessions_mut();
         let waiting =
-            self.revalidations.iter().filter_map(|waiting| sessions.find(waiting.session));
+            self.resumes.revalidations.iter().filter_map(|pending| sessions.find(pending.session));
         let waiting = waiting.map(|session| (session.id, session.timeout_ms)).collect();
         sessions.touch_reported(waiting);
     }
 
     pub(super) fn answer_revalidations(&mut self, host: &mut Host) {
         while let Some(&Revalidation { zxid, peer, session, was_alive }) =
-            self.revalidations.front()
+            self.resumes.revalidations.front()
             && zxid <= host.pipeline.applied()
         {
             let found = host.pipeline.sessions().find(session);
             if found.is_some_and(|it| it.closing) {
                 return;
             }
-            self.revalidations.pop_front();
+            self.resumes.revalidations.pop_front();
             self.answer_revalidate(&mut host.cx, peer, session, was_alive && found.is_some());
         }
     }

@@ -1,21 +1,22 @@
 //! Begins the next epoch without an election, before the zxid's counter runs out.
 //!
-//! All learners must be ours and up to date. First every follower acknowledges the last txn of the old
-//! epoch, so that the histories are equal. Then the leader repeats the steps of a new leader on the open
-//! connections: it stores the epoch, a quorum promises it (LEADERINFO, ACKEPOCH), it enters the epoch,
-//! and a quorum enters it (NEWLEADER, ACK). Writes meanwhile get zxids of the next epoch, and are logged
-//! and proposed when that is established. If a step fails the leader steps down, and those writes were
-//! never logged.
+//! All learners must be ours and up to date. First every follower acknowledges the last txn of the
+//! old epoch, so that the histories are equal. Then the leader repeats the steps of a new leader on
+//! the open connections: it stores the epoch, a quorum promises it (LEADERINFO, ACKEPOCH), it
+//! enters the epoch, and a quorum enters it (NEWLEADER, ACK). Writes meanwhile get zxids of the
+//! next epoch, and are logged and proposed when that is established. If a step fails the leader
+//! steps down, and those writes were never logged.
 //!
-//! Apache's learners cannot do this. With one of them the leader steps down before the counter ends.
+//! Apache's learners cannot do this. With one of them the leader steps down before the counter
+//! ends.
 
 use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::Leader;
-use super::follower::{Follower, Stage};
+use super::follower::Stage;
 use super::lineage::lineage_with;
+use super::{Follower, Leader};
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::log_events::LEADING;
@@ -50,10 +51,16 @@ pub(super) struct Rollover {
     last: Zxid,
     step: Step,
     /// When the step must have ended.
-    pub due_ms: i64,
+    due_ms: i64,
     begun_ms: i64,
     /// The servers that have completed the step, the leader included.
     done: BTreeSet<Sid>,
+}
+
+impl Rollover {
+    pub fn deadline_ms(&self) -> i64 {
+        self.due_ms
+    }
 }
 
 impl Leader {
@@ -62,8 +69,9 @@ impl Leader {
         self.rollover.as_ref().map(|rollover| first_zxid(rollover.epoch))
     }
 
-    /// The end of the history. Writes that wait for the next epoch are not a part of it yet: no learner has them,
-    /// and their epoch has no branch. After a restore a learner may have other txns with their zxids.
+    /// The end of the history. Writes that wait for the next epoch are not a part of it yet: no
+    /// learner has them, and their epoch has no branch. After a restore a learner may have other
+    /// txns with their zxids.
     pub(super) fn last_proposed(&self, pipeline: &Pipeline) -> Zxid {
         self.rollover.as_ref().map_or(pipeline.logged(), |rollover| rollover.last)
     }

@@ -6,9 +6,9 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
-use super::Leading;
-use super::follower::{Follower, Stage};
+use super::follower::Stage;
 use super::requests::SyncFrom;
+use super::{Follower, Leading};
 use crate::config::Config;
 use crate::ids::{Client, PeerId};
 use crate::members::Members;
@@ -38,17 +38,18 @@ impl Sequencer for Leading<'_> {
     }
 
     fn logs_resumes(&self) -> bool {
-        self.leader.logs_resumes
+        self.leader.resumes.is_logging()
     }
 
-    /// Another kind of server would let the session's client return, if it became the leader meanwhile.
+    /// Another kind of server would let the session's client return, if it became the leader
+    /// meanwhile.
     fn all_know_endings(&self) -> bool {
         let mut learners = self.leader.learners.values().filter(|it| it.stage > Stage::Connected);
         !self.has_apache_member() && learners.all(|it| it.supports(extension::OPERATIONS))
     }
 
-    /// Also among our own members: one may return as Apache's, and get the txn by a DIFF. But not during
-    /// an upgrade, because our earlier releases would reply without the stat.
+    /// Also among our own members: one may return as Apache's, and get the txn by a DIFF. But not
+    /// during an upgrade, because our earlier releases would reply without the stat.
     fn hides_create2(&self, config: &Config) -> bool {
         let is_earlier =
             |f: &Follower| f.supports(extension::PINGS) && !f.supports(extension::PROVENANCE);
@@ -85,7 +86,7 @@ impl Upstream for Leading<'_> {
     }
 
     fn ping_quorum(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
-        if self.leader.confirmed_round(self.peers) >= self.leader.round {
+        if self.leader.confirmed_round(self.peers) >= self.leader.clock.round() {
             self.leader.begin_round(cx, pipeline);
         }
     }

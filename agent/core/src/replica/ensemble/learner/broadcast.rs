@@ -1,5 +1,7 @@
 //! A serving learner logs proposals, acknowledges them, and applies commits.
 
+use std::collections::VecDeque;
+
 use zk_wire::{Op, Writer, Zxid};
 
 use super::Learner;
@@ -11,6 +13,28 @@ use crate::txn::Body;
 use crate::zab::extension;
 use crate::zab::message::Message;
 use crate::zab::packet::{self, Packet, kind};
+
+/// The proposals and commits that a learner has not finished processing.
+#[derive(Debug, Default)]
+pub(super) struct BroadcastState {
+    /// The logged proposals to acknowledge once they are durable, oldest first.
+    to_ack: VecDeque<Zxid>,
+    /// Whether commits have arrived since transactions were last applied. Always false between
+    /// steps.
+    has_new_commits: bool,
+    /// Whether the server has stopped logging proposals because it is shutting down.
+    is_draining: bool,
+}
+
+impl BroadcastState {
+    pub fn ack_when_durable(&mut self, zxid: Zxid) {
+        self.to_ack.push_back(zxid);
+    }
+
+    pub fn is_draining(&self) -> bool {
+        self.is_draining
+    }
+}
 
 impl Learner {
     pub(super) fn on_broadcast(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
@@ -39,19 +63,19 @@ impl Learner {
         }
     }
 
-    /// Once its own writes are answered, a stopping server takes only pings, and the commits of what it
-    /// has logged. Then the next process loads the state that the clients have seen.
+    /// Once its own writes are answered, a stopping server takes only pings, and the commits of
+    /// what it has logged. Then the next process loads the state that the clients have seen.
     #[cold]
     fn skips_at_stop(&mut self, host: &Host, packet: &Packet<'_>) -> bool {
         let is_txn = matches!(packet.kind, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE);
         let may_hold = host.cx.config.hold_ms > 0 && self.contact().is_some();
-        self.is_draining |= is_txn && may_hold && self.requests.is_empty();
+        self.broadcast.is_draining |= is_txn && may_hold && self.requests.is_empty();
         match packet.kind {
             kind::PING => false,
             kind::COMMIT | kind::COMMITANDACTIVATE if packet.zxid <= host.pipeline.logged() => {
                 false
             }
-            _ => self.is_draining,
+            _ => self.broadcast.is_draining,
         }
     }
 
@@ -72,7 +96,7 @@ impl Learner {
             host.pipeline.commit(zxid);
             self.apply(host);
         } else {
-            self.to_ack.push_back(zxid);
+            self.broadcast.ack_when_durable(zxid);
         }
         Ok(Learner::activate(host, zxid, proposal.leader)?)
     }
@@ -90,7 +114,7 @@ impl Learner {
                 return refuse(format!("COMMIT of {zxid}, expected {expected:?}"));
             }
             host.pipeline.commit(zxid);
-            self.has_new_commits = true;
+            self.broadcast.has_new_commits = true;
             if leader.is_some() {
                 self.apply_new_commits(host);
             }
@@ -100,22 +124,22 @@ impl Learner {
 
     /// Commits that arrive in a row are applied together, so that their cache misses overlap.
     pub(super) fn apply_new_commits(&mut self, host: &mut Host) {
-        if std::mem::take(&mut self.has_new_commits) {
+        if std::mem::take(&mut self.broadcast.has_new_commits) {
             self.apply(host);
         }
     }
 
-    /// Acknowledges the proposals that are on disk now. Apache's leader needs an ACK for each; ours takes
-    /// the last for all.
+    /// Acknowledges the proposals that are on disk now. Apache's leader needs an ACK for each; ours
+    /// takes the last for all.
     pub(super) fn on_durable(&mut self, host: &mut Host) {
-        let count = self.to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
+        let to_ack = &mut self.broadcast.to_ack;
+        let count = to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
         if count > 0 {
             let implied = if self.terms.is_some() { count - 1 } else { 0 };
             host.cx.send_peer(self.peer, |out| {
-                self.to_ack
-                    .drain(..count)
-                    .skip(implied)
-                    .for_each(|zxid| packet::put(kind::ACK, zxid, None, out));
+                for zxid in to_ack.drain(..count).skip(implied) {
+                    packet::put(kind::ACK, zxid, None, out);
+                }
             });
         }
         self.enter_if_flushed(host);

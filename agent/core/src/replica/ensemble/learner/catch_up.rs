@@ -10,15 +10,15 @@ use crate::effect::{Effect, Level};
 use crate::load::Loader;
 use crate::log_events::FOLLOWING;
 use crate::members::Members;
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, Stop, leave, refuse};
 use crate::replica::ensemble::membership;
 use crate::replica::ensemble::peers::Peers;
 use crate::zab::epoch::first_zxid;
 use crate::zab::packet::{Packet, kind};
 use crate::zab::stream::{Progress, Receiver};
 
-/// Bytes of proposals that may wait in memory. It is more than a leader keeps in memory for a learner,
-/// and sends at once.
+/// Bytes of proposals that may wait in memory. It is more than a leader keeps in memory for a
+/// learner, and sends at once.
 const HELD_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug)]
@@ -29,8 +29,9 @@ pub(super) struct CatchUp {
     newest: Option<Zxid>,
     /// The history through this zxid is committed.
     committed: Zxid,
-    /// Proposals that are not logged yet, oldest first. One is logged when it is committed or the epoch is
-    /// entered, but never before a received database is on disk: until then the log is another history's.
+    /// Proposals that are not logged yet, oldest first. One is logged when it is committed or the
+    /// epoch is entered, but never before a received database is on disk: until then the log is
+    /// another history's.
     held: VecDeque<(Zxid, Op, Box<[u8]>)>,
     held_bytes: usize,
     /// The configuration of NEWLEADER, which comes into force with UPTODATE.
@@ -89,7 +90,8 @@ impl Learner {
         Ok(())
     }
 
-    /// The list that is stored with the leader's data is the leader's, whatever this server's file has.
+    /// The list that is stored with the leader's data is the leader's, whatever this server's file
+    /// has.
     fn store_list(&self, host: &mut Host) -> PacketResult {
         if let Some(text) = self.terms.as_ref().and_then(|terms| terms.list.as_ref()) {
             let Peers { members, voting, .. } = host.peers;
@@ -101,7 +103,8 @@ impl Learner {
         self.check_role(host)
     }
 
-    /// The log is a part of the leader's history now, whose lineage is stored before its further txns.
+    /// The log is a part of the leader's history now, whose lineage is stored before its further
+    /// txns.
     pub(super) fn take_lineage(&self, host: &mut Host) {
         let Host { cx, peers, pipeline, .. } = host;
         match &self.terms {
@@ -114,11 +117,12 @@ impl Learner {
     pub(super) fn on_truncated(&mut self, host: &mut Host) -> RoleResult {
         let Phase::Truncating(wanted) = self.phase else { return Ok(()) };
         let (last, entered) = (host.pipeline.logged(), host.peers.epochs.saved.current);
-        // An epoch's first zxid has no txn. A server that has entered the epoch has all txns before it.
+        // An epoch's first zxid has no txn. A server that has entered the epoch has all txns before
+        // it.
         let has_epoch = wanted.counter() == 0 && last < wanted && wanted.epoch() <= entered;
         if last != wanted && !has_epoch {
-            // No older snapshot exists. The data stays until a database replaces it on disk, because it
-            // may hold txns that this server has acknowledged.
+            // No older snapshot exists. The data stays until a database replaces it on disk,
+            // because it may hold txns that this server has acknowledged.
             host.peers.attempts.needs_database = true;
             return leave(format!("the log cannot be cut to {wanted}, it ends at {last}"));
         }
@@ -128,13 +132,14 @@ impl Learner {
     }
 
     /// Takes bytes of the database, and returns how many of them belong to it.
-    pub(super) fn on_database(&mut self, host: &mut Host, bytes: &[u8]) -> Result<usize, String> {
+    pub(super) fn on_database(&mut self, host: &mut Host, bytes: &[u8]) -> Result<usize, Stop> {
         let Phase::Receiving(mut receiver, zxid) =
             std::mem::replace(&mut self.phase, Phase::Syncing)
         else {
             unreachable!("the caller has checked the phase");
         };
-        let Progress::Complete(used) = receiver.take(bytes)? else {
+        let progress = receiver.take(bytes).map_err(|error| Stop::Close(error.to_string()))?;
+        let Progress::Complete(used) = progress else {
             self.phase = Phase::Receiving(receiver, zxid);
             return Ok(bytes.len());
         };
@@ -268,7 +273,9 @@ impl Learner {
         self.catch_up.held_bytes = 0;
         for (zxid, op, txn) in std::mem::take(&mut self.catch_up.held) {
             host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
-            self.to_ack.extend((!self.observer).then_some(zxid));
+            if !self.observer {
+                self.broadcast.ack_when_durable(zxid);
+            }
         }
     }
 

@@ -1,11 +1,7 @@
 //! A learner connects to its leader, introduces itself, and promises the leader's epoch.
 
-use std::collections::VecDeque;
-
 use zk_wire::{DecodeError, Writer, Zxid};
 
-use super::catch_up::CatchUp;
-use super::requests::Requests;
 use super::{Learner, Phase};
 use crate::effect::Effect;
 use crate::ids::Port;
@@ -24,9 +20,11 @@ use crate::zab::packet::{PROTOCOL, Packet, kind};
 const DIALS_MAX: u32 = 5;
 /// Pause between two of them, in ms.
 const DIAL_PAUSE_MS: i64 = 100;
-/// The longest pause before the first one, after leaders have hung up without sending anything, in ms.
+/// The longest pause before the first one, after leaders have hung up without sending anything, in
+/// ms.
 const HANGUP_PAUSE_MS_MAX: i64 = 3_200;
-/// The first and the longest pause after a leader has refused this server's id as a duplicate, in ms.
+/// The first and the longest pause after a leader has refused this server's id as a duplicate, in
+/// ms.
 const DUPLICATE_PAUSES_MS: (i64, i64) = (250, 4_000);
 /// The same after a leader has turned out to have another history.
 const DIVERGED_PAUSES_MS: (i64, i64) = (1_000, 10_000);
@@ -34,9 +32,26 @@ const DIVERGED_PAUSES_MS: (i64, i64) = (1_000, 10_000);
 #[derive(Debug)]
 pub(super) struct Dialing {
     count: u32,
-    pub again_at_ms: Option<i64>,
+    again_at_ms: Option<i64>,
     /// A reconfig has named the leader, which may not know that yet.
     designated: bool,
+}
+
+impl Dialing {
+    pub fn new(host: &Host, designated: bool) -> Dialing {
+        let again_at_ms = match host.peers.attempts.hangups {
+            0 => None,
+            hangups => {
+                let pause_ms = DIAL_PAUSE_MS << (hangups - 1).min(8);
+                Some(host.now_ms() + pause_ms.min(HANGUP_PAUSE_MS_MAX))
+            }
+        };
+        Dialing { count: 1, again_at_ms, designated }
+    }
+
+    pub fn deadline_ms(&self) -> i64 {
+        self.again_at_ms.unwrap_or(i64::MAX)
+    }
 }
 
 fn claim(host: &Host) -> Claim {
@@ -51,32 +66,6 @@ pub(super) fn terms_of(packet: &Packet<'_>) -> Result<Option<Terms>, DecodeError
 }
 
 impl Learner {
-    pub fn new(host: &mut Host, leader: Sid, designated: bool) -> Learner {
-        let (now_ms, hangups) = (host.now_ms(), host.peers.attempts.hangups);
-        let pause_ms =
-            hangups.checked_sub(1).map(|n| (DIAL_PAUSE_MS << n.min(8)).min(HANGUP_PAUSE_MS_MAX));
-        Learner {
-            leader,
-            peer: host.peers.fresh_peer(),
-            observer: host.peers.members.is_observer(),
-            phase: Phase::Dialing,
-            epoch: -1,
-            extensions: 0,
-            terms: None,
-            sets_aside: false,
-            repair_through: None,
-            dialing: Dialing { count: 1, again_at_ms: pause_ms.map(|ms| now_ms + ms), designated },
-            due_ms: now_ms + host.peers.limits.init_ms,
-            extended: false,
-            confirmed_ms: now_ms,
-            is_draining: false,
-            has_new_commits: false,
-            catch_up: CatchUp::new(),
-            to_ack: VecDeque::new(),
-            requests: Requests::default(),
-        }
-    }
-
     pub fn begin(&mut self, host: &mut Host) -> RoleResult {
         if self.observer {
             host.peers.voting.election.observe();
@@ -132,7 +121,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Server `sid` has begun another election. If that is the leader, it is useless to wait for it.
+    /// Server `sid` has begun another election. If that is the leader, it is useless to wait for
+    /// it.
     pub fn on_later_election(&self, sid: Sid) -> RoleResult {
         let is_connecting = matches!(self.phase, Phase::Dialing | Phase::Introduced);
         if is_connecting && sid == self.leader && !self.dialing.designated {
@@ -149,8 +139,8 @@ impl Learner {
             self.dialing.again_at_ms = Some(host.now_ms() + DIAL_PAUSE_MS);
             return Ok(());
         }
-        // The leader refuses this server, or a proxy has lost its server. The next election would find
-        // the same leader at once, so the next attempt waits.
+        // The leader refuses this server, or a proxy has lost its server. The next election would
+        // find the same leader at once, so the next attempt waits.
         let hangups = &mut host.peers.attempts.hangups;
         *hangups = hangups.saturating_add(u32::from(hung_up));
         // While members start, the elected one may find a better vote and hang up once.
@@ -185,7 +175,8 @@ impl Learner {
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
             Some(Verdict::Diverged) => return self.keep_history(host),
             Some(verdict) => verdict == Verdict::SetsAside,
-            // Such a leader compares only zxids. With equal ones it is taken to have a copy of this data.
+            // Such a leader compares only zxids. With equal ones it is taken to have a copy of this
+            // data.
             None => {
                 peers.voting.election.current().zxid != host.pipeline.logged()
                     && claim(host).was_standalone
@@ -206,14 +197,15 @@ impl Learner {
             self.phase = Phase::Promising;
             host.save_epochs(epoch, have.current);
         } else {
-            // It was promised before, perhaps to another leader. With -1 this server is brought up, but
-            // does not count for the quorum.
+            // It was promised before, perhaps to another leader. With -1 this server is brought up,
+            // but does not count for the quorum.
             self.promise(host, -1);
         }
         Ok(())
     }
 
-    /// The leader lacks txns that must not be discarded. It may only be deposed, so the server tries again.
+    /// The leader lacks txns that must not be discarded. It may only be deposed, so the server
+    /// tries again.
     pub(super) fn keep_history(&self, host: &mut Host) -> PacketResult {
         host.peers.custody.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
         host.peers.back_off(host.cx.now, self.leader, DIVERGED_PAUSES_MS.0, DIVERGED_PAUSES_MS.1);

@@ -7,6 +7,13 @@ use crate::bugs::{self, Bug};
 use crate::replica::ensemble::host::{Host, PacketResult, leave, leave_routinely, refuse};
 use crate::zab::message::Message;
 
+/// The progress of a repaired server in catching up with its leader.
+#[derive(Debug, Default)]
+pub(super) struct RepairProgress {
+    /// The transaction that must be on disk for the repair to end. The first ping sets it.
+    target: Option<Zxid>,
+}
+
 impl Learner {
     /// Returns false if the leader takes no messages.
     pub fn send_message(&self, host: &mut Host, message: &Message) -> bool {
@@ -36,12 +43,7 @@ impl Learner {
             Message::Moved(session) => {
                 host.clients.on_session_moved(&mut host.cx, host.pipeline, session);
             }
-            Message::Confirmed(at_ms) => {
-                let at_ms = at_ms.min(host.now_ms());
-                self.confirmed_ms = self.confirmed_ms.max(at_ms);
-                host.clients.on_leader_confirmed(&host.cx, at_ms);
-                self.report_active(host);
-            }
+            Message::Confirmed(at_ms) => self.on_confirmed(host, at_ms),
             Message::Compare => self.send_comparison(host),
             Message::Repair if host.peers.custody.may_repair(&host.cx) => {
                 host.peers.custody.repair_tree(&mut host.cx);
@@ -65,11 +67,12 @@ impl Learner {
         Ok(())
     }
 
-    /// A ping names the leader's newest proposal. An Apache leader still counts what this server has
-    /// acknowledged before its repair, so the repair ends when the first ping's txn is on disk here.
+    /// A ping names the leader's newest proposal. An Apache leader still counts what this server
+    /// has acknowledged before its repair, so the repair ends when the first ping's txn is on disk
+    /// here.
     pub(super) fn end_repair_if_caught_up(&mut self, host: &mut Host, proposed: Zxid) {
         if host.peers.custody.repair().is_some() {
-            let through = *self.repair_through.get_or_insert(proposed);
+            let through = *self.repair.target.get_or_insert(proposed);
             let has_all = through.counter() == 0 || through <= host.pipeline.durable();
             if has_all || bugs::on(Bug::RepairEndsEarly) {
                 host.peers.custody.end_repair(&mut host.cx);

@@ -1,8 +1,10 @@
-//! The learner: a follower or an observer. An observer is sent committed txns, and acknowledges none.
+//! The learner: a follower or an observer. An observer is sent committed txns, and acknowledges
+//! none.
 //!
-//! Safety depends on the order of writes to the disk: the promise before ACKEPOCH; the history, then the
-//! epoch, before the acknowledgement of NEWLEADER; a txn before its ACK.
+//! Safety depends on the order of writes to the disk: the promise before ACKEPOCH; the history,
+//! then the epoch, before the acknowledgement of NEWLEADER; a txn before its ACK.
 
+mod timeout;
 mod proposal;
 mod requests;
 mod catch_up;
@@ -10,8 +12,6 @@ mod discovery;
 mod messages;
 mod broadcast;
 mod rollover;
-
-use std::collections::VecDeque;
 
 use zk_wire::Zxid;
 
@@ -93,27 +93,18 @@ pub struct Learner {
     epoch: i64,
     /// The leader's extensions; none if it is Apache's.
     extensions: u32,
-    /// The leader's answer to this server's claim; `None` if it is Apache's or of an earlier release.
+    /// The leader's answer to this server's claim; `None` if it is Apache's or of an earlier
+    /// release.
     terms: Option<Terms>,
     /// A database replaces this server's files, which may hold another history and are set aside.
     sets_aside: bool,
-    /// A repair ends when this txn is on disk.
-    repair_through: Option<Zxid>,
     dialing: discovery::Dialing,
-    /// When the leader must have sent something.
-    due_ms: i64,
-    /// `due_ms` was extended once because this process was stalled.
-    extended: bool,
-    /// The newest time at which the leader had a quorum, and knew the active sessions of this server.
-    confirmed_ms: i64,
-    /// This server stops, and logs no further proposal.
-    is_draining: bool,
+    timeout: timeout::LeaderTimeout,
     catch_up: catch_up::CatchUp,
-    /// Logged proposals that are acknowledged when they are durable, oldest first.
-    to_ack: VecDeque<Zxid>,
-    /// Commits have arrived since txns were last applied. False between steps.
-    has_new_commits: bool,
+    broadcast: broadcast::BroadcastState,
     requests: requests::Requests,
+    confirmation: requests::LeaderConfirmation,
+    repair: messages::RepairProgress,
 }
 
 /// The learner, borrowed by the clients.
@@ -123,6 +114,27 @@ pub struct Following<'a> {
 }
 
 impl Learner {
+    pub fn new(host: &mut Host, leader: Sid, designated: bool) -> Learner {
+        let now_ms = host.now_ms();
+        Learner {
+            leader,
+            peer: host.peers.fresh_peer(),
+            observer: host.peers.members.is_observer(),
+            phase: Phase::Dialing,
+            epoch: -1,
+            extensions: 0,
+            terms: None,
+            sets_aside: false,
+            dialing: discovery::Dialing::new(host, designated),
+            timeout: timeout::LeaderTimeout::new(now_ms + host.peers.limits.init_ms),
+            catch_up: catch_up::CatchUp::new(),
+            broadcast: broadcast::BroadcastState::default(),
+            requests: requests::Requests::default(),
+            confirmation: requests::LeaderConfirmation::new(now_ms),
+            repair: messages::RepairProgress::default(),
+        }
+    }
+
     pub fn peer(&self) -> PeerId {
         self.peer
     }
@@ -161,11 +173,11 @@ impl Learner {
     }
 
     pub fn is_idle(&self) -> bool {
-        !self.serves() || self.is_draining || self.requests.is_empty()
+        !self.serves() || self.broadcast.is_draining() || self.requests.is_empty()
     }
 
     pub fn deadline_ms(&self) -> i64 {
-        self.due_ms.min(self.dialing.again_at_ms.unwrap_or(i64::MAX))
+        self.timeout.deadline_ms().min(self.dialing.deadline_ms())
     }
 
     /// Restarts the time for which the leader may be silent.
@@ -173,7 +185,8 @@ impl Learner {
         let Limits { init_ms, sync_ms, .. } = host.peers.limits;
         let pings_often = self.extensions & extension::PINGS != 0;
         let serving_ms = if pings_often { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
-        self.due_ms = host.now_ms() + if self.serves() { serving_ms } else { init_ms };
+        let timeout_ms = if self.serves() { serving_ms } else { init_ms };
+        self.timeout.set_deadline(host.now_ms() + timeout_ms);
     }
 
     fn apply(&mut self, host: &mut Host) {
@@ -197,11 +210,10 @@ impl Learner {
 
     fn on_tick(&mut self, host: &mut Host) -> RoleResult {
         let now_ms = host.now_ms();
-        if now_ms - self.due_ms > extension::LATE_MS && self.serves() && !self.extended {
-            // This process was stalled, not the leader: its packets are read next.
-            (self.extended, self.due_ms) = (true, now_ms + extension::LATE_MS);
+        if self.serves() {
+            self.timeout.extend_if_stalled(now_ms);
         }
-        if now_ms >= self.due_ms {
+        if now_ms >= self.timeout.deadline_ms() {
             return leave(format!("the leader is silent in {}", self.phase.name()));
         }
         self.dial_again_if_due(host)
@@ -251,7 +263,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Takes one packet or a part of the database, and returns its length; `None` if it is incomplete.
+    /// Takes one packet or a part of the database, and returns its length; `None` if it is
+    /// incomplete.
     fn take_next(&mut self, host: &mut Host, bytes: &[u8]) -> Result<Option<usize>, Stop> {
         if matches!(self.phase, Phase::Receiving(..)) {
             self.restart_timeout(host);
@@ -259,7 +272,7 @@ impl Learner {
         }
         let Some((packet, length)) = Packet::cut(bytes)? else { return Ok(None) };
         self.restart_timeout(host);
-        self.extended = false;
+        self.timeout.on_packet();
         if packet.kind != kind::COMMIT {
             self.apply_new_commits(host);
         }

@@ -1,4 +1,5 @@
-//! What a learner asks of its leader for its clients: writes, syncs, and whether a session is alive.
+//! What a learner asks of its leader for its clients: writes, syncs, and whether a session is
+//! alive.
 
 use std::collections::VecDeque;
 
@@ -20,6 +21,18 @@ use crate::txn::{Body, TxnHeader};
 use crate::zab::extension;
 use crate::zab::message::Message;
 use crate::zab::packet::{self, Packet, kind};
+
+/// The latest time at which the leader had a quorum and knew this server's active sessions.
+#[derive(Debug)]
+pub(super) struct LeaderConfirmation {
+    at_ms: i64,
+}
+
+impl LeaderConfirmation {
+    pub fn new(now_ms: i64) -> LeaderConfirmation {
+        LeaderConfirmation { at_ms: now_ms }
+    }
+}
 
 /// The requests that the leader has not answered, each kind oldest first.
 #[derive(Debug, Default)]
@@ -115,16 +128,17 @@ impl Learner {
         self.serves() || !bugs::on(Bug::Zk4925)
     }
 
-    /// An Apache leader has proposed an error with the zxid of the txn before. It changes nothing and is
-    /// not logged, but the leader commits nothing more until it is acknowledged.
+    /// An Apache leader has proposed an error with the zxid of the txn before. It changes nothing
+    /// and is not logged, but the leader commits nothing more until it is acknowledged.
     pub(super) fn on_repeated(&mut self, host: &mut Host, proposal: &Proposal<'_>) {
         if let Body::Error(code) = proposal.txn.body {
             self.requests.refusals.push_back((proposal.txn.header, code));
         }
         if matches!(self.phase, Phase::Offered | Phase::Serving(_)) && !self.observer {
-            match proposal.zxid {
-                zxid if zxid > host.pipeline.durable() => self.to_ack.push_back(zxid),
-                zxid => host.cx.send_packet(self.peer, kind::ACK, zxid, None),
+            if proposal.zxid > host.pipeline.durable() {
+                self.broadcast.ack_when_durable(proposal.zxid);
+            } else {
+                host.cx.send_packet(self.peer, kind::ACK, proposal.zxid, None);
             }
         }
         let upstream = &mut Following { learner: self, peers: host.peers };
@@ -134,7 +148,7 @@ impl Learner {
 
     /// `None` unless this server serves under a leader that logs resumes.
     pub fn contact(&self) -> Option<Contact> {
-        let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmed_ms };
+        let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmation.at_ms };
         (self.serves() && self.extensions & extension::RESUMES != 0).then_some(contact)
     }
 
@@ -142,10 +156,10 @@ impl Learner {
         self.requests.writes
     }
 
-    /// After UPTODATE. Held clients are served only when the leader has touched their sessions, and has
-    /// answered a sync.
+    /// After UPTODATE. Held clients are served only when the leader has touched their sessions, and
+    /// has answered a sync.
     pub(super) fn serve_clients(&mut self, host: &mut Host) {
-        self.confirmed_ms = host.now_ms();
+        self.confirmation.at_ms = host.now_ms();
         let leader_confirms = self.extensions & (extension::RESUMES | extension::CONFIRMS) != 0;
         host.clients.begin_lease(&host.cx, leader_confirms);
         if host.clients.on_joined(&mut host.cx, host.pipeline, self.epoch) {
@@ -154,7 +168,12 @@ impl Learner {
         }
     }
 
-    pub(super) fn report_active(&self, host: &mut Host) {
+    /// Records a confirmation from the leader, and replies with the active sessions.
+    pub(super) fn on_confirmed(&mut self, host: &mut Host, at_ms: i64) {
+        let at_ms = at_ms.min(host.now_ms());
+        self.confirmation.at_ms = self.confirmation.at_ms.max(at_ms);
+        host.clients.on_leader_confirmed(&host.cx, at_ms);
+
         let active = host.clients.take_active_sessions(&host.cx, host.pipeline);
         host.cx.send_message(self.peer, &Message::Active(host.now_ms(), active));
     }

@@ -138,7 +138,8 @@ mod tests {
         Members::parse(&String::from_iter(lines)).unwrap()
     }
 
-    /// Starts server 1, which has stored these hosts after a reconfig, with a file that has no version.
+    /// Starts server 1, which has stored these hosts after a reconfig, with a file that has no
+    /// version.
     fn started(stored: &str, file: &str, is_dynamic: bool) -> Membership {
         let list = StoredList {
             committed: on_hosts(stored).with_version(0x1_0000_0005),

@@ -1,8 +1,9 @@
 //! Which configuration is in force, and how another one takes its place.
 //!
-//! A proposed configuration decides together with the one in force: from its txn on, a commit needs a
-//! quorum of both, and so does a new leader. It is stored when it arrives, before its txn is logged. It
-//! comes into force when that txn is committed or, if its leader is gone, with the next leader that has it.
+//! A proposed configuration decides together with the one in force: from its txn on, a commit needs
+//! a quorum of both, and so does a new leader. It is stored when it arrives, before its txn is
+//! logged. It comes into force when that txn is committed or, if its leader is gone, with the next
+//! leader that has it.
 
 mod decision;
 mod file;
@@ -39,8 +40,8 @@ pub struct Membership {
     me: Sid,
     /// A proposed configuration is always newer than the one in force.
     known: Known,
-    /// The configuration in the data that was loaded. The one in the settings may be older: an operator
-    /// gives such a list to a server that was removed.
+    /// The configuration in the data that was loaded. The one in the settings may be older: an
+    /// operator gives such a list to a server that was removed.
     loaded: Option<Members>,
     /// This server was a member of a configuration that was in force.
     was_member: bool,
@@ -49,7 +50,8 @@ pub struct Membership {
     file: Members,
     /// See [`StoredList::template`](crate::provenance::StoredList::template).
     template: Option<Members>,
-    /// `reconfigEnabled`: all members have the same text, and Apache's servers take part in a reconfig.
+    /// `reconfigEnabled`: all members have the same text, and Apache's servers take part in a
+    /// reconfig.
     is_dynamic: bool,
     /// The voters that store no list, as of their last notification.
     without_list: BTreeSet<Sid>,
@@ -59,7 +61,8 @@ pub struct Membership {
     is_unsaved: bool,
     /// The ports were opened by a superseded file, and have yet to move to the stored addresses.
     must_move_ports: bool,
-    /// See [`StoredList::is_outrun`](crate::provenance::StoredList::is_outrun). False once it has a leader.
+    /// See [`StoredList::is_outrun`](crate::provenance::StoredList::is_outrun). False once it has a
+    /// leader.
     is_outrun: bool,
     /// See [`decision::FileDecision::may_be_copy`]. False once it has a leader.
     may_be_copy: bool,
@@ -78,7 +81,8 @@ impl Membership {
         self.required
     }
 
-    /// An observer that is to get a vote follows, because the new list may need its acknowledgement.
+    /// An observer that is to get a vote follows, because the new list may need its
+    /// acknowledgement.
     pub fn is_observer(&self) -> bool {
         if self.known.edited.as_ref().is_some_and(|edited| edited.is_voter(self.me)) {
             return false;
@@ -99,7 +103,8 @@ impl Membership {
         self.loaded = text.and_then(|text| parse(text).ok());
         let is_newer = |it: &Members| it.reconfig_zxid().0 > self.known.newest().version;
         if self.is_outrun && self.is_dynamic && self.loaded.as_ref().is_some_and(is_newer) {
-            // The earlier release has logged a reconfig that neither the file nor the stored record has.
+            // The earlier release has logged a reconfig that neither the file nor the stored record
+            // has.
             self.known.proposed.clone_from(&self.loaded);
         }
         pipeline.show_members(&self.known.committed, now);
@@ -128,7 +133,8 @@ impl Membership {
         cx.log(Level::Info, format!("ensemble: configuration_proposed {text}"));
         let sids = members.servers.keys().copied();
         let joining: Vec<Sid> = sids.filter(|sid| !committed.servers.contains_key(sid)).collect();
-        // A leader that offers the configuration in force knows no newer one: the proposal has failed.
+        // A leader that offers the configuration in force knows no newer one: the proposal has
+        // failed.
         self.known.proposed = Some(members).filter(|members| members.version > committed.version);
         self.save_before(cx, at);
         if self.known.proposed.is_some() {
@@ -177,8 +183,9 @@ impl Membership {
         leader.map_or(has_moved, |next| next != current) || self.is_observer() != was_observer
     }
 
-    /// Takes another server's list in force if it is newer, or has the same version and other voters. Such
-    /// lists come from files, which may also differ in observers. Returns whether it was taken.
+    /// Takes another server's list in force if it is newer, or has the same version and other
+    /// voters. Such lists come from files, which may also differ in observers. Returns whether it
+    /// was taken.
     pub fn take(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         self.require_reconfig_of(&members);
         self.take_unproven(cx, voting, members)
@@ -190,8 +197,8 @@ impl Membership {
         }
     }
 
-    /// The same for a membership that may come from a dynamic file which has outlived its data, as after
-    /// a restore. Then no server has its reconfig.
+    /// The same for a membership that may come from a dynamic file which has outlived its data, as
+    /// after a restore. Then no server has its reconfig.
     fn take_unproven(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         let own = &self.known.committed;
         if members.version > own.version {
@@ -243,8 +250,8 @@ impl Membership {
         before
     }
 
-    /// Whether a notification's list would let this server vote without a voter of its file that it has
-    /// not heard yet. That voter may have a newer list, and newer data.
+    /// Whether a notification's list would let this server vote without a voter of its file that it
+    /// has not heard yet. That voter may have a newer list, and newer data.
     pub fn would_skip_voter(&self, payload: &[u8]) -> bool {
         let text = notification::config(payload).filter(|_| self.source == Source::File);
         text.and_then(|it| Members::parse(it).ok()).is_some_and(|list| {
@@ -253,8 +260,8 @@ impl Membership {
         })
     }
 
-    /// Takes over the configuration of a notification if it is newer, or if it is stored and this server
-    /// has only its file. Returns whether its servers differ from the known ones.
+    /// Takes over the configuration of a notification if it is newer, or if it is stored and this
+    /// server has only its file. Returns whether its servers differ from the known ones.
     pub fn adopt(
         &mut self,
         cx: &mut Cx,
@@ -299,8 +306,8 @@ impl Membership {
         !before.same_servers(&self.known.committed)
     }
 
-    /// A new host keeps its own address until a reconfig has set one, as the other members take it from
-    /// their files.
+    /// A new host keeps its own address until a reconfig has set one, as the other members take it
+    /// from their files.
     fn with_own_address(&self, members: Members) -> Members {
         let has_moved = !members.shares_address(&self.file, self.me)
             && self.file.servers.get(&self.me).is_some_and(|own| !own.has_wildcard());
@@ -335,8 +342,9 @@ impl Membership {
     }
 
     /// Forgets a proposed configuration whose txn was lost in a power cut. This server has not
-    /// acknowledged that txn. If it kept the configuration, it might be the only possible leader and yet
-    /// find no quorum: it would need a new voter that has the txn, and so more than its leader.
+    /// acknowledged that txn. If it kept the configuration, it might be the only possible leader
+    /// and yet find no quorum: it would need a new voter that has the txn, and so more than its
+    /// leader.
     pub fn forget_lost_proposal(&mut self, cx: &mut Cx, logged: Zxid) {
         // A configuration from a file gets an epoch's first zxid as its version, and has no txn.
         let is_lost = |version: Zxid| version.counter() != 0 && logged < version;

@@ -1,7 +1,7 @@
 //! The list that is stored with the data, and what the file of settings may change of it.
 //!
-//! Once a server has taken part in an epoch, only a reconfig changes who votes. An edited file changes
-//! addresses at once, and asks the leader for the rest.
+//! Once a server has taken part in an epoch, only a reconfig changes who votes. An edited file
+//! changes addresses at once, and asks the leader for the rest.
 
 use std::collections::BTreeSet;
 
@@ -175,7 +175,8 @@ impl Membership {
         if !is_new {
             return false;
         }
-        // A new server has learned only now that the ensemble is mixed, and need not wait for a restart.
+        // A new server has learned only now that the ensemble is mixed, and need not wait for a
+        // restart.
         let follows_file = !self.known.committed.is_voter(self.me)
             && decide(self.facts(&self.file, ReadAt::Startup)).roles == RoleSource::File;
         if follows_file {
@@ -212,7 +213,8 @@ impl Membership {
         }
     }
 
-    /// A list as servers see it that store none. Without `reconfigEnabled` they expect the file's version.
+    /// A list as servers see it that store none. Without `reconfigEnabled` they expect the file's
+    /// version.
     pub fn disguised(&self, members: &Members) -> Members {
         if self.is_dynamic { members.clone() } else { members.with_version(self.file.version) }
     }
@@ -225,8 +227,8 @@ impl Membership {
             (self.known.committed.version, self.binds());
     }
 
-    /// Another server's list with the addresses that hold here. Files may differ in them, most often by
-    /// 0.0.0.0 in a server's own line.
+    /// Another server's list with the addresses that hold here. Files may differ in them, most
+    /// often by 0.0.0.0 in a server's own line.
     pub(super) fn localized(&self, members: Members) -> Members {
         if self.is_dynamic {
             return members.without_wildcards(self.me, &[&self.known.committed, &self.file]);
