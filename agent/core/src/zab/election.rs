@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Zxid;
 
-use super::{Electorate, Sid};
+use super::{Electorate, Members, Sid};
 use crate::config::EmptyDisk;
 
 /// The candidate in the vote of a server that cannot lead.
@@ -121,18 +121,18 @@ pub enum ElectionAction {
 }
 
 /// The content of a notification.
-type Word = (State, Vote);
+type StateAndVote = (State, Vote);
 
 /// A received vote. Two settled ones are compared by leader alone if only one has a format version.
 #[derive(Clone, Copy, Debug)]
-struct Cast {
+struct ReceivedVote {
     state: State,
     vote: Vote,
     version: i32,
 }
 
-impl Cast {
-    fn equals(&self, other: &Cast) -> bool {
+impl ReceivedVote {
+    fn equals(&self, other: &ReceivedVote) -> bool {
         if self.state == State::Looking || other.state == State::Looking {
             self.vote == other.vote
         } else if (self.version > 0) != (other.version > 0) {
@@ -154,18 +154,18 @@ pub struct Election {
     own: Vote,
     candidate: Option<Candidate>,
     /// Each voter's best vote since this process began, but for votes for non-voters.
-    stood: BTreeMap<Sid, Vote>,
+    best_votes: BTreeMap<Sid, Vote>,
     proposal: Vote,
-    received: BTreeMap<Sid, Cast>,
-    outside: BTreeMap<Sid, Cast>,
+    received: BTreeMap<Sid, ReceivedVote>,
+    settled_votes: BTreeMap<Sid, ReceivedVote>,
     /// The last notification of each non-voter, and this server's answer.
-    answered: BTreeMap<Sid, (Word, Word)>,
+    answered: BTreeMap<Sid, (StateAndVote, StateAndVote)>,
     resend_ms: i64,
     resend_at_ms: i64,
     /// A quorum agrees. The election ends at this time unless a better vote arrives.
     settle_at_ms: Option<i64>,
     settle_ms: i64,
-    heard_since: bool,
+    heard_since_resend: bool,
     /// This server has voted for the leader of this election, or could have.
     trusted: bool,
     /// Until this time the server is no candidate: see [`Election::withdraw`].
@@ -182,16 +182,16 @@ impl Election {
             current: Vote::NONE,
             own: Vote::NONE,
             candidate: None,
-            stood: BTreeMap::new(),
+            best_votes: BTreeMap::new(),
             proposal: Vote::NONE,
             received: BTreeMap::new(),
-            outside: BTreeMap::new(),
+            settled_votes: BTreeMap::new(),
             answered: BTreeMap::new(),
             resend_ms: RESEND_MS_MIN,
             resend_at_ms: i64::MAX,
             settle_at_ms: None,
             settle_ms,
-            heard_since: false,
+            heard_since_resend: false,
             trusted: false,
             withdrawn_until_ms: None,
         }
@@ -220,8 +220,9 @@ impl Election {
         self.state = State::Looking;
         self.candidate = candidate;
         self.trusted = false;
-        self.stood.retain(|_, vote| !vote.is_for_non_voter(electorate));
+        self.best_votes.retain(|_, vote| !vote.is_for_non_voter(electorate));
         self.own = self.own_vote(electorate);
+
         // An abstention in epoch 0 would make voters with empty disks believe that this one is
         // empty too.
         let hides_data = self.own.epoch == 0 && self.own.zxid != Zxid::ZERO;
@@ -232,17 +233,19 @@ impl Election {
         if self.withdrawn_until_ms.is_some() {
             self.proposal.zxid = Zxid::NONE;
         }
+
         self.received.clear();
-        self.outside.clear();
+        self.settled_votes.clear();
         self.answered.clear();
         self.settle_at_ms = None;
         self.resend_ms = RESEND_MS_MIN;
         self.resend_at_ms = now_ms + self.resend_ms;
-        self.heard_since = true;
+        self.heard_since_resend = true;
         self.propose(self.proposal, out);
+
         // A single voter need not wait.
-        let mine = Cast { state: State::Looking, vote: self.proposal, version: 0 };
-        if candidate.is_some() && Election::agreed(&self.received, &mine, electorate) {
+        let own_ballot = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
+        if candidate.is_some() && Election::quorum_agrees(&self.received, &own_ballot, electorate) {
             self.settle_at_ms = Some(now_ms);
         }
     }
@@ -275,8 +278,8 @@ impl Election {
     }
 
     /// Whether the sender has begun a later election than the one that gave this server its role.
-    pub fn is_of_later_election(&self, heard: &Heard) -> bool {
-        heard.state == State::Looking && heard.vote.round > self.round
+    pub fn is_of_later_election(&self, notification: &Heard) -> bool {
+        notification.state == State::Looking && notification.vote.round > self.round
     }
 
     /// The vote to begin with.
@@ -289,8 +292,9 @@ impl Election {
         if disk == EmptyDisk::Abstains || self.unheard(electorate).next().is_some() {
             return Vote { zxid: Zxid::NONE, ..own };
         }
+
         // Votes for this server are from before it lost its disk, and are void.
-        let others = self.stood.values().copied();
+        let others = self.best_votes.values().copied();
         let others = others.filter(|vote| vote.zxid != Zxid::NONE && vote.leader != self.me);
         others.chain([own]).max_by_key(Vote::rank).expect("there is its own")
     }
@@ -298,7 +302,7 @@ impl Election {
     /// The voters that have sent no vote since this process began.
     pub fn unheard(&self, electorate: &Electorate<'_>) -> impl Iterator<Item = Sid> {
         let voters: Vec<Sid> = electorate.voters().collect();
-        voters.into_iter().filter(|sid| *sid != self.me && !self.stood.contains_key(sid))
+        voters.into_iter().filter(|sid| *sid != self.me && !self.best_votes.contains_key(sid))
     }
 
     /// Whether this server abstains, because its disk is empty.
@@ -314,17 +318,22 @@ impl Election {
 
     /// Notes a voter's vote. If that was the last missing one, a server with an empty disk votes
     /// now.
-    fn note(&mut self, heard: &Heard, electorate: &Electorate<'_>, out: &mut Vec<ElectionAction>) {
-        let known = self.stood.entry(heard.from).or_insert(heard.vote);
-        if heard.vote.rank() > known.rank() {
-            *known = heard.vote;
+    fn record_vote(
+        &mut self,
+        notification: &Heard,
+        electorate: &Electorate<'_>,
+        out: &mut Vec<ElectionAction>,
+    ) {
+        let best = self.best_votes.entry(notification.from).or_insert(notification.vote);
+        if notification.vote.rank() > best.rank() {
+            *best = notification.vote;
         }
         if self.abstains() {
             let own = self.own_vote(electorate);
             if own.zxid != Zxid::NONE {
                 self.own = own;
-                let rounds = self.stood.values().map(|vote| vote.round);
-                self.round = rounds.chain([self.round]).max().expect("there is its own");
+                let rounds = self.best_votes.values().map(|vote| vote.round);
+                self.round = rounds.fold(self.round, i64::max);
                 self.propose(Vote { round: self.round, ..own }, out);
             }
         }
@@ -348,16 +357,18 @@ impl Election {
         if self.state != State::Looking {
             return;
         }
-        if self.settle_at_ms.is_some_and(|at| now_ms >= at) {
+        if self.settle_at_ms.is_some_and(|at_ms| now_ms >= at_ms) {
             self.trusted = true;
-            return self.settle(self.proposal, out);
+            self.settle(self.proposal, out);
+            return;
         }
+
         if now_ms >= self.resend_at_ms {
             if self.withdrawn_until_ms.is_some_and(|until_ms| now_ms >= until_ms) {
                 // A new round makes the others repeat the votes that were ignored meanwhile.
                 self.end_withdrawal(Vote { round: self.round.wrapping_add(1), ..self.own }, out);
             }
-            if !std::mem::take(&mut self.heard_since) {
+            if !std::mem::take(&mut self.heard_since_resend) {
                 out.push(ElectionAction::Redial);
             }
             if self.abstains() && self.own.epoch == 0 {
@@ -378,9 +389,12 @@ impl Election {
         is_down: impl Fn(Sid) -> bool,
     ) {
         let Some(at_ms) = self.settle_at_ms else { return };
-        let up: BTreeSet<Sid> = electorate.voters().filter(|sid| !is_down(*sid)).collect();
-        let agrees = |sid: &Sid| self.received.get(sid).is_some_and(|it| it.vote == self.proposal);
-        if up.iter().all(agrees) && up.contains(&self.proposal.leader) && electorate.is_quorum(&up)
+        let running: BTreeSet<Sid> = electorate.voters().filter(|sid| !is_down(*sid)).collect();
+        let agrees =
+            |sid: &Sid| self.received.get(sid).is_some_and(|ballot| ballot.vote == self.proposal);
+        if running.iter().all(agrees)
+            && running.contains(&self.proposal.leader)
+            && electorate.is_quorum(&running)
         {
             self.settle_at_ms = Some(at_ms.min(now_ms));
         }
@@ -395,7 +409,7 @@ impl Election {
         let leads = vote.leader == self.me;
         self.state = if leads { State::Leading } else { State::Following };
         self.received.clear();
-        self.outside.clear();
+        self.settled_votes.clear();
         out.push(ElectionAction::Settled(vote.leader));
     }
 
@@ -416,59 +430,69 @@ impl Election {
     pub fn on_heard(
         &mut self,
         now_ms: i64,
-        heard: Heard,
+        notification: Heard,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        if !electorate.is_voter(heard.from) {
+        if !electorate.is_voter(notification.from) {
             // From this answer observers and joining servers learn the leader.
             let vote = Vote { round: self.round, ..self.current() };
-            if heard.from != self.me && self.is_due(&heard, vote) {
-                out.push(ElectionAction::To(heard.from, self.state, vote));
+            if notification.from != self.me && self.should_answer(&notification, vote) {
+                out.push(ElectionAction::To(notification.from, self.state, vote));
             }
             return;
         }
         if self.state != State::Looking {
-            if heard.state == State::Looking && heard.from != self.me {
-                out.push(ElectionAction::To(heard.from, self.state, self.current));
+            if notification.state == State::Looking && notification.from != self.me {
+                out.push(ElectionAction::To(notification.from, self.state, self.current));
             }
             return;
         }
-        self.heard_since = true;
+
+        self.heard_since_resend = true;
         // A server that repairs itself does not know what it had, so an empty one goes on waiting.
-        let repairs = heard.vote.zxid == Zxid::NONE && heard.vote.epoch > 0;
-        if heard.state == State::Looking && !heard.vote.is_for_non_voter(electorate) && !repairs {
-            self.note(&heard, electorate, out);
+        let is_repairing = notification.vote.zxid == Zxid::NONE && notification.vote.epoch > 0;
+        if notification.state == State::Looking
+            && !notification.vote.is_for_non_voter(electorate)
+            && !is_repairing
+        {
+            self.record_vote(&notification, electorate, out);
         }
-        if heard.state == State::Looking
+
+        if notification.state == State::Looking
             && let Some(until_ms) = &mut self.withdrawn_until_ms
         {
             // The others may keep dialing this server for a long time, so the wait begins only now.
             *until_ms = (now_ms + WITHDRAWN_MS).min(*until_ms);
-            if !self.may_replace_own(&heard.vote, electorate) {
+            if !self.may_replace_own(&notification.vote, electorate) {
                 return;
             }
-            self.end_withdrawal(heard.vote, out);
+            self.end_withdrawal(notification.vote, out);
         }
-        if heard.state == State::Looking && heard.vote.round < self.round {
-            if heard.from != self.me {
-                out.push(ElectionAction::To(heard.from, State::Looking, self.proposal));
+
+        if notification.state == State::Looking && notification.vote.round < self.round {
+            if notification.from != self.me {
+                out.push(ElectionAction::To(notification.from, State::Looking, self.proposal));
             }
             return;
         }
+
         // A server that does not know yet that it is a voter votes for nobody. Its round is ahead
         // of ours, and it counts no vote of our round.
-        let ahead = heard.state == State::Looking && heard.vote.round > self.round;
-        let unaware = ahead && heard.vote.leader == NOBODY;
-        if !electorate.is_voter(heard.vote.leader) && !unaware {
+        let is_ahead = notification.state == State::Looking && notification.vote.round > self.round;
+        let is_unaware = is_ahead && notification.vote.leader == NOBODY;
+        if !electorate.is_voter(notification.vote.leader) && !is_unaware {
             return;
         }
-        let (vote, is_outdated) = self.corrected(heard.vote);
-        match heard.state {
-            State::Looking => self.on_looking(now_ms, Heard { vote, ..heard }, electorate, out),
+
+        let (vote, is_outdated) = self.corrected(notification.vote);
+        match notification.state {
+            State::Looking => {
+                self.on_looking(now_ms, Heard { vote, ..notification }, electorate, out)
+            }
             // These servers will find no leader, and vote again.
             State::Following | State::Leading if is_outdated => {}
-            State::Following | State::Leading => self.on_settled(heard, electorate, out),
+            State::Following | State::Leading => self.on_settled(notification, electorate, out),
             State::Observing => {}
         }
     }
@@ -487,15 +511,15 @@ impl Election {
 
     /// Whether to answer a non-voter. Two servers that do not both count each other as voters would
     /// answer forever, so an answer is not repeated, unless the sender is looking for the leader.
-    fn is_due(&mut self, heard: &Heard, answer: Vote) -> bool {
-        if self.state != State::Looking && heard.state == State::Looking {
+    fn should_answer(&mut self, notification: &Heard, answer: Vote) -> bool {
+        if self.state != State::Looking && notification.state == State::Looking {
             return true;
         }
         if self.answered.len() >= NON_VOTERS_MAX {
             self.answered.clear();
         }
-        let said = ((heard.state, heard.vote), (self.state, answer));
-        self.answered.insert(heard.from, said) != Some(said)
+        let exchange = ((notification.state, notification.vote), (self.state, answer));
+        self.answered.insert(notification.from, exchange) != Some(exchange)
     }
 
     fn beats(electorate: &Electorate<'_>, vote: &Vote, other: &Vote) -> bool {
@@ -505,87 +529,106 @@ impl Election {
     fn on_looking(
         &mut self,
         now_ms: i64,
-        heard: Heard,
+        notification: Heard,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
         // A server that abstains neither votes nor is voted for.
-        if self.abstains() || heard.vote.zxid == Zxid::NONE {
+        if self.abstains() || notification.vote.zxid == Zxid::NONE {
             return;
         }
-        if heard.vote.round > self.round {
-            self.round = heard.vote.round;
+
+        if notification.vote.round > self.round {
+            self.round = notification.vote.round;
             self.received.clear();
             self.settle_at_ms = None;
-            let better = Election::beats(electorate, &heard.vote, &self.own);
-            let vote = if better { heard.vote } else { self.own };
+            let better = Election::beats(electorate, &notification.vote, &self.own);
+            let vote = if better { notification.vote } else { self.own };
             self.propose(Vote { round: self.round, ..vote }, out);
-        } else if Election::beats(electorate, &heard.vote, &self.proposal) {
+        } else if Election::beats(electorate, &notification.vote, &self.proposal) {
             self.settle_at_ms = None;
-            self.propose(heard.vote, out);
-        } else if self.settle_at_ms.is_some() && heard.from != self.me {
+            self.propose(notification.vote, out);
+        } else if self.settle_at_ms.is_some() && notification.from != self.me {
             // Each further vote restarts the wait for a better one.
             self.settle_at_ms = Some(now_ms + self.settle_ms);
         }
-        if Election::beats(electorate, &self.proposal, &heard.vote) && heard.from != self.me {
+
+        if Election::beats(electorate, &self.proposal, &notification.vote)
+            && notification.from != self.me
+        {
             // The sender may have ignored our vote, because it was not looking yet.
-            out.push(ElectionAction::To(heard.from, State::Looking, self.proposal));
+            out.push(ElectionAction::To(notification.from, State::Looking, self.proposal));
         }
-        let cast = Cast { state: State::Looking, vote: heard.vote, version: 0 };
-        self.received.insert(heard.from, cast);
-        let wanted = Cast { state: State::Looking, vote: self.proposal, version: 0 };
-        if self.settle_at_ms.is_none() && Election::agreed(&self.received, &wanted, electorate) {
+
+        let ballot = ReceivedVote { state: State::Looking, vote: notification.vote, version: 0 };
+        self.received.insert(notification.from, ballot);
+        let expected = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
+        if self.settle_at_ms.is_none()
+            && Election::quorum_agrees(&self.received, &expected, electorate)
+        {
             self.settle_at_ms = Some(now_ms + self.settle_ms);
         }
     }
 
     fn propose(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.proposal = vote;
-        let mine = Cast { state: State::Looking, vote, version: 0 };
-        self.received.insert(self.me, mine);
+        let own_ballot = ReceivedVote { state: State::Looking, vote, version: 0 };
+        self.received.insert(self.me, own_ballot);
         out.push(ElectionAction::All(vote));
     }
 
-    fn agreed(votes: &BTreeMap<Sid, Cast>, wanted: &Cast, electorate: &Electorate<'_>) -> bool {
-        let same = votes.iter().filter(|(_, cast)| cast.equals(wanted));
+    fn quorum_agrees(
+        votes: &BTreeMap<Sid, ReceivedVote>,
+        expected: &ReceivedVote,
+        electorate: &Electorate<'_>,
+    ) -> bool {
+        let same = votes.iter().filter(|(_, ballot)| ballot.equals(expected));
         let sids: BTreeSet<Sid> = same.map(|(sid, _)| *sid).collect();
         electorate.is_quorum(&sids)
     }
 
     /// Whether a quorum follows a leader. Either configuration is enough: the proposed one may have
     /// failed without this server's knowledge, and discovery checks again.
-    fn follows(votes: &BTreeMap<Sid, Cast>, wanted: &Cast, electorate: &Electorate<'_>) -> bool {
-        let known = [Some(electorate.committed), electorate.proposed];
-        let mut each = known.into_iter().flatten().map(|members| members.electorate());
-        each.any(|members| Election::agreed(votes, wanted, &members))
+    fn quorum_follows(
+        votes: &BTreeMap<Sid, ReceivedVote>,
+        expected: &ReceivedVote,
+        electorate: &Electorate<'_>,
+    ) -> bool {
+        let agrees =
+            |members: &Members| Election::quorum_agrees(votes, expected, &members.electorate());
+        agrees(electorate.committed) || electorate.proposed.is_some_and(agrees)
     }
 
-    fn leads(&self, votes: &BTreeMap<Sid, Cast>, vote: &Vote) -> bool {
+    fn is_leader_confirmed(&self, votes: &BTreeMap<Sid, ReceivedVote>, vote: &Vote) -> bool {
         if vote.leader == self.me {
             return self.round == vote.round;
         }
-        votes.get(&vote.leader).is_some_and(|cast| cast.state == State::Leading)
+        votes.get(&vote.leader).is_some_and(|ballot| ballot.state == State::Leading)
     }
 
     fn on_settled(
         &mut self,
-        heard: Heard,
+        notification: Heard,
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        let Heard { from, state, vote, version } = heard;
+        let Heard { from, state, vote, version } = notification;
         if vote.round == self.round {
-            let cast = Cast { state, vote, version: 0 };
-            self.received.insert(from, cast);
-            if Election::follows(&self.received, &cast, electorate)
-                && self.leads(&self.received, &vote)
+            let ballot = ReceivedVote { state, vote, version: 0 };
+            self.received.insert(from, ballot);
+            if Election::quorum_follows(&self.received, &ballot, electorate)
+                && self.is_leader_confirmed(&self.received, &vote)
             {
-                return self.join(vote, out);
+                self.join(vote, out);
+                return;
             }
         }
-        let cast = Cast { state, vote, version };
-        self.outside.insert(from, cast);
-        if Election::follows(&self.outside, &cast, electorate) && self.leads(&self.outside, &vote) {
+
+        let ballot = ReceivedVote { state, vote, version };
+        self.settled_votes.insert(from, ballot);
+        if Election::quorum_follows(&self.settled_votes, &ballot, electorate)
+            && self.is_leader_confirmed(&self.settled_votes, &vote)
+        {
             self.round = vote.round;
             self.join(vote, out);
         }

@@ -18,15 +18,15 @@ pub fn first_zxid(epoch: i64) -> Zxid {
 
 /// Whether an epoch that another server names can be true. `known`: the newest that this server has
 /// accepted, 0 for none.
-pub fn is_credible(known: i64, named: i64) -> bool {
-    named <= if known > 0 { known + AHEAD_MAX } else { FIRST_MAX }
+pub fn is_credible(known: i64, reported: i64) -> bool {
+    reported <= if known > 0 { known + AHEAD_MAX } else { FIRST_MAX }
 }
 
 /// The reason for refusing a server with such an epoch, and the remedy.
-pub fn refusal(sid: i64, named: i64, known: i64) -> String {
+pub fn refusal(sid: i64, reported: i64, known: i64) -> String {
     format!(
-        "server {sid} names epoch {named}, which no elections have reached: {known} is known here; its \
-         epoch files are damaged, so empty its data directory and start it again"
+        "server {sid} names epoch {reported}, which no elections have reached: {known} is known \
+         here; its epoch files are damaged, so empty its data directory and start it again"
     )
 }
 

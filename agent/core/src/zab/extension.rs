@@ -46,7 +46,7 @@ const MAGIC: &[u8; 4] = b"zkag";
 const SUPPORTED: u32 =
     PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS | HOLDS | CONFIRMS;
 /// Bytes of a mark with an id.
-const MARK_BYTES: usize = 25;
+const MARKER_BYTES: usize = 25;
 
 /// Adds the mark of this version.
 pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
@@ -54,9 +54,9 @@ pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
 }
 
 /// The same, with further bits.
-pub fn put_with(bits: u32, cluster: Cluster, out: &mut Vec<u8>) {
+pub fn put_with(flags: u32, cluster: Cluster, out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
-    out.extend_from_slice(&(SUPPORTED | bits).to_be_bytes());
+    out.extend_from_slice(&(SUPPORTED | flags).to_be_bytes());
     put_cluster(cluster, out);
 }
 
@@ -80,19 +80,25 @@ pub fn read_cluster(bytes: &[u8]) -> Option<Cluster> {
 }
 
 /// The ensemble's id in a mark; `None` if the sender's version has no such ids.
-pub fn cluster(rest: &[u8]) -> Option<Cluster> {
-    read_cluster(rest.get(8..)?).filter(|_| supported(rest) & CLUSTER != 0)
+pub fn cluster(marker: &[u8]) -> Option<Cluster> {
+    if supported(marker) & CLUSTER == 0 {
+        return None;
+    }
+    read_cluster(marker.get(8..)?)
 }
 
 /// The bytes after a mark; `None` without [`PROVENANCE`].
-pub fn after_mark(rest: &[u8]) -> Option<&[u8]> {
-    rest.get(MARK_BYTES..).filter(|_| supported(rest) & PROVENANCE != 0)
+pub fn after_mark(marker: &[u8]) -> Option<&[u8]> {
+    if supported(marker) & PROVENANCE == 0 {
+        return None;
+    }
+    marker.get(MARKER_BYTES..)
 }
 
 /// The extensions in a mark; 0 for Apache's servers, which send none.
-pub fn supported(rest: &[u8]) -> u32 {
-    match rest.split_first_chunk::<4>() {
-        Some((MAGIC, rest)) => rest.first_chunk().map_or(0, |bits| u32::from_be_bytes(*bits)),
+pub fn supported(marker: &[u8]) -> u32 {
+    match marker.split_first_chunk::<4>() {
+        Some((MAGIC, rest)) => rest.first_chunk().map_or(0, |flags| u32::from_be_bytes(*flags)),
         _ => 0,
     }
 }
@@ -103,18 +109,18 @@ mod tests {
 
     #[test]
     fn only_our_own_mark_promises_anything() {
-        let mut mark = Vec::new();
+        let mut marker = Vec::new();
         let seven = Cluster { id: 7, agreed: true };
-        put(seven, &mut mark);
-        assert_eq!((supported(&mark), cluster(&mark)), (SUPPORTED, Some(seven)));
-        mark.extend_from_slice(b"of a later version");
-        assert_eq!((supported(&mark), cluster(&mark)), (SUPPORTED, Some(seven)));
+        put(seven, &mut marker);
+        assert_eq!((supported(&marker), cluster(&marker)), (SUPPORTED, Some(seven)));
+        marker.extend_from_slice(b"of a later version");
+        assert_eq!((supported(&marker), cluster(&marker)), (SUPPORTED, Some(seven)));
         for end in 0..8 {
-            assert_eq!((supported(&mark[..end]), cluster(&mark[..end])), (0, None));
+            assert_eq!((supported(&marker[..end]), cluster(&marker[..end])), (0, None));
         }
         // An earlier version has no id.
         assert_eq!(cluster(b"zkag\0\0\0\x01"), None);
-        assert_eq!(cluster(&mark[..24]), None);
+        assert_eq!(cluster(&marker[..24]), None);
         assert_eq!(supported(b"zkax\0\0\0\x01"), 0);
     }
 }

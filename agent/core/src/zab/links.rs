@@ -44,7 +44,7 @@ pub enum LinkAction {
 }
 
 #[derive(Debug, Default)]
-struct Link {
+struct ElectionLink {
     /// The server that is being dialed.
     dialed: Option<Sid>,
     /// The server at the other end, once it is known.
@@ -59,23 +59,31 @@ struct Link {
 pub struct Links {
     me: Sid,
     address: String,
-    links: BTreeMap<PeerId, Link>,
+    links: BTreeMap<PeerId, ElectionLink>,
     active: BTreeMap<Sid, PeerId>,
     /// The connections that the smaller id has dialed, while they stand in for an active one.
     interim: BTreeMap<Sid, PeerId>,
-    last: BTreeMap<Sid, Vec<u8>>,
+    last_frames: BTreeMap<Sid, Vec<u8>>,
     /// Servers whose connection has ended or could not be made, and that have not connected since.
     down: BTreeSet<Sid>,
-    next: u64,
-    anonymous: Sid,
+    last_peer_id: u64,
+    last_anonymous_sid: Sid,
 }
 
 impl Links {
     /// No connections. `address`: the own election address, as `host:port`.
     pub fn new(me: Sid, address: String) -> Links {
-        let (links, active, last) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (interim, down) = (BTreeMap::new(), BTreeSet::new());
-        Links { me, address, links, active, interim, last, down, next: 0, anonymous: 0 }
+        Links {
+            me,
+            address,
+            links: BTreeMap::new(),
+            active: BTreeMap::new(),
+            interim: BTreeMap::new(),
+            last_frames: BTreeMap::new(),
+            down: BTreeSet::new(),
+            last_peer_id: 0,
+            last_anonymous_sid: 0,
+        }
     }
 
     /// Changes this server's election address.
@@ -85,18 +93,29 @@ impl Links {
 
     /// The servers that are connected, or were sent a notification.
     pub fn known(&self) -> BTreeSet<Sid> {
-        self.active.keys().chain(self.interim.keys()).chain(self.last.keys()).copied().collect()
+        self.active
+            .keys()
+            .chain(self.interim.keys())
+            .chain(self.last_frames.keys())
+            .copied()
+            .collect()
     }
 
     /// Closes the connections of a server that was removed or has moved.
     pub fn forget(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
-        self.last.remove(&sid);
+        self.last_frames.remove(&sid);
         self.active.remove(&sid);
         self.interim.remove(&sid);
-        let of = |link: &Link| link.sid == Some(sid) || link.dialed == Some(sid);
-        let gone: Vec<PeerId> =
-            self.links.iter().filter(|(_, link)| of(link)).map(|(peer, _)| *peer).collect();
-        for peer in gone {
+
+        let belongs_to_server =
+            |link: &ElectionLink| link.sid == Some(sid) || link.dialed == Some(sid);
+        let peers: Vec<PeerId> = self
+            .links
+            .iter()
+            .filter(|(_, link)| belongs_to_server(link))
+            .map(|(peer, _)| *peer)
+            .collect();
+        for peer in peers {
             self.links.remove(&peer);
             out.push(LinkAction::Close(peer));
         }
@@ -134,13 +153,13 @@ impl Links {
         if sid < self.me || !self.interim.contains_key(&sid) {
             self.dial(sid, Vec::new(), out);
         }
-        self.last.insert(sid, frame);
+        self.last_frames.insert(sid, frame);
     }
 
     /// Stops repeating the last vote on new connections, because the election has ended. A server
     /// that has lost its disk must not take it for a current vote.
     pub fn forget_votes(&mut self) {
-        self.last.clear();
+        self.last_frames.clear();
     }
 
     /// Dials a server unless it is connected or being dialed.
@@ -149,15 +168,15 @@ impl Links {
         if sid < 0 || sid == self.me || self.active.contains_key(&sid) || dialing {
             return;
         }
-        let peer = self.add(Link { dialed: Some(sid), ..Link::default() });
+        let peer = self.add(ElectionLink { dialed: Some(sid), ..ElectionLink::default() });
         out.push(LinkAction::Dial(peer, sid, addresses));
     }
 
-    fn add(&mut self, link: Link) -> PeerId {
+    fn add(&mut self, link: ElectionLink) -> PeerId {
         // Even numbers are the election port's, odd ones the quorum port's.
-        self.next += 2;
-        self.links.insert(PeerId(self.next), link);
-        PeerId(self.next)
+        self.last_peer_id += 2;
+        self.links.insert(PeerId(self.last_peer_id), link);
+        PeerId(self.last_peer_id)
     }
 
     /// The connection of a probe that has not been answered yet.
@@ -172,7 +191,7 @@ impl Links {
             self.links.remove(&old);
             out.push(LinkAction::Close(old));
         }
-        let peer = self.add(Link { probed: Some(sid), ..Link::default() });
+        let peer = self.add(ElectionLink { probed: Some(sid), ..ElectionLink::default() });
         out.push(LinkAction::Dial(peer, sid, Vec::new()));
     }
 
@@ -182,8 +201,10 @@ impl Links {
         if link.probed.is_some() {
             let mut bytes = ANONYMOUS.to_be_bytes().to_vec();
             bytes.put_buffer(Some(&notification::question()));
-            return out.push(LinkAction::Send(peer, bytes));
+            out.push(LinkAction::Send(peer, bytes));
+            return;
         }
+
         let Some(sid) = link.dialed.take() else { return };
         let mut hello = Vec::new();
         hello.put_long(VERSION_ONE);
@@ -192,15 +213,15 @@ impl Links {
         out.push(LinkAction::Send(peer, hello));
         if self.me < sid {
             // It will dial us.
-            self.use_meanwhile(peer, sid, out);
+            self.use_as_interim(peer, sid, out);
         } else {
-            self.adopt(peer, sid, out);
+            self.use_as_active(peer, sid, out);
         }
     }
 
     /// A peer has connected.
     pub fn on_accepted(&mut self, peer: PeerId) {
-        self.links.insert(peer, Link::default());
+        self.links.insert(peer, ElectionLink::default());
     }
 
     /// A connection is gone.
@@ -213,7 +234,7 @@ impl Links {
             self.active.remove(&sid);
             if sid < 0 {
                 // An observer without an id gets another number when it returns.
-                self.last.remove(&sid);
+                self.last_frames.remove(&sid);
                 return;
             }
             if self.down.len() >= DOWN_MAX {
@@ -223,13 +244,13 @@ impl Links {
         }
     }
 
-    fn adopt(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
+    fn use_as_active(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
         self.down.remove(&sid);
         let old = [self.active.insert(sid, peer), self.interim.remove(&sid)];
         self.replace(&old, peer, sid, out);
     }
 
-    fn use_meanwhile(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
+    fn use_as_interim(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
         let old = self.interim.insert(sid, peer);
         self.replace(&[old], peer, sid, out);
     }
@@ -249,14 +270,14 @@ impl Links {
             self.links.remove(old);
             out.push(LinkAction::Close(*old));
         }
-        if let Some(frame) = self.last.get(&sid) {
+        if let Some(frame) = self.last_frames.get(&sid) {
             out.push(LinkAction::Send(peer, frame.clone()));
         }
     }
 
-    fn fault(&mut self, peer: PeerId, why: String, out: &mut Vec<LinkAction>) {
+    fn close_with_error(&mut self, peer: PeerId, reason: String, out: &mut Vec<LinkAction>) {
         self.on_closed(peer);
-        out.push(LinkAction::Fault(peer, why));
+        out.push(LinkAction::Fault(peer, reason));
         out.push(LinkAction::Close(peer));
     }
 
@@ -273,10 +294,13 @@ impl Links {
                     self.on_hello(peer, sid, addresses, out);
                 }
                 Ok(None) => return,
-                Err(why) => return self.fault(peer, why, out),
+                Err(reason) => {
+                    self.close_with_error(peer, reason, out);
+                    return;
+                }
             }
         }
-        self.take_frames(peer, out);
+        self.process_frames(peer, out);
     }
 
     fn on_hello(
@@ -287,39 +311,41 @@ impl Links {
         out: &mut Vec<LinkAction>,
     ) {
         if sid == self.me {
-            let why = format!("server id {sid} is ours: two servers have the same id");
-            return self.fault(peer, why, out);
+            let reason = format!("server id {sid} is ours: two servers have the same id");
+            self.close_with_error(peer, reason, out);
+        } else if sid == ANONYMOUS {
+            self.last_anonymous_sid -= 1;
+            self.use_as_active(peer, self.last_anonymous_sid, out);
+        } else if sid > self.me {
+            self.use_as_active(peer, sid, out);
+        } else {
+            if let Some(old) = self.active.remove(&sid) {
+                self.links.remove(&old);
+                out.push(LinkAction::Close(old));
+            }
+            self.use_as_interim(peer, sid, out);
+            self.down.remove(&sid);
+            self.dial(sid, addresses, out);
         }
-        if sid == ANONYMOUS {
-            self.anonymous -= 1;
-            return self.adopt(peer, self.anonymous, out);
-        }
-        if sid > self.me {
-            return self.adopt(peer, sid, out);
-        }
-        if let Some(old) = self.active.remove(&sid) {
-            self.links.remove(&old);
-            out.push(LinkAction::Close(old));
-        }
-        self.use_meanwhile(peer, sid, out);
-        self.down.remove(&sid);
-        self.dial(sid, addresses, out);
     }
 
-    fn take_frames(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
+    fn process_frames(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(sid) = link.sid.or(link.probed) else { return };
+
         let mut used = 0;
         while let Some(head) = link.bytes[used..].first_chunk::<4>() {
             let length = i32::from_be_bytes(*head);
             if !(1..=FRAME_BYTES_MAX).contains(&length) {
-                let why = format!("server {sid} sent a notification of {length} bytes");
-                return self.fault(peer, why, out);
+                let reason = format!("server {sid} sent a notification of {length} bytes");
+                self.close_with_error(peer, reason, out);
+                return;
             }
             let Some(payload) = link.bytes.get(used + 4..used + 4 + length as usize) else { break };
             if link.probed.is_some() {
                 out.extend([LinkAction::Probed(sid, payload.to_vec()), LinkAction::Close(peer)]);
-                return self.on_closed(peer);
+                self.on_closed(peer);
+                return;
             }
             out.push(LinkAction::Heard(sid, payload.to_vec()));
             used += 4 + length as usize;
@@ -343,19 +369,21 @@ pub fn hello(reader: &mut Reader<'_>) -> Hello {
     if first != VERSION_ONE && first != VERSION_SEVERAL {
         return Err(format!("an initial message of version {first}"));
     }
+
     let Ok(sid) = reader.long("sid") else { return Ok(None) };
     let Some(head) = reader.rest().first_chunk::<4>() else { return Ok(None) };
     let length = i32::from_be_bytes(*head);
     if !(1..=ADDRESS_BYTES_MAX).contains(&length) {
         return Err(format!("an initial message with an address of {length} bytes"));
     }
+
     let Ok(text) = reader.string("address") else { return Ok(None) };
-    let several: Result<Vec<_>, String> = text.split('|').map(address).collect();
-    let usable = several?.into_iter().filter(|(host, _)| !is_wildcard(host));
+    let addresses: Result<Vec<_>, String> = text.split('|').map(parse_address).collect();
+    let usable = addresses?.into_iter().filter(|(host, _)| !is_wildcard(host));
     Ok(Some((sid, usable.collect())))
 }
 
-fn address(text: &str) -> Result<(String, u16), String> {
+fn parse_address(text: &str) -> Result<(String, u16), String> {
     let parsed = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let (host, port) = parsed.ok_or_else(|| format!("an initial message from {text:?}"))?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
@@ -390,7 +418,8 @@ mod tests {
         let golden = hex("ffffffffffff0000 0000000000000001 00000008 7a6b313a33383838");
         assert_eq!(hello_of(1), golden);
         for cut in 0..golden.len() {
-            let (mut links, mut out) = (links(), Vec::new());
+            let mut links = links();
+            let mut out = Vec::new();
             links.on_accepted(accepted(1));
             links.on_bytes(accepted(1), &golden[..cut], &mut out);
             assert_eq!(out, []);
@@ -403,7 +432,8 @@ mod tests {
 
     #[test]
     fn the_connection_of_the_larger_id_stays_and_carries_what_was_said_last() {
-        let (mut links, mut out) = (links(), Vec::new());
+        let mut links = links();
+        let mut out = Vec::new();
         links.send(3, b"first", &mut out);
         links.send(3, b"second", &mut out);
         assert_eq!(out, [LinkAction::Dial(PeerId(2), 3, Vec::new())]);
@@ -433,7 +463,8 @@ mod tests {
 
     #[test]
     fn a_smaller_id_that_cannot_be_dialed_is_heard_and_answered() {
-        let (mut links, mut out) = (links(), Vec::new());
+        let mut links = links();
+        let mut out = Vec::new();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &[&hello_of(1), &b"\0\0\0\x02hi"[..]].concat(), &mut out);
         assert_eq!(out.pop(), Some(LinkAction::Heard(1, b"hi".to_vec())));
@@ -453,7 +484,8 @@ mod tests {
         let mut empty_frame = hello_of(3);
         empty_frame.extend_from_slice(&[0; 4]);
         for bytes in [several, unknown, long, empty_frame, hello_of(ME)] {
-            let (mut links, mut out) = (links(), Vec::new());
+            let mut links = links();
+            let mut out = Vec::new();
             links.on_accepted(accepted(1));
             links.on_bytes(accepted(1), &bytes, &mut out);
             assert!(
@@ -466,7 +498,8 @@ mod tests {
 
     #[test]
     fn old_and_nameless_servers_are_taken() {
-        let (mut links, mut out) = (links(), Vec::new());
+        let mut links = links();
+        let mut out = Vec::new();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &7i64.to_be_bytes(), &mut out);
         assert!(links.is_up(7));
@@ -477,7 +510,8 @@ mod tests {
 
     #[test]
     fn a_server_is_down_from_the_end_of_its_connection_until_its_next_one() {
-        let (mut links, mut out) = (links(), Vec::new());
+        let mut links = links();
+        let mut out = Vec::new();
         for (sid, dialed) in [(3, PeerId(2)), (1, PeerId(4))] {
             links.dial(sid, Vec::new(), &mut out);
             assert!(!links.is_down(sid), "the dial may succeed");

@@ -20,11 +20,13 @@ const VERDICTS: [Verdict; 4] =
 /// Writes a learner's claim, after the version of its list.
 pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
     out.put_long(version);
-    let positions = [claim.floor, claim.last, claim.end].map(|it| (it.zxid, it.branch));
-    for (zxid, number) in positions.into_iter().chain([claim.tree]) {
-        out.put_long(zxid.0);
-        out.put_long(number as i64);
+    for position in [claim.floor, claim.last, claim.end] {
+        out.put_long(position.zxid.0);
+        out.put_long(position.branch as i64);
     }
+    let (applied, digest) = claim.tree;
+    out.put_long(applied.0);
+    out.put_long(digest as i64);
     out.put_boolean(claim.was_standalone);
     claim.process.encode(out);
 }
@@ -34,15 +36,17 @@ pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
 /// # Errors
 /// The field that is missing.
 pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
-    let mut from = Reader::new(bytes);
-    let version = from.long("Claim.version")?;
-    let mut next = |field| -> Result<Position> {
-        Ok(Position { zxid: Zxid(from.long(field)?), branch: from.long(field)? as u64 })
+    let mut reader = Reader::new(bytes);
+    let version = reader.long("Claim.version")?;
+    let mut read_position = |field| -> Result<Position> {
+        Ok(Position { zxid: Zxid(reader.long(field)?), branch: reader.long(field)? as u64 })
     };
-    let (floor, last, end) = (next("Claim.floor")?, next("Claim.last")?, next("Claim.end")?);
-    let tree = (Zxid(from.long("Claim.applied")?), from.long("Claim.digest")? as u64);
-    let was_standalone = from.boolean("Claim.standalone")?;
-    let process = ServerProcess::decode(&mut from);
+    let floor = read_position("Claim.floor")?;
+    let last = read_position("Claim.last")?;
+    let end = read_position("Claim.end")?;
+    let tree = (Zxid(reader.long("Claim.applied")?), reader.long("Claim.digest")? as u64);
+    let was_standalone = reader.boolean("Claim.standalone")?;
+    let process = ServerProcess::decode(&mut reader);
     Ok((version, Claim { floor, last, end, tree, was_standalone, process }))
 }
 
@@ -60,11 +64,14 @@ pub struct Terms {
 impl Terms {
     /// Writes them.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.put_int(VERDICTS.iter().take_while(|it| **it != self.verdict).count() as i32);
+        out.put_int(VERDICTS.iter().take_while(|verdict| **verdict != self.verdict).count() as i32);
         out.put_ustring(self.list.as_deref());
         out.put_int(self.lineage.branches().len() as i32);
         for Branch { first, after, parent_epoch, id } in self.lineage.branches() {
-            [first.0, after.0, *parent_epoch, *id as i64].iter().for_each(|it| out.put_long(*it));
+            out.put_long(first.0);
+            out.put_long(after.0);
+            out.put_long(*parent_epoch);
+            out.put_long(*id as i64);
         }
     }
 
@@ -73,17 +80,17 @@ impl Terms {
     /// # Errors
     /// The field that is missing or invalid.
     pub fn decode(bytes: &[u8]) -> Result<Terms> {
-        let mut from = Reader::new(bytes);
-        let number = from.int("Terms.verdict")?;
+        let mut reader = Reader::new(bytes);
+        let number = reader.int("Terms.verdict")?;
         let verdict = *VERDICTS.get(number as usize).ok_or(invalid("Terms.verdict", number))?;
-        let (list, count) =
-            (from.ustring("Terms.list")?.map(String::from), from.int("Terms.branches")?);
+        let list = reader.ustring("Terms.list")?.map(String::from);
+        let count = reader.int("Terms.branches")?;
         let branches = (0..count).map(|_| {
             Ok(Branch {
-                first: Zxid(from.long("Branch.first")?),
-                after: Zxid(from.long("Branch.after")?),
-                parent_epoch: from.long("Branch.parent")?,
-                id: from.long("Branch.id")? as u64,
+                first: Zxid(reader.long("Branch.first")?),
+                after: Zxid(reader.long("Branch.after")?),
+                parent_epoch: reader.long("Branch.parent")?,
+                id: reader.long("Branch.id")? as u64,
             })
         });
         let lineage = Lineage::of(branches.collect::<Result<_>>()?);
@@ -138,23 +145,29 @@ impl Message {
             }
             Message::Order(number, Order::Leader(sid)) => (3, false, "", vec![*number, *sid]),
             Message::Answer(number, Ok(sids)) => (4, false, "", [&[*number], &sids[..]].concat()),
-            Message::Answer(number, Err(why)) => (5, false, why, vec![*number]),
+            Message::Answer(number, Err(reason)) => (5, false, reason, vec![*number]),
             Message::Compare => (6, false, "", vec![]),
-            Message::Compared(it, may) => (7, *may, "", vec![it.zxid.0, it.difference as i64]),
+            Message::Compared(comparison, may_repair) => {
+                (7, *may_repair, "", vec![comparison.zxid.0, comparison.difference as i64])
+            }
             Message::Repair => (8, false, "", vec![]),
-            Message::HandOver(sid, is_right) => (9, *is_right, "", vec![*sid]),
+            Message::HandOver(sid, has_correct_tree) => (9, *has_correct_tree, "", vec![*sid]),
             Message::Moved(session) => (10, false, "", vec![*session]),
             Message::Confirmed(at_ms) => (11, false, "", vec![*at_ms]),
             Message::Active(at_ms, sessions) => {
-                let pairs = sessions.iter().flat_map(|(id, ms)| [*id, i64::from(*ms)]);
-                (12, false, "", [*at_ms].into_iter().chain(pairs).collect())
+                let pairs =
+                    sessions.iter().flat_map(|(id, timeout_ms)| [*id, i64::from(*timeout_ms)]);
+                (12, false, "", std::iter::once(*at_ms).chain(pairs).collect())
             }
         };
+
         let mut out = Vec::new();
         out.put_int(kind);
         out.put_boolean(flag);
         out.put_string(text);
-        numbers.iter().for_each(|number| out.put_long(*number));
+        for number in numbers {
+            out.put_long(number);
+        }
         out
     }
 
@@ -163,10 +176,12 @@ impl Message {
     /// # Errors
     /// The field that is missing or invalid.
     pub fn decode(bytes: &[u8]) -> Result<Message> {
-        let mut from = Reader::new(bytes);
-        let (kind, flag) = (from.int("Message.kind")?, from.boolean("Message.flag")?);
-        let text = from.string("Message.text")?.into_owned();
-        let numbers: Vec<i64> = std::iter::from_fn(|| from.long("Message.number").ok()).collect();
+        let mut reader = Reader::new(bytes);
+        let kind = reader.int("Message.kind")?;
+        let flag = reader.boolean("Message.flag")?;
+        let text = reader.string("Message.text")?.into_owned();
+        let numbers: Vec<i64> = std::iter::from_fn(|| reader.long("Message.number").ok()).collect();
+
         Ok(match (kind, &numbers[..]) {
             (0, _) => Message::File(text, flag),
             (1, &[number]) => Message::Order(number, Order::Status),
@@ -175,16 +190,18 @@ impl Message {
             (4, [number, sids @ ..]) => Message::Answer(*number, Ok(sids.to_vec())),
             (5, &[number]) => Message::Answer(number, Err(text)),
             (6, _) => Message::Compare,
-            (7, &[zxid, by]) => {
-                Message::Compared(Comparison { zxid: Zxid(zxid), difference: by as u64 }, flag)
-            }
+            (7, &[zxid, difference]) => Message::Compared(
+                Comparison { zxid: Zxid(zxid), difference: difference as u64 },
+                flag,
+            ),
             (8, _) => Message::Repair,
             (9, &[sid]) => Message::HandOver(sid, flag),
             (10, &[session]) => Message::Moved(session),
             (11, &[at_ms]) => Message::Confirmed(at_ms),
-            (12, [at_ms, pairs @ ..]) if pairs.len() % 2 == 0 => {
-                Message::Active(*at_ms, pairs.chunks(2).map(|it| (it[0], it[1] as i32)).collect())
-            }
+            (12, [at_ms, pairs @ ..]) if pairs.len() % 2 == 0 => Message::Active(
+                *at_ms,
+                pairs.chunks(2).map(|pair| (pair[0], pair[1] as i32)).collect(),
+            ),
             _ => return Err(invalid("Message.kind", kind)),
         })
     }

@@ -57,9 +57,15 @@ pub fn config(payload: &[u8]) -> Option<&str> {
 }
 
 fn config_and_rest(payload: &[u8]) -> Option<(&[u8], &[u8])> {
-    let mut reader = Reader::new(payload.get(36..).filter(|_| payload.len() >= 44)?);
-    let version = reader.int("version").ok()?;
-    Some((reader.buffer("config").ok()?.filter(|_| version > 1)?, reader.rest()))
+    if payload.len() < 44 {
+        return None;
+    }
+    let mut reader = Reader::new(&payload[36..]);
+    if reader.int("version").ok()? < VERSION {
+        return None;
+    }
+    let config = reader.buffer("config").ok()??;
+    Some((config, reader.rest()))
 }
 
 /// What our servers add to a notification.
@@ -92,13 +98,21 @@ impl Trailer {
 
     /// That of a notification; `None` from Apache's servers and earlier releases.
     pub fn of(payload: &[u8]) -> Option<Trailer> {
-        let (_, mark) = config_and_rest(payload)?;
-        let mut reader = Reader::new(extension::after_mark(mark)?);
-        let (version, binds) = (reader.long("version").ok()?, reader.boolean("binds").ok()?);
+        let (_, marker) = config_and_rest(payload)?;
+        let mut reader = Reader::new(extension::after_mark(marker)?);
+        let version = reader.long("version").ok()?;
+        let binds = reader.boolean("binds").ok()?;
         let recovery = Zxid(reader.long("recovery").unwrap_or(0));
         let process = ServerProcess::decode(&mut reader);
         let sid = reader.long("sid").unwrap_or(0);
-        Some(Trailer { cluster: extension::cluster(mark)?, version, binds, recovery, process, sid })
+        Some(Trailer {
+            cluster: extension::cluster(marker)?,
+            version,
+            binds,
+            recovery,
+            process,
+            sid,
+        })
     }
 }
 
@@ -117,8 +131,8 @@ mod tests {
             0000000000000006 00000002 00000024 7365727665722e313d683a313a323a7061727469636970616e74
             0a76657273696f6e3d30");
         assert_eq!(out, golden);
-        let heard = Heard { from: 9, state: State::Leading, vote, version: 2 };
-        assert_eq!(decode(9, &golden), Some(heard));
+        let expected = Heard { from: 9, state: State::Leading, vote, version: 2 };
+        assert_eq!(decode(9, &golden), Some(expected));
         assert_eq!(super::config(&golden), Some(config));
         assert_eq!(super::config(&golden[..golden.len() - 1]), None);
         assert_eq!(super::config(&golden[..40]), None);

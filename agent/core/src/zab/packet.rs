@@ -100,6 +100,7 @@ impl<'a> Packet<'a> {
             }
         }
         let data = reader.buffer("QuorumPacket.data")?;
+
         let count = reader.int("QuorumPacket.authinfo")?;
         if count > AUTH_MAX {
             return Err(DecodeError::Value { field: "QuorumPacket.authinfo", value: count.into() });
@@ -196,33 +197,44 @@ pub(crate) mod tests {
     #[test]
     fn the_bytes_are_those_of_apaches_servers() {
         let info = hex("0000000000000003 00010000 0000000000000000");
-        let (epoch, protocol) = (5i32.to_be_bytes(), PROTOCOL.to_be_bytes());
-        let z = Zxid::new;
+        let epoch = 5i32.to_be_bytes();
+        let protocol = PROTOCOL.to_be_bytes();
+        let zxid = Zxid::new;
         let golden = [
             (
-                packet(kind::FOLLOWERINFO, z(5, 0), Some(&info)),
-                "0000000b 0000000500000000 00000014 0000000000000003 00010000 0000000000000000 ffffffff",
+                packet(kind::FOLLOWERINFO, zxid(5, 0), Some(&info)),
+                "0000000b 0000000500000000 00000014 0000000000000003 00010000 0000000000000000 \
+                 ffffffff",
             ),
             (
-                packet(kind::LEADERINFO, z(6, 0), Some(&protocol)),
+                packet(kind::LEADERINFO, zxid(6, 0), Some(&protocol)),
                 "00000011 0000000600000000 00000004 00010000 ffffffff",
             ),
             (
-                packet(kind::ACKEPOCH, z(5, 0x2a), Some(&epoch)),
+                packet(kind::ACKEPOCH, zxid(5, 0x2a), Some(&epoch)),
                 "00000012 000000050000002a 00000004 00000005 ffffffff",
             ),
-            (packet(kind::DIFF, z(5, 0x2a), None), "0000000d 000000050000002a ffffffff ffffffff"),
-            (packet(kind::NEWLEADER, z(6, 0), None), "0000000a 0000000600000000 ffffffff ffffffff"),
-            (packet(kind::ACK, z(6, 0), None), "00000003 0000000600000000 ffffffff ffffffff"),
+            (
+                packet(kind::DIFF, zxid(5, 0x2a), None),
+                "0000000d 000000050000002a ffffffff ffffffff",
+            ),
+            (
+                packet(kind::NEWLEADER, zxid(6, 0), None),
+                "0000000a 0000000600000000 ffffffff ffffffff",
+            ),
+            (packet(kind::ACK, zxid(6, 0), None), "00000003 0000000600000000 ffffffff ffffffff"),
             (
                 packet(kind::UPTODATE, Zxid::NONE, None),
                 "0000000c ffffffffffffffff ffffffff ffffffff",
             ),
             (
-                packet(kind::PING, z(6, 10), Some(&[])),
+                packet(kind::PING, zxid(6, 10), Some(&[])),
                 "00000005 000000060000000a 00000000 ffffffff",
             ),
-            (packet(kind::COMMIT, z(6, 11), None), "00000004 000000060000000b ffffffff ffffffff"),
+            (
+                packet(kind::COMMIT, zxid(6, 11), None),
+                "00000004 000000060000000b ffffffff ffffffff",
+            ),
         ];
         for (packet, bytes) in golden {
             let bytes = hex(bytes);
@@ -240,18 +252,19 @@ pub(crate) mod tests {
     #[test]
     fn a_reconfig_names_the_next_leader() {
         let mut out = Vec::new();
-        let (z, mut txn) = (Zxid::new(6, 12), vec![0; TxnHeader::BYTES]);
+        let zxid = Zxid::new(6, 12);
+        let mut txn = vec![0; TxnHeader::BYTES];
         txn[TxnHeader::BYTES - 1] = 16;
-        put_commit(z, &txn, 3, &mut out);
+        put_commit(zxid, &txn, 3, &mut out);
         let golden = "00000009 000000060000000c 00000008 0000000000000003 ffffffff";
         assert_eq!(out, hex(golden));
         out.clear();
-        put_inform(z, &txn, 3, &mut out);
+        put_inform(zxid, &txn, 3, &mut out);
         assert_eq!(out[..24], hex("00000013 000000060000000c 00000028 0000000000000003"));
         assert_eq!(out[24..24 + TxnHeader::BYTES], txn);
         txn[TxnHeader::BYTES - 1] = 5;
         out.clear();
-        put_commit(z, &txn, 3, &mut out);
+        put_commit(zxid, &txn, 3, &mut out);
         assert_eq!(out, hex("00000004 000000060000000c ffffffff ffffffff"));
     }
 

@@ -17,7 +17,7 @@ use crate::tree::sending::SIGNATURE;
 const RECORD_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
+enum StreamSection {
     SessionCount,
     Sessions(i32),
     AclCount,
@@ -30,9 +30,9 @@ enum Part {
 /// A database that is being received.
 #[derive(Debug)]
 pub struct Receiver {
-    part: Part,
+    section: StreamSection,
     loader: Loader,
-    rest: Vec<u8>,
+    partial_record: Vec<u8>,
 }
 
 /// The result of taking bytes.
@@ -47,99 +47,102 @@ pub enum Progress {
 impl Receiver {
     /// Receives into an empty loader.
     pub fn new(loader: Loader) -> Receiver {
-        Receiver { part: Part::SessionCount, loader, rest: Vec::new() }
+        Receiver { section: StreamSection::SessionCount, loader, partial_record: Vec::new() }
     }
 
     /// Takes the next bytes.
     ///
     /// # Errors
     /// If the database is malformed; one line that names the place.
-    pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, Failure> {
-        let held = self.rest.len();
-        let mut joined = std::mem::take(&mut self.rest);
-        let all = if held == 0 {
+    pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, SnapshotStreamError> {
+        let buffered = self.partial_record.len();
+        let mut joined = std::mem::take(&mut self.partial_record);
+        let input = if buffered == 0 {
             bytes
         } else {
             joined.extend_from_slice(bytes);
             &joined[..]
         };
+
         let mut used = 0;
-        while self.part != Part::Done {
-            let mut reader = Reader::new(&all[used..]);
-            match self.read(&mut reader) {
+        while self.section != StreamSection::Done {
+            let mut reader = Reader::new(&input[used..]);
+            match self.read_record(&mut reader) {
                 Ok(()) => used += reader.position(),
-                Err(Failure::Decode(DecodeError::End { .. })) => {
-                    if all.len() - used > RECORD_BYTES_MAX {
-                        return Err(Failure::RecordTooLarge);
+                Err(SnapshotStreamError::Decode(DecodeError::End { .. })) => {
+                    if input.len() - used > RECORD_BYTES_MAX {
+                        return Err(SnapshotStreamError::RecordTooLarge);
                     }
-                    self.rest = all[used..].to_vec();
+                    self.partial_record = input[used..].to_vec();
                     return Ok(Progress::More);
                 }
                 Err(error) => return Err(error),
             }
         }
-        Ok(Progress::Complete(used - held))
+        Ok(Progress::Complete(used - buffered))
     }
 
     /// The database, once it is complete.
     pub fn finish(self) -> Recovered {
-        assert!(self.part == Part::Done, "the database is not complete");
+        assert!(self.section == StreamSection::Done, "the database is not complete");
         self.loader.finish()
     }
 
-    fn read(&mut self, reader: &mut Reader<'_>) -> Result<(), Failure> {
-        self.part = match self.part {
-            Part::SessionCount => Part::Sessions(reader.int("snapshot.sessions")?),
-            Part::Sessions(left) if left <= 0 => Part::AclCount,
-            Part::Sessions(left) => {
+    fn read_record(&mut self, reader: &mut Reader<'_>) -> Result<(), SnapshotStreamError> {
+        self.section = match self.section {
+            StreamSection::SessionCount => {
+                StreamSection::Sessions(reader.int("snapshot.sessions")?)
+            }
+            StreamSection::Sessions(remaining) if remaining <= 0 => StreamSection::AclCount,
+            StreamSection::Sessions(remaining) => {
                 let session = reader.long("snapshot.session")?;
                 let timeout_ms = reader.int("snapshot.timeout")?;
                 self.loader.session(session, timeout_ms);
-                Part::Sessions(left - 1)
+                StreamSection::Sessions(remaining - 1)
             }
-            Part::AclCount => Part::Acls(reader.int("snapshot.acls")?),
-            Part::Acls(left) if left <= 0 => Part::Znodes,
-            Part::Acls(left) => {
+            StreamSection::AclCount => StreamSection::Acls(reader.int("snapshot.acls")?),
+            StreamSection::Acls(remaining) if remaining <= 0 => StreamSection::Znodes,
+            StreamSection::Acls(remaining) => {
                 let number = reader.long("snapshot.acl")?;
                 let list = AclList::scan(reader)?;
-                self.loader.acl(number, list.bytes()).map_err(Failure::Load)?;
-                Part::Acls(left - 1)
+                self.loader.acl(number, list.bytes()).map_err(SnapshotStreamError::Load)?;
+                StreamSection::Acls(remaining - 1)
             }
-            Part::Znodes => self.znode(reader)?,
-            Part::Signature => {
+            StreamSection::Znodes => self.znode(reader)?,
+            StreamSection::Signature => {
                 if reader.buffer("snapshot.signature")? != Some(SIGNATURE) {
-                    return Err(Failure::BadSignature);
+                    return Err(SnapshotStreamError::BadSignature);
                 }
-                Part::Done
+                StreamSection::Done
             }
-            Part::Done => unreachable!("nothing is read after the end"),
+            StreamSection::Done => unreachable!("nothing is read after the end"),
         };
         Ok(())
     }
 
-    fn znode(&mut self, reader: &mut Reader<'_>) -> Result<Part, Failure> {
+    fn znode(&mut self, reader: &mut Reader<'_>) -> Result<StreamSection, SnapshotStreamError> {
         let path = reader.string("snapshot.path")?;
         if path == "/" {
-            return Ok(Part::Signature);
+            return Ok(StreamSection::Signature);
         }
         let data = reader.buffer("snapshot.data")?;
         let acl = reader.long("snapshot.acl")?;
         let stat = StatPersisted::decode(reader)?;
-        self.loader.znode(&path, data, acl, &stat).map_err(Failure::Load)?;
-        Ok(Part::Znodes)
+        self.loader.znode(&path, data, acl, &stat).map_err(SnapshotStreamError::Load)?;
+        Ok(StreamSection::Znodes)
     }
 }
 
 /// The reason why a received snapshot was rejected.
 #[derive(Debug)]
-pub enum Failure {
+pub enum SnapshotStreamError {
     Decode(DecodeError),
     Load(String),
     RecordTooLarge,
     BadSignature,
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for SnapshotStreamError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Decode(error) => write!(f, "{error}"),
@@ -152,10 +155,10 @@ impl fmt::Display for Failure {
     }
 }
 
-impl std::error::Error for Failure {}
+impl std::error::Error for SnapshotStreamError {}
 
-impl From<DecodeError> for Failure {
-    fn from(error: DecodeError) -> Failure {
-        Failure::Decode(error)
+impl From<DecodeError> for SnapshotStreamError {
+    fn from(error: DecodeError) -> SnapshotStreamError {
+        SnapshotStreamError::Decode(error)
     }
 }

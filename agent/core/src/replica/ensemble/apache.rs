@@ -29,30 +29,30 @@ pub type Suspect = (Sid, &'static str);
 #[derive(Debug, Default)]
 pub struct Kinds {
     /// Whether each server that was met is ours.
-    met: BTreeMap<Sid, bool>,
+    runs_agent: BTreeMap<Sid, bool>,
     /// `met` holds a `false`.
-    any_apache: bool,
+    any_zookeeper: bool,
     size_warnings: LogRateLimit,
 }
 
 impl Kinds {
     pub fn has_met_apache(&self) -> bool {
-        self.any_apache
+        self.any_zookeeper
     }
 
-    pub fn meet(&mut self, sid: Sid, is_ours: bool) {
+    pub fn meet(&mut self, sid: Sid, is_agent: bool) {
         if sid >= 0 {
-            self.met.insert(sid, is_ours);
-            self.any_apache = self.met.values().any(|is_ours| !is_ours);
+            self.runs_agent.insert(sid, is_agent);
+            self.any_zookeeper = self.runs_agent.values().any(|is_agent| !is_agent);
         }
     }
 
     pub fn find_apache(&self, me: Sid, known: &Known, id_agreed: bool) -> Option<Suspect> {
-        if id_agreed && !self.any_apache {
+        if id_agreed && !self.any_zookeeper {
             return None;
         }
         let members = known.both().flat_map(|members| members.servers.keys());
-        members.filter(|sid| **sid != me).find_map(|sid| match self.met.get(sid) {
+        members.filter(|sid| **sid != me).find_map(|sid| match self.runs_agent.get(sid) {
             Some(true) => None,
             Some(false) => Some((*sid, "is Apache's")),
             None if id_agreed => None,
@@ -62,10 +62,10 @@ impl Kinds {
 
     /// Refuses a write that is too large for Apache's servers, with the error that their clients
     /// see. A member that cannot read a txn leaves the ensemble and cannot return.
-    pub fn refuse(&mut self, cx: &mut Cx, (sid, what): Suspect, body_bytes: usize) -> Code {
+    pub fn refuse(&mut self, cx: &mut Cx, (sid, description): Suspect, body_bytes: usize) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(
-                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {what}, and Apache's \
+                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, and Apache's \
                  servers take {REQUEST_BYTES_MAX} at most; larger writes are possible when all \
                  members are zk-agent\"",
                 HEADER_BYTES + body_bytes

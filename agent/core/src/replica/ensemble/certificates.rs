@@ -20,26 +20,26 @@ use crate::zab::links;
 
 /// Pause between two log lines about one certificate, in ms: a server connects several times a
 /// second.
-const LINE_PAUSE_MS: i64 = 60_000;
+const WARNING_INTERVAL_MS: i64 = 60_000;
 /// Different lines that are logged within that time.
-const LINES_MAX: usize = 64;
+const WARNINGS_MAX: usize = 64;
 /// Names of the certificate, and hosts of the list, in one line.
 const NAMES_MAX: usize = 8;
 /// Characters of a certificate's text in one line.
 const TEXT_CHARS_MAX: usize = 200;
 
 #[derive(Debug)]
-struct Certificate {
+struct UncheckedCertificate {
     subject: String,
     names: Vec<String>,
     /// Bytes that arrived at the election port before the server's id was known.
-    head: Vec<u8>,
+    buffered: Vec<u8>,
 }
 
 /// The certificates of the connections whose server is not known yet.
 #[derive(Debug, Default)]
 pub struct Certificates {
-    unchecked: BTreeMap<PeerId, Certificate>,
+    unchecked: BTreeMap<PeerId, UncheckedCertificate>,
     /// When each fault may be logged again.
     logged: BTreeMap<String, LogRateLimit>,
 }
@@ -47,8 +47,10 @@ pub struct Certificates {
 impl Certificates {
     pub fn add(&mut self, cx: &Cx, peer: PeerId, subject: &str, names: &[String]) {
         if cx.config.peer_names != PeerNames::Ignored {
-            let (subject, names) = (subject.to_owned(), names.to_vec());
-            self.unchecked.insert(peer, Certificate { subject, names, head: Vec::new() });
+            let subject = subject.to_owned();
+            let names = names.to_vec();
+            self.unchecked
+                .insert(peer, UncheckedCertificate { subject, names, buffered: Vec::new() });
         }
     }
 
@@ -58,63 +60,70 @@ impl Certificates {
 
     /// Forgets a connection's certificate, and returns the bytes that [`Self::hold`] has kept.
     pub fn forget(&mut self, peer: PeerId) -> Vec<u8> {
-        self.unchecked.remove(&peer).map(|certificate| certificate.head).unwrap_or_default()
+        self.unchecked.remove(&peer).map(|certificate| certificate.buffered).unwrap_or_default()
     }
 
     /// Keeps bytes of the election port until their initial message is complete, and then returns
     /// the id that it claims, or `Some(None)` if it is malformed. The claim must be checked before
     /// the message is used, because a server's newer connection replaces its older one.
     pub fn hold(&mut self, peer: PeerId, bytes: &[u8]) -> Option<Option<Sid>> {
-        let head = &mut self.unchecked.get_mut(&peer)?.head;
-        head.extend_from_slice(bytes);
-        let hello = links::hello(&mut Reader::new(head)).transpose()?;
+        let buffered = &mut self.unchecked.get_mut(&peer)?.buffered;
+        buffered.extend_from_slice(bytes);
+        let hello = links::hello(&mut Reader::new(buffered)).transpose()?;
         Some(hello.ok().map(|(sid, _)| sid))
     }
 
     /// Whether a connection must be closed because its certificate does not name server `sid`;
     /// without `sid`, because it names no member. Logs the reason.
     pub fn rejects(&mut self, cx: &mut Cx, known: &Known, peer: PeerId, sid: Option<Sid>) -> bool {
-        let Some(fault) = self.unchecked.get(&peer).and_then(|it| it.fault(sid, known)) else {
+        let Some(mismatch) =
+            self.unchecked.get(&peer).and_then(|certificate| certificate.mismatch(sid, known))
+        else {
             return false;
         };
+
         let required = cx.config.peer_names == PeerNames::Required;
         self.logged.retain(|_, limit| limit.is_suppressed(cx.now));
-        if !self.logged.contains_key(&fault) && self.logged.len() < LINES_MAX {
-            let (event, remedy) = match required {
-                true => ("peer_refused", "or set ssl.quorum.members=warn"),
-                false => ("peer_not_named", "ssl.quorum.members=true would refuse it"),
+        if !self.logged.contains_key(&mismatch) && self.logged.len() < WARNINGS_MAX {
+            let (event, remedy) = if required {
+                ("peer_refused", ", or set ssl.quorum.members=warn")
+            } else {
+                ("peer_not_named", ", because ssl.quorum.members=true would refuse it")
             };
             let line = format!(
-                "ensemble: {event} peer={peer} reason=\"{fault}; stop it if it is no longer a member. \
-                 Otherwise issue a certificate with the host of the list, {remedy}\""
+                "ensemble: {event} peer={peer} reason=\"{mismatch}; stop that server if it is no \
+                 longer a member; otherwise, issue it a certificate for the host in its server \
+                 line{remedy}\""
             );
             cx.log(Level::Warn, line);
-            self.logged.entry(fault).or_default().suppress(cx.now, LINE_PAUSE_MS);
+            self.logged.entry(mismatch).or_default().suppress(cx.now, WARNING_INTERVAL_MS);
         }
         required
     }
 }
 
-impl Certificate {
+impl UncheckedCertificate {
     /// Why this is not the certificate of server `sid`; without `sid`, of any member.
-    fn fault(&self, sid: Option<Sid>, known: &Known) -> Option<String> {
-        let own = sid.map(|sid| known.hosts(Some(sid))).filter(|hosts| !hosts.is_empty());
-        let is_own = own.is_some();
-        let hosts = own.unwrap_or_else(|| known.hosts(None));
+    fn mismatch(&self, sid: Option<Sid>, known: &Known) -> Option<String> {
+        let member_hosts = sid.map(|sid| known.hosts(Some(sid))).filter(|hosts| !hosts.is_empty());
+        let is_member = member_hosts.is_some();
+        let hosts = member_hosts.unwrap_or_else(|| known.hosts(None));
         if hosts.iter().any(|host| self.names.iter().any(|name| is_named(host, name))) {
             return None;
         }
+
         let subject = printable(&self.subject);
-        let names = match self.names.is_empty() {
-            true => "no host".to_owned(),
-            false => list(self.names.iter().map(String::as_str)),
+        let names = if self.names.is_empty() {
+            "no host".to_owned()
+        } else {
+            join_names(self.names.iter().map(String::as_str))
         };
-        let hosts = list(hosts.into_iter());
-        let wanted = match sid.filter(|_| is_own) {
-            Some(sid) => format!("server {sid} is {hosts} in the server list"),
-            None => format!("the server list has {hosts}"),
+        let hosts = join_names(hosts.into_iter());
+        let expected = match sid {
+            Some(sid) if is_member => format!("server {sid} is {hosts} in the server list"),
+            _ => format!("the server list has {hosts}"),
         };
-        Some(format!("the certificate of {subject} names {names}, and {wanted}"))
+        Some(format!("the certificate of {subject} names {names}, and {expected}"))
     }
 }
 
@@ -123,7 +132,7 @@ fn printable(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).flat_map(char::escape_debug).collect()
 }
 
-fn list<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
+fn join_names<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
     let more = if names.len() > NAMES_MAX { " and others" } else { "" };
     let names: Vec<String> = names.take(NAMES_MAX).map(printable).collect();
     names.join(", ") + more

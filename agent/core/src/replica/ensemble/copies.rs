@@ -48,14 +48,15 @@ impl Host<'_> {
         if self.peers.voting.probes.on_claim(sid, process.id, now_ms) {
             self.probe(sid);
         }
+
         let probes = &mut self.peers.voting.probes;
         let is_duplicate = probes.is_duplicate(sid, process.id, now_ms);
         if is_duplicate && probes.begin_report(sid, process.id) {
             let line = format!(
-                "election: duplicate_ignored server={sid} reason=\"another process has answered at \
-                 this member's address, so the duplicate is ignored until that process has been gone \
-                 for {} s; stop the duplicate, or, if the member has moved, update its server line \
-                 here and reload\"",
+                "election: duplicate_ignored server={sid} reason=\"another process has answered \
+                 at this member's address, so the duplicate is ignored until that process has been \
+                 gone for {} s; stop the duplicate, or, if the member has moved, update its server \
+                 line here and reload\"",
                 TAKEOVER_MS / 1000
             );
             self.cx.log(Level::Warn, line);
@@ -80,6 +81,7 @@ impl Host<'_> {
         if reports_recovery {
             self.probe(from);
         }
+
         // A serving member still answers a duplicate, so that the leader can tell it what is wrong.
         let is_duplicate = self.check_for_duplicate(from, process);
         if (is_duplicate && (is_looking || !self.clients.are_served()))
@@ -91,6 +93,7 @@ impl Host<'_> {
             voting.with_links(&mut self.cx, members.known(), |links, out| links.forget(from, out));
             return false;
         }
+
         let voting = &mut self.peers.voting;
         if is_looking
             && voting.probes.is_newcomer(from, process.id, self.cx.now.mono_ms)
@@ -100,6 +103,7 @@ impl Host<'_> {
             voting.deferred.insert(from, payload.to_vec());
             return false;
         }
+
         if !is_duplicate && self.peers.known().has_member(from) {
             self.peers.voting.probes.on_admitted(from, process.id);
         }
@@ -123,6 +127,7 @@ impl Host<'_> {
         if recovered == before || bugs::on(Bug::RecoveryIgnored) {
             return Ok(());
         }
+
         self.peers.custody.set_replaced_by(&mut self.cx, recovered);
         self.peers.voting.designated = None;
         match recovered {

@@ -53,14 +53,16 @@ impl Custody {
 
     /// `epoch`: the current one.
     pub fn claim(&self, pipeline: &Pipeline, epoch: i64) -> Claim {
-        let (lineage, end) = (self.lineage(), pipeline.logged());
-        let by_standalone = lineage.branch_of(end).is_some_and(|it| it.first.counter() != 0);
+        let lineage = self.lineage();
+        let end = pipeline.logged();
+        let written_standalone =
+            lineage.branch_of(end).is_some_and(|branch| branch.first.counter() != 0);
         Claim {
             floor: lineage.position(self.floor()),
             last: lineage.position(lineage.txn_through(end)),
             end: lineage.position(end),
             tree: (pipeline.applied(), pipeline.tree().digest()),
-            was_standalone: by_standalone && end == self.floor() && epoch <= end.epoch(),
+            was_standalone: written_standalone && end == self.floor() && epoch <= end.epoch(),
             ..Claim::default()
         }
     }
@@ -106,22 +108,23 @@ impl Custody {
 
     /// A leader lacks txns that this server must not discard.
     pub fn on_diverged(&mut self, cx: &mut Cx, leader: i64, last: Zxid) {
-        let (floor, last) = (self.floor(), last.max(self.floor()));
-        let remedy = match self.lineage().recovery() {
-            recovery if recovery != Zxid::ZERO && recovery >= self.lineage().txn_through(last) => {
-                "it was just restored or recovered: to go on from that, run `zkctl cluster init HOST... \
-                 --set-aside` on the others; to give it up, run `zkctl cluster replace` here"
-            }
-            _ => {
-                "run `zkctl cluster replace` here to set them aside, or stop the others and run `zkctl \
-                 cluster recover` here to go on from them"
-            }
+        let floor = self.floor();
+        let last = last.max(self.floor());
+        let recovery = self.lineage().recovery();
+        let remedy = if recovery != Zxid::ZERO && recovery >= self.lineage().txn_through(last) {
+            "this server was just restored or recovered: to continue from its data, run `zkctl \
+             cluster init HOST... --set-aside` on the other members; to discard its data, run \
+             `zkctl cluster replace` here"
+        } else {
+            "to set its data aside, run `zkctl cluster replace` here; to continue from its data, \
+             stop the other members and run `zkctl cluster recover` here"
         };
-        let why = format!(
-            "this server has txns through {last} (committed: {floor} at least) that are not all in the \
-             history of the leader, server {leader}, so it keeps its files and does not join; {remedy}"
+        let reason = format!(
+            "this server has txns through {last} (committed: {floor} at least) that are not all \
+             in the history of the leader, server {leader}, so it keeps its files and does not \
+             join; {remedy}"
         );
-        self.set_diverged(cx, why);
+        self.set_diverged(cx, reason);
     }
 
     /// Whether this server's history is from before a recovery. That is reported. `last`: its last
@@ -130,12 +133,13 @@ impl Custody {
         let last = last.max(self.floor());
         let predates = self.is_before(last, recovery);
         if predates {
-            let why = format!(
-                "the ensemble was recovered without this server, whose history ends at {last}, so it \
-                 keeps its files and does not join; to set them aside, run `zkctl cluster init` here \
-                 with the new hosts, or `zkctl cluster join --set-aside` if this host is not among them"
+            let reason = format!(
+                "the ensemble was recovered without this server, whose history ends at {last}, so \
+                 it keeps its files and does not join; to set them aside, run `zkctl cluster init` \
+                 here with the new hosts, or `zkctl cluster join --set-aside` if this host is not \
+                 among them"
             );
-            self.set_diverged(cx, why);
+            self.set_diverged(cx, reason);
         }
         predates
     }
@@ -154,32 +158,32 @@ impl Custody {
         self.replaced_by = recovered;
         self.diverged = None;
         if let Some(sid) = recovered {
-            let why = format!(
-                "the ensemble was recovered without this server and now runs at the address of server \
-                 {sid}, so this server keeps its files and does not serve; to set them aside, run \
-                 `zkctl cluster init` here with the new hosts, or `zkctl cluster join --set-aside` if \
-                 this host is not among them; if the recovery was a mistake, stop the recovered servers \
-                 and restart this one"
+            let reason = format!(
+                "the ensemble was recovered without this server and now runs at the address of \
+                 server {sid}, so this server keeps its files and does not serve; to set them \
+                 aside, run `zkctl cluster init` here with the new hosts, or `zkctl cluster join \
+                 --set-aside` if this host is not among them; if the recovery was a mistake, stop \
+                 the recovered servers and restart this one"
             );
-            self.set_diverged(cx, why);
+            self.set_diverged(cx, reason);
         }
     }
 
     /// This server was elected under a membership whose reconfig is not in its history.
     pub fn on_reconfig_missing(&mut self, cx: &mut Cx, reconfig: Zxid) {
-        let why = format!(
-            "the membership was changed by transaction {reconfig}, which this server lacks, so it does \
-             not lead; start a voter that has it, or run `zkctl cluster recover` on the server with \
-             the newest data"
+        let reason = format!(
+            "the membership was changed by transaction {reconfig}, which this server lacks, so it \
+             does not lead; start a voter that has it, or run `zkctl cluster recover` on the \
+             server with the newest data"
         );
-        self.set_diverged(cx, why);
+        self.set_diverged(cx, reason);
     }
 
-    fn set_diverged(&mut self, cx: &mut Cx, why: String) {
-        if self.diverged.as_ref() != Some(&why) {
-            cx.log(Level::Error, format!("{HISTORY_DIVERGED} reason=\"{why}\""));
+    fn set_diverged(&mut self, cx: &mut Cx, reason: String) {
+        if self.diverged.as_ref() != Some(&reason) {
+            cx.log(Level::Error, format!("{HISTORY_DIVERGED} reason=\"{reason}\""));
         }
-        self.diverged = Some(why);
+        self.diverged = Some(reason);
     }
 
     pub fn diverged(&self) -> Option<&str> {
@@ -191,8 +195,8 @@ impl Custody {
         self.provenance.set_lineage(Lineage::default());
         self.provenance.floor = Zxid::ZERO;
         self.save(cx, false);
-        let text = "this server's data may have been of another history than the leader's; it is kept \
-                    in a folder damaged-* of the data directory";
+        let text = "this server's data may have been of another history than the leader's; it is \
+                    kept in a folder damaged-* of the data directory";
         self.warn(cx, "history: set_aside", text.to_owned());
     }
 
@@ -202,12 +206,20 @@ impl Custody {
     }
 
     pub fn warnings(&self, now: Now) -> impl Iterator<Item = String> {
-        let repaired = "this server has repaired itself within 24 hours, and has kept its old files in \
-                        a folder damaged-* of the data directory; check its disk and memory";
-        let was_repaired =
-            self.repair().is_none() && self.provenance.was_repaired_lately(now.wall_ms);
-        let newest = self.warning.clone().filter(|(_, until_ms)| now.mono_ms < *until_ms);
-        newest.map(|(text, _)| text).into_iter().chain(was_repaired.then(|| repaired.to_owned()))
+        let mut warnings = Vec::new();
+        if let Some((text, until_ms)) = &self.warning
+            && now.mono_ms < *until_ms
+        {
+            warnings.push(text.clone());
+        }
+        if self.repair().is_none() && self.provenance.was_repaired_lately(now.wall_ms) {
+            warnings.push(String::from(
+                "this server has repaired itself within the last 24 hours and has kept its old \
+                 files in a damaged-* subdirectory of the data directory; check its disk and \
+                 memory",
+            ));
+        }
+        warnings.into_iter()
     }
 
     pub fn repair(&self) -> Option<Repair> {
@@ -244,8 +256,8 @@ impl Custody {
             self.provenance.repair = Some(Repair::Fetching);
             self.save(cx, false);
         }
-        let repairs = self.repair() == Some(Repair::Fetching);
-        if sets_aside || repairs && !bugs::on(Bug::OutvotedFilesRemoved) {
+        let is_repairing = self.repair() == Some(Repair::Fetching);
+        if sets_aside || (is_repairing && !bugs::on(Bug::OutvotedFilesRemoved)) {
             cx.push(Effect::SetAside);
         }
     }

@@ -74,7 +74,7 @@ impl Host<'_> {
 /// The server leaves its role and looks for a leader.
 #[derive(Debug)]
 pub struct Leave {
-    pub why: String,
+    pub reason: String,
     /// This also happens in a healthy ensemble, so it is logged without a warning.
     pub is_routine: bool,
 }
@@ -82,13 +82,13 @@ pub struct Leave {
 /// The result of anything that may end the role.
 pub type RoleResult = Result<(), Leave>;
 
-pub fn leave(why: impl Into<String>) -> RoleResult {
-    Err(Leave { why: why.into(), is_routine: false })
+pub fn leave(reason: impl Into<String>) -> RoleResult {
+    Err(Leave { reason: reason.into(), is_routine: false })
 }
 
 /// As [`leave`], for what a start, a planned stop or an operator's order causes.
-pub fn leave_routinely(why: &str) -> RoleResult {
-    Err(Leave { why: why.to_owned(), is_routine: true })
+pub fn leave_routinely(reason: &str) -> RoleResult {
+    Err(Leave { reason: reason.to_owned(), is_routine: true })
 }
 
 /// Why no further packet of a connection is handled.
@@ -101,8 +101,8 @@ pub enum Stop {
 
 pub type PacketResult = Result<(), Stop>;
 
-pub fn refuse(why: impl Into<String>) -> PacketResult {
-    Err(Stop::Close(why.into()))
+pub fn refuse(reason: impl Into<String>) -> PacketResult {
+    Err(Stop::Close(reason.into()))
 }
 
 impl From<Leave> for Stop {
@@ -112,14 +112,14 @@ impl From<Leave> for Stop {
 }
 
 impl From<String> for Stop {
-    fn from(why: String) -> Stop {
-        Stop::Close(why)
+    fn from(reason: String) -> Stop {
+        Stop::Close(reason)
     }
 }
 
 impl From<&str> for Stop {
-    fn from(why: &str) -> Stop {
-        Stop::Close(why.to_owned())
+    fn from(reason: &str) -> Stop {
+        Stop::Close(reason.to_owned())
     }
 }
 
@@ -132,7 +132,7 @@ impl From<DecodeError> for Stop {
 /// The remedy that a leader and a learner log when two servers have one id.
 pub fn duplicate_id(sid: Sid) -> String {
     format!(
-        "two servers have the id {sid}: give the newcomer its own number in the file myid, and a line \
-         server.N of its own at every member, or stop it"
+        "two servers have the id {sid}: give the newcomer its own number in the file myid, and a \
+         line server.N of its own at every member, or stop it"
     )
 }

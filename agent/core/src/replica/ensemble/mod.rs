@@ -92,6 +92,7 @@ impl Ensemble {
         let has_stopped = matches!(event, Event::Stopped | Event::HandingOver);
         host.peers.members.save_if_changed(&mut host.cx);
         let result = self.role.on_event(host, event);
+
         if host.clients.are_served() {
             // A floor above the log would look like lost data after a power loss.
             let mut served = host.peers.history.last();
@@ -100,6 +101,7 @@ impl Ensemble {
             }
             host.peers.custody.on_served(served);
         }
+
         role::warn_if_change_lasts(host);
         self.role.leave_if_asked(host, result);
         host.peers.custody.save_floor_if_due(&mut host.cx, has_stopped);
@@ -109,12 +111,12 @@ impl Ensemble {
     }
 
     /// Passes the role to the clients or the pipeline.
-    pub fn with_role<T>(&mut self, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {
+    pub fn with_role<T>(&mut self, action: impl FnOnce(&mut dyn Upstream) -> T) -> T {
         let peers = &mut self.peers;
         match &mut self.role {
-            Role::Leading(leader) => act(&mut Leading { leader, peers }),
-            Role::Learning(learner) => act(&mut Following { learner, peers }),
-            Role::Flushing | Role::Looking => act(&mut Duty::Looks),
+            Role::Leading(leader) => action(&mut Leading { leader, peers }),
+            Role::Learning(learner) => action(&mut Following { learner, peers }),
+            Role::Flushing | Role::Looking => action(&mut Duty::Looks),
         }
     }
 
@@ -176,15 +178,16 @@ impl Ensemble {
     }
 
     pub fn overview(&self, pipeline: &Pipeline) -> Overview {
-        let (me, accepted_epoch) = (self.peers.me, self.peers.epochs.saved.accepted);
+        let me = self.peers.me;
+        let accepted_epoch = self.peers.epochs.saved.accepted;
         let Known { committed: members, proposed, edited, .. } = self.peers.known().clone();
         let (leader, learners) = match &self.role {
             Role::Flushing | Role::Looking => (None, Vec::new()),
             Role::Leading(leader) => (Some(me), leader.learner_statuses()),
             Role::Learning(learner) => (Some(learner.leader()), Vec::new()),
         };
-        let all = members.servers.keys().copied();
-        let linked = all.filter(|sid| self.peers.voting.links.is_up(*sid)).collect();
+        let sids = members.servers.keys().copied();
+        let linked = sids.filter(|sid| self.peers.voting.links.is_up(*sid)).collect();
         let phase = self.phase();
         let last_txn = self.peers.custody.lineage().txn_through(pipeline.logged());
         Overview {
@@ -204,25 +207,26 @@ impl Ensemble {
     }
 
     pub fn trouble(&self, pipeline: &Pipeline) -> Option<(Trouble, String)> {
-        let (custody, compared) = (&self.peers.custody, pipeline.comparison());
+        let custody = &self.peers.custody;
+        let comparison = pipeline.comparison();
         let (trouble, text) = match (custody.diverged(), custody.repair()) {
-            (Some(why), _) => (Trouble::Diverged, why),
+            (Some(reason), _) => (Trouble::Diverged, reason),
             (_, Some(Repair::Waiting | Repair::Fetching)) => (
                 Trouble::Repairing,
-                "this server's data is damaged, and it waits for the database of a leader that a quorum \
-                 of the others follows; if there can be none, for example because all members were \
-                 restored from copies of running servers, see `zkctl cluster recover`, whose option \
-                 --from DATADIR continues from the last complete state",
+                "this server's data is damaged, and it waits for the database of a leader that a \
+                 quorum of the others follows; if there can be none, for example because all \
+                 members were restored from copies of running servers, see `zkctl cluster \
+                 recover`, whose option --from DATADIR continues from the last complete state",
             ),
             (_, Some(Repair::CatchingUp)) => (
                 Trouble::Repairing,
-                "this server has repaired its data, and catches up; until then it does not vote, so \
-                 if the other members cannot elect a leader, see `zkctl cluster recover`",
+                "this server has repaired its data, and catches up; until then it does not vote, \
+                 so if the other members cannot elect a leader, see `zkctl cluster recover`",
             ),
-            _ if compared.difference != 0 => (
+            _ if comparison.difference != 0 => (
                 Trouble::WrongTree,
-                "digest mismatch: this server's tree is not the leader's; unless it repairs itself, find \
-                 out which is right, and run `zkctl cluster replace` on the other",
+                "digest mismatch: this server's tree is not the leader's; unless it repairs \
+                 itself, find out which is right, and run `zkctl cluster replace` on the other",
             ),
             _ => return None,
         };

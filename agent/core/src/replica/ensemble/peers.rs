@@ -115,24 +115,29 @@ pub struct Peers {
 }
 
 impl Peers {
-    pub fn new(all: &Config, config: &EnsembleConfig, epochs: Epochs, history: History) -> Peers {
-        let tick_ms = i64::from(all.tick_ms.max(1));
-        let [init_ms, sync_ms] =
-            [config.init_ticks, config.sync_ticks].map(|n| tick_ms * i64::from(n));
-        let members = Membership::new(config, all.reconfig_enabled, epochs);
-        let mut voting = Voting::new(config);
+    pub fn new(
+        config: &Config,
+        ensemble: &EnsembleConfig,
+        epochs: Epochs,
+        history: History,
+    ) -> Peers {
+        let tick_ms = i64::from(config.tick_ms.max(1));
+        let init_ms = tick_ms * i64::from(ensemble.init_ticks);
+        let sync_ms = tick_ms * i64::from(ensemble.sync_ticks);
+        let members = Membership::new(ensemble, config.reconfig_enabled, epochs);
+        let mut voting = Voting::new(ensemble);
         members.announce(&mut voting);
         Peers {
-            me: config.me,
+            me: ensemble.me,
             limits: Limits { tick_ms, init_ms, sync_ms },
             members,
-            custody: Custody::new(config.provenance.clone()),
+            custody: Custody::new(ensemble.provenance.clone()),
             voting,
             epochs: EpochFile { saved: epochs, saving: false, heard: 0 },
             attempts: Attempts::default(),
             kinds: Kinds::default(),
             certificates: Certificates::default(),
-            id: config.cluster,
+            id: ensemble.cluster,
             history,
             reloading: false,
             stopping: false,
@@ -190,9 +195,9 @@ impl Peers {
     }
 
     /// Closes a connection of either port, and logs the reason if there is one.
-    pub fn close(&mut self, cx: &mut Cx, peer: PeerId, why: Option<&str>) {
-        if let Some(why) = why {
-            cx.log(Level::Warn, format!("ensemble: closed peer={peer} reason={why:?}"));
+    pub fn close(&mut self, cx: &mut Cx, peer: PeerId, reason: Option<&str>) {
+        if let Some(reason) = reason {
+            cx.log(Level::Warn, format!("ensemble: closed peer={peer} reason={reason:?}"));
         }
         cx.push(Effect::ClosePeer { peer });
         self.forget(peer);
@@ -226,13 +231,13 @@ impl Peers {
     }
 
     /// Refuses a server that names an epoch which no elections can have reached.
-    pub fn check_epoch(&mut self, now: Now, sid: Sid, named: i64) -> Result<(), String> {
+    pub fn check_epoch(&mut self, now: Now, sid: Sid, reported: i64) -> Result<(), String> {
         let known = self.epochs.saved.accepted.max(self.epochs.heard);
-        if epoch::is_credible(known, named) {
+        if epoch::is_credible(known, reported) {
             return Ok(());
         }
         self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
-        Err(epoch::refusal(sid, named, known))
+        Err(epoch::refusal(sid, reported, known))
     }
 
     /// Refuses a server that has the data of another ensemble.
@@ -272,7 +277,8 @@ impl Peers {
 
     pub fn save_id(&mut self, cx: &mut Cx, cluster: Cluster) {
         assert!(cluster.id != 0, "0 means that there is no id");
-        (self.id, self.voting.trailer.cluster) = (cluster, cluster);
+        self.id = cluster;
+        self.voting.trailer.cluster = cluster;
         if cluster.agreed {
             cx.log(Level::Info, format!("ensemble: id={:032x}", cluster.id));
         }

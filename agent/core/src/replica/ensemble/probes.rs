@@ -25,7 +25,7 @@ pub const TAKEOVER_MS: i64 = 20_000;
 
 /// A process that has used a member's id.
 #[derive(Debug, Default)]
-struct Claimant {
+struct ClaimingProcess {
     process_id: u64,
     first_seen_ms: i64,
     /// Another process has answered as that member, at the member's address.
@@ -48,7 +48,7 @@ pub struct AddressProbes {
     begun_ms: BTreeMap<Sid, i64>,
     answers: BTreeMap<Sid, ProbeAnswer>,
     /// Oldest first.
-    claimants: BTreeMap<Sid, Vec<Claimant>>,
+    claimants: BTreeMap<Sid, Vec<ClaimingProcess>>,
     /// The sender of each member's latest accepted notification. It is never a known duplicate, but
     /// a probe may not have reached it.
     admitted: BTreeMap<Sid, u64>,
@@ -61,14 +61,18 @@ impl AddressProbes {
         if process_id == 0 {
             return false;
         }
-        if let Some(known) = self.claimant(sid, process_id) {
-            return known.has_rival || known.unanswered_since_ms.is_some();
+        if let Some(claimant) = self.claimant(sid, process_id) {
+            return claimant.has_rival || claimant.unanswered_since_ms.is_some();
         }
         let claimants = self.claimants.entry(sid).or_default();
         if claimants.len() == CLAIMANTS_MAX {
             claimants.remove(0);
         }
-        claimants.push(Claimant { process_id, first_seen_ms: now_ms, ..Claimant::default() });
+        claimants.push(ClaimingProcess {
+            process_id,
+            first_seen_ms: now_ms,
+            ..ClaimingProcess::default()
+        });
         // An earlier probe must be replaced, because the previous process may have answered it.
         self.begun_ms.remove(&sid);
         true
@@ -84,19 +88,20 @@ impl AddressProbes {
         self.admitted.get(&sid).copied().filter(|id| *id != 0)
     }
 
-    fn claimant(&self, sid: Sid, process_id: u64) -> Option<&Claimant> {
-        self.claimants.get(&sid)?.iter().find(|known| known.process_id == process_id)
+    fn claimant(&self, sid: Sid, process_id: u64) -> Option<&ClaimingProcess> {
+        self.claimants.get(&sid)?.iter().find(|claimant| claimant.process_id == process_id)
     }
 
     /// Whether this process has appeared so recently that its probe may still be answered.
     pub fn is_newcomer(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
-        self.claimant(sid, process_id).is_some_and(|it| now_ms - it.first_seen_ms < FIRST_WAIT_MS)
+        self.claimant(sid, process_id)
+            .is_some_and(|claimant| now_ms - claimant.first_seen_ms < FIRST_WAIT_MS)
     }
 
     /// Returns true only once for each process, so that a duplicate is logged once.
     pub fn begin_report(&mut self, sid: Sid, process_id: u64) -> bool {
         let mut claimants = self.claimants.get_mut(&sid).into_iter().flatten();
-        let claimant = claimants.find(|known| known.process_id == process_id);
+        let claimant = claimants.find(|claimant| claimant.process_id == process_id);
         claimant.is_some_and(|claimant| !std::mem::replace(&mut claimant.is_reported, true))
     }
 
@@ -122,9 +127,9 @@ impl AddressProbes {
     }
 
     pub fn on_answer(&mut self, sid: Sid, payload: &[u8], cluster: Cluster, at_ms: i64) {
-        if let Some(heard) = notification::decode(sid, payload) {
+        if let Some(received) = notification::decode(sid, payload) {
             let trailer = Trailer::of(payload).unwrap_or_default();
-            self.answers.insert(sid, ProbeAnswer { state: heard.state, trailer, at_ms });
+            self.answers.insert(sid, ProbeAnswer { state: received.state, trailer, at_ms });
             // After a move, the old address may belong to another member or to another ensemble.
             if trailer.process.id != 0 && trailer.sid == sid && !trailer.cluster.clashes(cluster) {
                 for claimant in self.claimants.get_mut(&sid).into_iter().flatten() {
@@ -145,10 +150,10 @@ impl AddressProbes {
     /// Earlier releases send no process id. For them it is enough that such a server has just
     /// answered there and has a leader: a leader admits only one server with each id.
     pub fn confirms(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
-        let fits = |answer: &ProbeAnswer| {
+        let is_match = |answer: &ProbeAnswer| {
             let has_leader = answer.state != State::Looking && now_ms - answer.at_ms < PAUSE_MS;
             answer.trailer.process.id == process_id && (process_id != 0 || has_leader)
         };
-        self.answers.get(&sid).is_some_and(fits) || bugs::on(Bug::CopyTrusted)
+        self.answers.get(&sid).is_some_and(is_match) || bugs::on(Bug::CopyTrusted)
     }
 }

@@ -30,10 +30,10 @@ const WAITING_PEERS_MAX: usize = 64;
 /// Bytes that one of them may send meanwhile.
 const WAITING_BYTES_MAX: usize = 64 << 10;
 /// How long a server may be without a role after a routine change before it warns, in ms.
-const CHANGE_MS_MAX: i64 = 5_000;
+const ROLE_CHANGE_MS_MAX: i64 = 5_000;
 /// The first and the longest pause, in ms, before a database that could not be written is requested
 /// again.
-const NO_ROOM_PAUSES_MS: (i64, i64) = (1_000, 60_000);
+const SNAPSHOT_BACKOFF_MS: (i64, i64) = (1_000, 60_000);
 
 #[derive(Debug)]
 pub enum Role {
@@ -87,7 +87,7 @@ impl Role {
                 leave("this server stops")
             }
             Event::HandingOver => leave("this server stops"),
-            Event::SnapshotFailed => Role::on_database_refused(host),
+            Event::SnapshotFailed => Role::on_snapshot_write_failed(host),
             other => self.on_progress(host, other),
         }
     }
@@ -99,9 +99,9 @@ impl Role {
             }
             Role::Learning(learner) if learner.serves() => {
                 if !learner.send_message(host, &Message::Order(number, order.clone())) {
-                    let why =
+                    let reason =
                         "the leader runs Apache's server or an earlier release; upgrade it first";
-                    host.peers.keep_answer(number, Err(why.to_owned()));
+                    host.peers.keep_answer(number, Err(reason.to_owned()));
                 }
                 Ok(())
             }
@@ -118,49 +118,52 @@ impl Role {
         if let Role::Learning(learner) = self {
             learner.send_file(host);
         }
-        match before.same_roles(&host.peers.known().committed) {
-            true => Ok(()),
-            false => leave("the list of a new ensemble was edited"),
+        if !before.same_roles(&host.peers.known().committed) {
+            return leave("the membership of a new ensemble was edited");
         }
+        Ok(())
     }
 
     /// Time has passed, or the disk or the network has finished something.
     fn on_progress(&mut self, host: &mut Host, mut event: Event<'_>) -> RoleResult {
         match &mut event {
             Event::EpochsSaved { epochs } => {
-                (host.peers.epochs.saved, host.peers.epochs.saving) = (*epochs, false);
+                host.peers.epochs.saved = *epochs;
+                host.peers.epochs.saving = false;
             }
             Event::Reloaded { recovered } => {
                 host.peers.reloading = false;
                 host.install(*recovered.take().expect("a reload brings a state"));
             }
             Event::SnapshotTaken { .. } => host.on_database_written(),
-            Event::Tick => self.take_notifications(host, Vec::new()),
+            Event::Tick => self.process_notifications(host, Vec::new()),
             _ => {}
         }
+
         match (&mut *self, event) {
             (Role::Leading(leader), event) => leader.on_progress(host, &event),
             (Role::Learning(learner), event) => learner.on_progress(host, &event),
             (Role::Flushing, Event::PeerDrained { .. } | Event::LogRead { .. }) => Ok(()),
             (Role::Flushing, _) => self.elect_if_flushed(host),
             (Role::Looking, Event::Tick) => {
-                let (now_ms, Peers { voting, members, .. }) = (host.now_ms(), &mut *host.peers);
+                let now_ms = host.now_ms();
+                let Peers { voting, members, .. } = &mut *host.peers;
                 let elected =
                     voting.with_election(&mut host.cx, members.known(), |election, out| {
                         election.on_time(now_ms, out);
                     });
-                elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
+                self.enter_if_elected(host, elected)
             }
             (Role::Looking, _) => Ok(()),
         }
     }
 
     /// A received database could not be written. The state on disk is valid, and is loaded again.
-    fn on_database_refused(host: &mut Host) -> RoleResult {
+    fn on_snapshot_write_failed(host: &mut Host) -> RoleResult {
         // Each attempt costs the leader the whole database. A slow disk may refuse it after the
         // connection has ended, so the sender is remembered outside the role.
         if let Some(leader) = host.peers.attempts.sender.take() {
-            host.peers.back_off(host.cx.now, leader, NO_ROOM_PAUSES_MS.0, NO_ROOM_PAUSES_MS.1);
+            host.peers.back_off(host.cx.now, leader, SNAPSHOT_BACKOFF_MS.0, SNAPSHOT_BACKOFF_MS.1);
         }
         host.peers.reloading = true;
         host.cx.push(Effect::Reload { cut: None });
@@ -169,12 +172,13 @@ impl Role {
 
     /// Leaves the role if `result` asks for it, and looks for a leader as soon as all is on disk.
     pub fn leave_if_asked(&mut self, host: &mut Host, mut result: RoleResult) {
-        while let Err(Leave { why, is_routine }) = result {
+        while let Err(Leave { reason, is_routine }) = result {
             let level = if is_routine || host.peers.stopping { Level::Info } else { Level::Warn };
             if is_routine {
                 host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
             }
-            host.cx.log(level, format!("{LOOKING} reason={why:?}"));
+            host.cx.log(level, format!("{LOOKING} reason={reason:?}"));
+
             let contact = self.contact(host.peers, host.now_ms());
             let unanswered = match std::mem::replace(self, Role::Flushing) {
                 Role::Leading(leader) => {
@@ -184,6 +188,7 @@ impl Role {
                 Role::Learning(learner) => learner.into_unanswered(),
                 Role::Flushing | Role::Looking => Forwarded::default(),
             };
+
             host.clients.on_role_ended(&mut host.cx, host.pipeline, contact, unanswered);
             host.peers.history.pin(None);
             host.peers.close_quorum_port(&mut host.cx);
@@ -196,6 +201,7 @@ impl Role {
         if host.peers.stopping || !is_flushed(host.peers, host.pipeline) {
             return Ok(());
         }
+
         *self = Role::Looking;
         host.peers.members.forget_lost_proposal(&mut host.cx, host.pipeline.logged());
         if host.peers.custody.may_serve_readers() && host.pipeline.comparison().difference == 0 {
@@ -204,19 +210,29 @@ impl Role {
         if host.peers.attempts.seems_unreachable() {
             host.peers.voting.election.withdraw();
         }
-        let (now_ms, candidate) = (host.now_ms(), candidate(host));
+
+        let now_ms = host.now_ms();
+        let candidate = candidate(host);
         let Peers { me, voting, members, custody, .. } = &mut *host.peers;
         if let Some(leader) = voting.designated.take() {
             voting.election.designate(leader, candidate.zxid);
             return self.enter(host, leader, true);
         }
+
         let known = members.known();
-        let votes = known.committed.is_voter(*me) && custody.replaced_by().is_none();
-        let own = votes.then_some(candidate);
+        let may_vote = known.committed.is_voter(*me) && custody.replaced_by().is_none();
+        let own = may_vote.then_some(candidate);
         let elected = voting.with_election(&mut host.cx, known, |election, out| {
             election.start(now_ms, own, &known.electorate(), out);
         });
-        elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
+        self.enter_if_elected(host, elected)
+    }
+
+    fn enter_if_elected(&mut self, host: &mut Host, elected: Option<Sid>) -> RoleResult {
+        match elected {
+            Some(leader) => self.enter(host, leader, false),
+            None => Ok(()),
+        }
     }
 
     /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an
@@ -225,9 +241,11 @@ impl Role {
         if leader == host.peers.me && host.peers.custody.abstains() {
             return leave("it cannot lead while it repairs itself");
         }
+
         host.cx.log(Level::Info, format!("{ELECTED} leader={leader}"));
         host.clients.on_election_ended(&mut host.cx, host.pipeline);
         host.peers.voting.links.forget_votes();
+
         let result;
         if leader == host.peers.me {
             let mut leader = Box::new(Leader::new(host));
@@ -242,7 +260,7 @@ impl Role {
     }
 
     /// Handles the deferred notifications, and then the new ones.
-    fn take_notifications(&mut self, host: &mut Host, received: Vec<(Sid, Vec<u8>)>) {
+    fn process_notifications(&mut self, host: &mut Host, received: Vec<(Sid, Vec<u8>)>) {
         let deferred = std::mem::take(&mut host.peers.voting.deferred);
         for (from, payload) in deferred.into_iter().chain(received) {
             host.peers.voting.deferred.remove(&from);
@@ -254,25 +272,29 @@ impl Role {
     }
 
     fn on_notification(&mut self, host: &mut Host, from: Sid, payload: &[u8]) -> RoleResult {
-        let is_empty = matches!(self, Role::Looking) && candidate(host).disk != EmptyDisk::Votes;
+        let has_empty_disk =
+            matches!(self, Role::Looking) && candidate(host).disk != EmptyDisk::Votes;
         let history_end = host.history_end();
-        let (now, cx, peers) = (host.cx.now, &mut host.cx, &mut *host.peers);
+        let now = host.cx.now;
+        let cx = &mut host.cx;
+        let peers = &mut *host.peers;
         if peers.voting.ignores(now, from) {
             return Ok(());
         }
-        let heard = notification::decode(from, payload);
-        let checked = heard
-            .ok_or_else(|| format!("server {from} sent a malformed notification"))
-            .and_then(|heard| {
-                peers.check_epoch(now, from, heard.vote.epoch.max(heard.vote.zxid.epoch()))?;
-                Ok(heard)
-            });
-        let Ok(heard) = checked.map_err(|why| cx.log(Level::Warn, format!("election: {why}")))
-        else {
+
+        let Some(received) = notification::decode(from, payload) else {
+            cx.log(Level::Warn, format!("election: server {from} sent a malformed notification"));
             return Ok(());
         };
+        let epoch = received.vote.epoch.max(received.vote.zxid.epoch());
+        if let Err(reason) = peers.check_epoch(now, from, epoch) {
+            cx.log(Level::Warn, format!("election: {reason}"));
+            return Ok(());
+        }
+
         let trailer = Trailer::of(payload);
-        let (origin, logged) = (trailer.unwrap_or_default(), host.pipeline.logged());
+        let origin = trailer.unwrap_or_default();
+        let logged = host.pipeline.logged();
         let is_foreign = peers.is_foreign(cx, from, &origin);
         // No vote or list of another history counts. A settled server answers, so that the other
         // knows why.
@@ -281,18 +303,22 @@ impl Role {
                 return Ok(());
             }
             if is_foreign {
-                if heard.state != State::Looking {
-                    peers.custody.on_diverged(cx, heard.vote.leader, logged);
+                if received.state != State::Looking {
+                    peers.custody.on_diverged(cx, received.vote.leader, logged);
                 }
                 return Ok(());
             }
         }
+
         let Peers { voting, members, .. } = peers;
         members.meet(cx, voting, from, trailer.is_some());
         match self {
             Role::Flushing => return Ok(()),
             Role::Looking => {
-                if is_empty && heard.state == State::Looking && members.would_skip_voter(payload) {
+                if has_empty_disk
+                    && received.state == State::Looking
+                    && members.would_skip_voter(payload)
+                {
                     return Ok(());
                 }
                 if members.adopt(cx, voting, host.pipeline, payload) {
@@ -300,18 +326,19 @@ impl Role {
                     *self = Role::Flushing;
                     return self.elect_if_flushed(host);
                 }
-                if voting.ignores(now, heard.vote.leader) {
+                if voting.ignores(now, received.vote.leader) {
                     return Ok(());
                 }
             }
-            _ if !voting.election.is_of_later_election(&heard) => {}
+            _ if !voting.election.is_of_later_election(&received) => {}
             Role::Leading(leader) => leader.on_later_election(now.mono_ms, members.known(), from),
             Role::Learning(learner) => learner.on_later_election(from)?,
         }
+
         let elected = voting.with_election(cx, members.known(), |election, out| {
-            election.on_heard(now.mono_ms, heard, &members.known().electorate(), out);
+            election.on_heard(now.mono_ms, received, &members.known().electorate(), out);
         });
-        elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
+        self.enter_if_elected(host, elected)
     }
 
     /// A connection that this server has dialed is established.
@@ -321,7 +348,9 @@ impl Role {
         {
             return learner.on_connected(host);
         }
-        let (cx, peers) = (&mut host.cx, &mut *host.peers);
+
+        let cx = &mut host.cx;
+        let peers = &mut *host.peers;
         let links = &peers.voting.links;
         if links.has(peer) && peers.is_impostor(cx, peer, peers.voting.links.dialed(peer)) {
             peers.close(cx, peer, None);
@@ -335,16 +364,25 @@ impl Role {
     }
 
     fn on_accepted(&mut self, host: &mut Host, peer: PeerId, port: Port) {
-        let (cx, peers) = (&mut host.cx, &mut *host.peers);
+        let cx = &mut host.cx;
+        let peers = &mut *host.peers;
         if peers.is_impostor(cx, peer, None) {
-            return peers.close(cx, peer, None);
+            peers.close(cx, peer, None);
+            return;
         }
+        if port == Port::Election {
+            peers.voting.links.on_accepted(peer);
+            return;
+        }
+
         match self {
-            _ if port == Port::Election => return peers.voting.links.on_accepted(peer),
             Role::Leading(leader) => leader.add_learner(peers.limits, peer, cx.now.mono_ms),
             // A learner may connect before this server knows that it leads.
             Role::Flushing | Role::Looking if peers.inbox.len() < WAITING_PEERS_MAX => {}
-            _ => return peers.close(cx, peer, None),
+            _ => {
+                peers.close(cx, peer, None);
+                return;
+            }
         }
         peers.inbox.insert(peer, Vec::new());
     }
@@ -353,7 +391,7 @@ impl Role {
         let is_election = host.peers.voting.links.has(peer);
         host.peers.forget(peer);
         match self {
-            _ if is_election => self.take_notifications(host, Vec::new()),
+            _ if is_election => self.process_notifications(host, Vec::new()),
             Role::Leading(leader) => leader.on_learner_gone(host, peer),
             Role::Learning(learner) if learner.peer() == peer => {
                 return learner.on_leader_gone(host);
@@ -379,20 +417,25 @@ impl Role {
     }
 
     fn on_election_bytes(&mut self, host: &mut Host, peer: PeerId, bytes: &[u8]) {
-        let (cx, peers) = (&mut host.cx, &mut *host.peers);
+        let cx = &mut host.cx;
+        let peers = &mut *host.peers;
         if peers.voting.links.has(peer) && peers.certificates.is_unchecked(peer) {
             let Some(claimed) = peers.certificates.hold(peer, bytes) else { return };
             if peers.is_impostor(cx, peer, claimed) {
-                return peers.close(cx, peer, None);
+                peers.close(cx, peer, None);
+                return;
             }
-            let held = peers.certificates.forget(peer);
-            return self.on_election_bytes(host, peer, &held);
+            let buffered = peers.certificates.forget(peer);
+            self.on_election_bytes(host, peer, &buffered);
+            return;
         }
+
         let Peers { voting, members, .. } = peers;
         let received = voting.with_links(cx, members.known(), |links, out| {
             links.on_bytes(peer, bytes, out);
         });
-        self.take_notifications(host, received);
+        self.process_notifications(host, received);
+
         if let Role::Leading(leader) = self {
             leader.drop_duplicates(host);
         }
@@ -405,13 +448,13 @@ impl Role {
 /// other leader follows soon: once, with the first event after that time.
 pub fn warn_if_change_lasts(host: &mut Host) {
     let Some(left_ms) = host.peers.attempts.left_ms else { return };
-    let for_ms = host.now_ms() - left_ms;
+    let elapsed_ms = host.now_ms() - left_ms;
     if host.clients.are_served() || host.peers.stopping {
         host.peers.attempts.left_ms = None;
-    } else if for_ms >= CHANGE_MS_MAX {
+    } else if elapsed_ms >= ROLE_CHANGE_MS_MAX {
         host.peers.attempts.left_ms = None;
-        let why = "it has not joined a new leader yet; check that a quorum of the members runs";
-        let line = format!("ensemble: not_serving for_s={} reason={why:?}", for_ms / 1000);
+        let reason = "it has not joined a new leader yet; check that a quorum of the members runs";
+        let line = format!("ensemble: not_serving for_s={} reason={reason:?}", elapsed_ms / 1000);
         host.cx.log(Level::Warn, line);
     }
 }
@@ -420,7 +463,8 @@ pub fn warn_if_change_lasts(host: &mut Host) {
 /// they wait all the same, and as leaders refuse a learner that comes early.
 pub fn hasten_election(host: &mut Host) {
     if host.peers.apache_member().is_none() {
-        let (now_ms, Peers { voting, members, .. }) = (host.now_ms(), &mut *host.peers);
+        let now_ms = host.now_ms();
+        let Peers { voting, members, .. } = &mut *host.peers;
         let is_down = |sid| voting.links.is_down(sid);
         voting.election.stop_waiting_if_complete(now_ms, &members.known().electorate(), is_down);
     }
@@ -428,16 +472,19 @@ pub fn hasten_election(host: &mut Host) {
 
 /// What this server claims in an election.
 fn candidate(host: &Host) -> Candidate {
-    let (epochs, pipeline) = (host.peers.epochs.saved, &host.pipeline);
+    let epochs = host.peers.epochs.saved;
+    let pipeline = &host.pipeline;
     let zxid = if bugs::on(Bug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
     let epoch = if bugs::on(Bug::Zk1549) { epochs.accepted } else { epochs.current };
+
     // If the first epoch was accepted and never entered, the log may hold only a part of a history.
     let is_empty = epoch == 0 && (zxid == Zxid::ZERO || epochs.accepted > 0);
-    let settings = host.cx.config.ensemble.as_ref().filter(|_| is_empty);
-    let disk = settings.map_or(EmptyDisk::Votes, |it| it.empty_disk);
-    Candidate {
-        zxid,
-        epoch,
-        disk: if host.peers.custody.abstains() { EmptyDisk::Abstains } else { disk },
-    }
+    let disk = if host.peers.custody.abstains() {
+        EmptyDisk::Abstains
+    } else if is_empty && let Some(ensemble) = &host.cx.config.ensemble {
+        ensemble.empty_disk
+    } else {
+        EmptyDisk::Votes
+    };
+    Candidate { zxid, epoch, disk }
 }

@@ -17,7 +17,7 @@ use crate::zab::links::{LinkAction, Links};
 use crate::zab::notification::{self, Trailer};
 
 /// The members of a new ensemble may start this far apart without a warning, in ms.
-const START_MS_USUAL: i64 = 5_000;
+const STARTUP_GRACE_MS: i64 = 5_000;
 
 #[derive(Debug)]
 pub struct Voting {
@@ -49,7 +49,8 @@ impl Voting {
         let me = config.me;
         let links = Links::new(me, own_address(me, &config.members).unwrap_or_default());
         let election = Election::new(me, config.settle_ms);
-        let (cluster, recovery) = (config.cluster, config.provenance.lineage.recovery());
+        let cluster = config.cluster;
+        let recovery = config.provenance.lineage.recovery();
         let id = hash(0, &config.fresh_cluster.to_be_bytes()).max(1);
         let process = ServerProcess { id, may_be_copy: false };
         Voting {
@@ -80,10 +81,13 @@ impl Voting {
         &mut self,
         cx: &mut Cx,
         known: &Known,
-        act: impl FnOnce(&mut Election, &mut Vec<ElectionAction>),
+        update: impl FnOnce(&mut Election, &mut Vec<ElectionAction>),
     ) -> Option<Sid> {
-        let (me, mut actions, mut elected) = (self.me, Vec::new(), None);
-        act(&mut self.election, &mut actions);
+        let me = self.me;
+        let mut actions = Vec::new();
+        let mut elected = None;
+        update(&mut self.election, &mut actions);
+
         for action in actions {
             match action {
                 ElectionAction::To(sid, state, vote) => self.notify(cx, known, sid, state, vote),
@@ -105,12 +109,13 @@ impl Voting {
     fn log_missing(&mut self, cx: &mut Cx, known: &Known) {
         let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
         let line = format!(
-            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this disk is empty: it may be a replaced \
-             one, so this server votes only when every voter has answered; start them, take \
-             removed ones out of its settings, or create the file initialize in a new ensemble\""
+            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this disk is empty: it may be a \
+             replaced one, so this server votes only when every voter has answered; start them, \
+             take removed ones out of its settings, or create the file initialize in a new \
+             ensemble\""
         );
-        let for_ms = cx.now.mono_ms - *self.waits_since_ms.get_or_insert(cx.now.mono_ms);
-        cx.log(if for_ms < START_MS_USUAL { Level::Info } else { Level::Warn }, line);
+        let waited_ms = cx.now.mono_ms - *self.waits_since_ms.get_or_insert(cx.now.mono_ms);
+        cx.log(if waited_ms < STARTUP_GRACE_MS { Level::Info } else { Level::Warn }, line);
     }
 
     fn notify(&mut self, cx: &mut Cx, known: &Known, sid: Sid, state: State, vote: Vote) {
@@ -122,7 +127,9 @@ impl Voting {
 
     pub fn dial(&mut self, cx: &mut Cx, known: &Known, sids: impl IntoIterator<Item = Sid>) {
         self.with_links(cx, known, |links, actions| {
-            sids.into_iter().for_each(|sid| links.dial(sid, Vec::new(), actions));
+            for sid in sids {
+                links.dial(sid, Vec::new(), actions);
+            }
         });
     }
 
@@ -139,15 +146,20 @@ impl Voting {
         &mut self,
         cx: &mut Cx,
         known: &Known,
-        act: impl FnOnce(&mut Links, &mut Vec<LinkAction>),
+        update: impl FnOnce(&mut Links, &mut Vec<LinkAction>),
     ) -> Vec<(Sid, Vec<u8>)> {
-        let (mut actions, mut received) = (Vec::new(), Vec::new());
-        act(&mut self.links, &mut actions);
+        let mut actions = Vec::new();
+        let mut received = Vec::new();
+        update(&mut self.links, &mut actions);
+
         for action in actions {
             match action {
-                LinkAction::Dial(peer, sid, named) => {
-                    let addresses =
-                        if named.is_empty() { known.addresses(sid, Port::Election) } else { named };
+                LinkAction::Dial(peer, sid, advertised) => {
+                    let addresses = if advertised.is_empty() {
+                        known.addresses(sid, Port::Election)
+                    } else {
+                        advertised
+                    };
                     cx.push(Effect::Dial { peer, addresses, port: Port::Election });
                 }
                 LinkAction::Send(peer, bytes) => {
@@ -155,8 +167,8 @@ impl Voting {
                     cx.push(Effect::SendPeer { peer, bytes });
                 }
                 LinkAction::Close(peer) => cx.push(Effect::ClosePeer { peer }),
-                LinkAction::Fault(peer, why) => {
-                    cx.log(Level::Warn, format!("election: closed peer={peer} {why}"));
+                LinkAction::Fault(peer, reason) => {
+                    cx.log(Level::Warn, format!("election: closed peer={peer} {reason}"));
                 }
                 LinkAction::Probed(sid, payload) => {
                     self.probes.on_answer(sid, &payload, self.trailer.cluster, cx.now.mono_ms)

@@ -1,6 +1,9 @@
+//! Tests of the leader election on a simulated network.
+
+use std::collections::VecDeque;
+
 use super::*;
 use crate::members::Members;
-use std::collections::VecDeque;
 
 const SETTLE_MS: i64 = 25;
 
@@ -14,38 +17,43 @@ fn members(voters: Sid, observers: Sid) -> Members {
 }
 
 /// Elections that hear each other at once.
-struct Room {
+struct TestNetwork {
     members: Members,
-    all: BTreeMap<Sid, Election>,
+    elections: BTreeMap<Sid, Election>,
     queue: VecDeque<(Sid, Heard)>,
     settled: BTreeMap<Sid, Sid>,
 }
 
-impl Room {
-    fn new(members: Members) -> Room {
-        let (all, queue, settled) = (BTreeMap::new(), VecDeque::new(), BTreeMap::new());
-        Room { members, all, queue, settled }
+impl TestNetwork {
+    fn new(members: Members) -> TestNetwork {
+        TestNetwork {
+            members,
+            elections: BTreeMap::new(),
+            queue: VecDeque::new(),
+            settled: BTreeMap::new(),
+        }
     }
 
-    fn join(&mut self, now_ms: i64, sid: Sid, own: Option<Candidate>) {
-        let (mut election, mut says) = (Election::new(sid, SETTLE_MS), Vec::new());
+    fn join(&mut self, now_ms: i64, sid: Sid, candidate: Option<Candidate>) {
+        let mut election = Election::new(sid, SETTLE_MS);
+        let mut actions = Vec::new();
         let electorate = self.members.electorate();
-        election.start(now_ms, own, &electorate, &mut says);
-        self.all.insert(sid, election);
-        self.spread(sid, says);
-        self.talk(now_ms);
+        election.start(now_ms, candidate, &electorate, &mut actions);
+        self.elections.insert(sid, election);
+        self.enqueue(sid, actions);
+        self.deliver_all(now_ms);
     }
 
-    fn spread(&mut self, from: Sid, says: Vec<ElectionAction>) {
-        for say in says {
-            match say {
+    fn enqueue(&mut self, from: Sid, actions: Vec<ElectionAction>) {
+        for action in actions {
+            match action {
                 ElectionAction::To(to, state, vote) => {
                     self.queue.push_back((to, Heard { from, state, vote, version: 2 }));
                 }
                 ElectionAction::All(vote) => {
                     for to in self.members.voters().filter(|to| *to != from) {
-                        let heard = Heard { from, state: State::Looking, vote, version: 2 };
-                        self.queue.push_back((to, heard));
+                        let notification = Heard { from, state: State::Looking, vote, version: 2 };
+                        self.queue.push_back((to, notification));
                     }
                 }
                 ElectionAction::Redial | ElectionAction::Waits => {}
@@ -56,118 +64,121 @@ impl Room {
         }
     }
 
-    fn talk(&mut self, now_ms: i64) {
-        while let Some((to, heard)) = self.queue.pop_front() {
-            let Some(election) = self.all.get_mut(&to) else { continue };
-            let mut says = Vec::new();
+    fn deliver_all(&mut self, now_ms: i64) {
+        while let Some((to, notification)) = self.queue.pop_front() {
+            let Some(election) = self.elections.get_mut(&to) else { continue };
+            let mut actions = Vec::new();
             let electorate = self.members.electorate();
-            election.on_heard(now_ms, heard, &electorate, &mut says);
-            self.spread(to, says);
+            election.on_heard(now_ms, notification, &electorate, &mut actions);
+            self.enqueue(to, actions);
         }
     }
 
-    fn pass(&mut self, now_ms: i64) {
-        let sids: Vec<Sid> = self.all.keys().copied().collect();
+    fn advance_to(&mut self, now_ms: i64) {
+        let sids: Vec<Sid> = self.elections.keys().copied().collect();
         for sid in sids {
-            let election = self.all.get_mut(&sid).expect("just listed");
-            let mut says = Vec::new();
+            let election = self.elections.get_mut(&sid).expect("just listed");
+            let mut actions = Vec::new();
             if election.deadline_ms() <= now_ms {
-                election.on_time(now_ms, &mut says);
+                election.on_time(now_ms, &mut actions);
             }
-            self.spread(sid, says);
+            self.enqueue(sid, actions);
         }
-        self.talk(now_ms);
+        self.deliver_all(now_ms);
     }
 }
 
-fn own(epoch: i64, counter: u32) -> Option<Candidate> {
+fn candidate(epoch: i64, counter: u32) -> Option<Candidate> {
     Some(Candidate { zxid: Zxid::new(epoch as i32, counter), epoch, disk: EmptyDisk::Votes })
 }
 
-fn blank() -> Option<Candidate> {
+fn empty_candidate() -> Option<Candidate> {
     Some(Candidate { zxid: Zxid::ZERO, epoch: 0, disk: EmptyDisk::Asks })
 }
 
 #[test]
 fn the_longest_history_leads_and_the_largest_id_among_equals() {
-    let mut room = Room::new(members(3, 0));
-    room.join(0, 1, own(2, 9));
-    room.join(0, 2, own(2, 9));
-    room.join(0, 3, own(1, 99));
-    room.pass(SETTLE_MS);
+    let mut network = TestNetwork::new(members(3, 0));
+    network.join(0, 1, candidate(2, 9));
+    network.join(0, 2, candidate(2, 9));
+    network.join(0, 3, candidate(1, 99));
+    network.advance_to(SETTLE_MS);
     // The others' earlier notifications are lost; they answer when it sends its own.
-    room.pass(RESEND_MS_MIN);
-    assert_eq!(room.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
-    let leader = &room.all[&2];
+    network.advance_to(RESEND_MS_MIN);
+    assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
+    let leader = &network.elections[&2];
     assert_eq!((leader.state(), leader.current().leader), (State::Leading, 2));
 }
 
 #[test]
 fn nothing_is_decided_without_a_quorum_and_before_a_better_vote_had_its_time() {
-    let mut room = Room::new(members(5, 0));
-    room.join(0, 1, own(1, 1));
-    room.join(0, 2, own(1, 1));
-    room.pass(1000);
-    assert!(room.settled.is_empty(), "two of five are no quorum");
-    room.join(2000, 3, own(1, 1));
-    room.pass(2000 + SETTLE_MS - 1);
-    assert!(room.settled.is_empty());
-    room.join(2000 + SETTLE_MS - 1, 4, own(1, 2));
-    room.pass(2000 + SETTLE_MS);
-    assert!(room.settled.is_empty(), "the better vote begins the wait anew");
-    room.pass(2000 + 2 * SETTLE_MS);
-    assert!(room.settled.values().all(|leader| *leader == 4) && room.settled.len() == 4);
+    let mut network = TestNetwork::new(members(5, 0));
+    network.join(0, 1, candidate(1, 1));
+    network.join(0, 2, candidate(1, 1));
+    network.advance_to(1000);
+    assert!(network.settled.is_empty(), "two of five are no quorum");
+    network.join(2000, 3, candidate(1, 1));
+    network.advance_to(2000 + SETTLE_MS - 1);
+    assert!(network.settled.is_empty());
+    network.join(2000 + SETTLE_MS - 1, 4, candidate(1, 2));
+    network.advance_to(2000 + SETTLE_MS);
+    assert!(network.settled.is_empty(), "the better vote begins the wait anew");
+    network.advance_to(2000 + 2 * SETTLE_MS);
+    assert_eq!(network.settled, BTreeMap::from([(1, 4), (2, 4), (3, 4), (4, 4)]));
 }
 
 #[test]
 fn who_comes_late_joins_the_leader_that_there_is() {
-    let mut room = Room::new(members(3, 1));
-    room.join(0, 1, own(1, 1));
-    room.join(0, 2, own(1, 1));
-    room.pass(SETTLE_MS);
+    let mut network = TestNetwork::new(members(3, 1));
+    network.join(0, 1, candidate(1, 1));
+    network.join(0, 2, candidate(1, 1));
+    network.advance_to(SETTLE_MS);
     for sid in [1, 2] {
-        room.all.get_mut(&sid).unwrap().established(2);
+        network.elections.get_mut(&sid).unwrap().established(2);
     }
     // It has more, and still does not disturb.
-    room.join(1000, 3, own(1, 50));
-    room.join(1000, 4, None);
-    assert_eq!((room.settled[&3], room.settled[&4]), (2, 2));
-    assert_eq!(room.all[&3].current().epoch, 2);
+    network.join(1000, 3, candidate(1, 50));
+    network.join(1000, 4, None);
+    assert_eq!((network.settled[&3], network.settled[&4]), (2, 2));
+    assert_eq!(network.elections[&3].current().epoch, 2);
 }
 
 /// Goal: a txn of two servers survives when one gets a new disk and the other is down: the server
 /// with the new disk does not elect the third one.
 #[test]
 fn who_lost_its_disk_elects_nobody_who_may_have_less() {
-    let mut room = Room::new(members(3, 0));
-    room.join(0, 1, blank());
-    room.join(0, 3, own(4, 7));
+    let mut network = TestNetwork::new(members(3, 0));
+    network.join(0, 1, empty_candidate());
+    network.join(0, 3, candidate(4, 7));
     for now_ms in (0..60_000).step_by(100) {
-        room.pass(now_ms);
+        network.advance_to(now_ms);
     }
-    assert!(room.settled.is_empty(), "{:?}", room.settled);
-    assert!(!room.all[&1].is_trusted());
-    assert_eq!(room.all[&1].unheard(&room.members.electorate()).collect::<Vec<_>>(), [2]);
-    room.join(60_000, 2, own(4, 9));
+    assert!(network.settled.is_empty(), "{:?}", network.settled);
+    assert!(!network.elections[&1].is_trusted());
+    assert_eq!(
+        network.elections[&1].unheard(&network.members.electorate()).collect::<Vec<_>>(),
+        [2]
+    );
+    network.join(60_000, 2, candidate(4, 9));
     for now_ms in (60_000..63_000).step_by(25) {
-        room.pass(now_ms);
+        network.advance_to(now_ms);
     }
-    assert_eq!(room.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
+    assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
 }
 
 /// Goal: once it has heard of the best history it helps to elect no lesser one, even when the
 /// best is away again.
 #[test]
 fn who_lost_its_disk_remembers_the_best_that_it_heard() {
-    let mut room = Room::new(members(3, 0));
-    room.join(0, 2, own(4, 9));
-    room.join(0, 1, blank());
-    room.all.remove(&2);
-    room.join(1000, 3, own(4, 7));
+    let mut network = TestNetwork::new(members(3, 0));
+    network.join(0, 2, candidate(4, 9));
+    network.join(0, 1, empty_candidate());
+    network.elections.remove(&2);
+    network.join(1000, 3, candidate(4, 7));
     for now_ms in (1000..30_000).step_by(100) {
-        room.pass(now_ms);
+        network.advance_to(now_ms);
     }
-    assert!(room.settled.is_empty(), "{:?}", room.settled);
+    assert!(network.settled.is_empty(), "{:?}", network.settled);
 }
 
 /// Goal: a server with an empty disk never votes for a server that is no voter in its
@@ -175,19 +186,20 @@ fn who_lost_its_disk_remembers_the_best_that_it_heard() {
 /// get its quorum.
 #[test]
 fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
-    let (three, four) = (members(3, 0), members(4, 0));
+    let three = members(3, 0);
+    let four = members(4, 0);
     let hear = |election: &mut Election, members: &Members, from, leader, counter| {
         let vote = Vote { leader, zxid: Zxid::new(6, counter), round: 1, epoch: 6 };
-        let heard = Heard { from, state: State::Looking, vote, version: 2 };
-        election.on_heard(0, heard, &members.electorate(), &mut Vec::new());
+        let notification = Heard { from, state: State::Looking, vote, version: 2 };
+        election.on_heard(0, notification, &members.electorate(), &mut Vec::new());
     };
     // Server 4 was never a voter here, or it was one until the configuration changed.
     for first in [&three, &four] {
         let mut election = Election::new(3, SETTLE_MS);
-        election.start(0, blank(), &first.electorate(), &mut Vec::new());
+        election.start(0, empty_candidate(), &first.electorate(), &mut Vec::new());
         hear(&mut election, first, 2, 4, 11);
         if first.is_voter(4) {
-            election.start(0, blank(), &three.electorate(), &mut Vec::new());
+            election.start(0, empty_candidate(), &three.electorate(), &mut Vec::new());
         }
         hear(&mut election, &three, 1, 1, 9);
         assert!(election.abstains(), "the history of server 2 is unknown: {election:?}");
@@ -198,39 +210,39 @@ fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
 
 #[test]
 fn empty_servers_begin_an_ensemble_once_all_of_them_are_there() {
-    let mut room = Room::new(members(3, 0));
-    room.join(0, 1, blank());
-    room.join(0, 2, blank());
+    let mut network = TestNetwork::new(members(3, 0));
+    network.join(0, 1, empty_candidate());
+    network.join(0, 2, empty_candidate());
     for now_ms in (0..10_000).step_by(100) {
-        room.pass(now_ms);
+        network.advance_to(now_ms);
     }
-    assert!(room.settled.is_empty(), "{:?}", room.settled);
-    room.join(10_000, 3, blank());
+    assert!(network.settled.is_empty(), "{:?}", network.settled);
+    network.join(10_000, 3, empty_candidate());
     for now_ms in (10_000..13_000).step_by(25) {
-        room.pass(now_ms);
+        network.advance_to(now_ms);
     }
-    assert_eq!(room.settled, BTreeMap::from([(1, 3), (2, 3), (3, 3)]));
-    assert!(room.all.values().all(Election::is_trusted));
+    assert_eq!(network.settled, BTreeMap::from([(1, 3), (2, 3), (3, 3)]));
+    assert!(network.elections.values().all(Election::is_trusted));
 }
 
 #[test]
 fn empty_servers_join_the_one_that_has_something() {
-    let mut room = Room::new(members(3, 0));
-    room.join(0, 3, blank());
-    room.join(0, 2, blank());
-    room.join(0, 1, own(0, 500));
+    let mut network = TestNetwork::new(members(3, 0));
+    network.join(0, 3, empty_candidate());
+    network.join(0, 2, empty_candidate());
+    network.join(0, 1, candidate(0, 500));
     for now_ms in (0..3_000).step_by(25) {
-        room.pass(now_ms);
+        network.advance_to(now_ms);
     }
-    assert_eq!(room.settled, BTreeMap::from([(1, 1), (2, 1), (3, 1)]));
+    assert_eq!(network.settled, BTreeMap::from([(1, 1), (2, 1), (3, 1)]));
 }
 
 #[test]
 fn one_voter_is_a_quorum_by_itself() {
-    let mut room = Room::new(members(1, 0));
-    room.join(0, 1, own(3, 3));
-    room.pass(0);
-    assert_eq!(room.settled, BTreeMap::from([(1, 1)]));
+    let mut network = TestNetwork::new(members(1, 0));
+    network.join(0, 1, candidate(3, 3));
+    network.advance_to(0);
+    assert_eq!(network.settled, BTreeMap::from([(1, 1)]));
 }
 
 /// Goal: others may remember a vote for this server from before its log was cut. It never votes for
@@ -239,18 +251,19 @@ fn one_voter_is_a_quorum_by_itself() {
 fn nobody_votes_for_itself_with_what_it_lost() {
     let members = members(3, 0);
     let electorate = members.electorate();
-    let (mut election, mut says) = (Election::new(1, SETTLE_MS), Vec::new());
-    let own = Candidate { zxid: Zxid(5), epoch: 1, disk: EmptyDisk::Votes };
-    election.start(0, Some(own), &electorate, &mut says);
+    let mut election = Election::new(1, SETTLE_MS);
+    let mut actions = Vec::new();
+    let candidate = Candidate { zxid: Zxid(5), epoch: 1, disk: EmptyDisk::Votes };
+    election.start(0, Some(candidate), &electorate, &mut actions);
     let remembered = Vote { leader: 1, zxid: Zxid(9), round: 1, epoch: 1 };
     for state in [State::Looking, State::Following] {
         for from in [2, 3] {
-            let heard = Heard { from, state, vote: remembered, version: 2 };
-            election.on_heard(1, heard, &electorate, &mut says);
+            let notification = Heard { from, state, vote: remembered, version: 2 };
+            election.on_heard(1, notification, &electorate, &mut actions);
             assert_eq!(election.current(), Vote { zxid: Zxid(5), ..remembered });
         }
     }
-    assert!(!says.contains(&ElectionAction::Settled(1)), "{says:?}");
+    assert!(!actions.contains(&ElectionAction::Settled(1)), "{actions:?}");
 }
 
 /// Goal: the promise of an empty server counts when the leader that it voted for settles first. It
@@ -262,17 +275,23 @@ fn an_empty_server_counts_when_its_leader_settles_first() {
     let electorate = members.electorate();
     let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch: 0 };
     let longer = Vote { leader: 2, zxid: Zxid(9), ..vote };
-    for (of_second, counts) in [(Some(vote), true), (None, false), (Some(longer), false)] {
-        let (mut election, mut says) = (Election::new(1, SETTLE_MS), Vec::new());
-        election.start(0, blank(), &electorate, &mut says);
-        let first = of_second.map(|vote| (2, State::Looking, vote));
+    for (second_vote, counts) in [(Some(vote), true), (None, false), (Some(longer), false)] {
+        let mut election = Election::new(1, SETTLE_MS);
+        let mut actions = Vec::new();
+        election.start(0, empty_candidate(), &electorate, &mut actions);
+        let first = second_vote.map(|vote| (2, State::Looking, vote));
         let then =
             [(3, State::Looking, vote), (3, State::Leading, vote), (2, State::Following, vote)];
         for (from, state, vote) in first.into_iter().chain(then) {
-            election.on_heard(1, Heard { from, state, vote, version: 2 }, &electorate, &mut says);
+            election.on_heard(
+                1,
+                Heard { from, state, vote, version: 2 },
+                &electorate,
+                &mut actions,
+            );
         }
-        assert!(says.contains(&ElectionAction::Settled(3)), "{says:?}");
-        assert_eq!(election.is_trusted(), counts, "{of_second:?}");
+        assert!(actions.contains(&ElectionAction::Settled(3)), "{actions:?}");
+        assert_eq!(election.is_trusted(), counts, "{second_vote:?}");
     }
 }
 
@@ -296,12 +315,13 @@ fn the_wait_ends_when_no_better_vote_can_come() {
         (&[], &[2, 3, 4], false),
     ];
     for (votes, down, ends) in cases {
-        let (mut election, mut says) = (Election::new(1, SETTLE_MS), Vec::new());
-        election.start(0, own(1, 1), &electorate, &mut says);
+        let mut election = Election::new(1, SETTLE_MS);
+        let mut actions = Vec::new();
+        election.start(0, candidate(1, 1), &electorate, &mut actions);
         for &(from, leader) in [(5, 5), (4, 5)].iter().chain(votes) {
             let vote = Vote { leader, ..best };
-            let heard = Heard { from, state: State::Looking, vote, version: 2 };
-            election.on_heard(0, heard, &electorate, &mut says);
+            let notification = Heard { from, state: State::Looking, vote, version: 2 };
+            election.on_heard(0, notification, &electorate, &mut actions);
         }
         election.stop_waiting_if_complete(0, &electorate, |sid| down.contains(&sid));
         let expected_ms = if ends { 0 } else { SETTLE_MS };
@@ -312,20 +332,20 @@ fn the_wait_ends_when_no_better_vote_can_come() {
 /// Goal: a vote with the highest round, which all members adopt, does not prevent later elections.
 #[test]
 fn elections_go_on_after_the_highest_round() {
-    let mut room = Room::new(members(3, 0));
-    room.join(0, 1, own(1, 1));
-    room.join(0, 2, own(1, 1));
+    let mut network = TestNetwork::new(members(3, 0));
+    network.join(0, 1, candidate(1, 1));
+    network.join(0, 2, candidate(1, 1));
     let vote = Vote { leader: 2, zxid: Zxid::new(1, 1), round: i64::MAX, epoch: 1 };
-    room.queue.push_back((1, Heard { from: 3, state: State::Looking, vote, version: 2 }));
-    room.talk(0);
-    assert!(room.all.values().all(|election| election.round == i64::MAX));
+    network.queue.push_back((1, Heard { from: 3, state: State::Looking, vote, version: 2 }));
+    network.deliver_all(0);
+    assert!(network.elections.values().all(|election| election.round == i64::MAX));
     for sid in [1, 2] {
-        let mut says = Vec::new();
-        let election = room.all.get_mut(&sid).unwrap();
-        election.start(0, own(1, 1), &room.members.electorate(), &mut says);
-        room.spread(sid, says);
+        let mut actions = Vec::new();
+        let election = network.elections.get_mut(&sid).unwrap();
+        election.start(0, candidate(1, 1), &network.members.electorate(), &mut actions);
+        network.enqueue(sid, actions);
     }
-    room.talk(0);
-    room.pass(SETTLE_MS);
-    assert_eq!(room.settled, BTreeMap::from([(1, 2), (2, 2)]));
+    network.deliver_all(0);
+    network.advance_to(SETTLE_MS);
+    assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2)]));
 }

@@ -50,14 +50,14 @@ impl EnsembleIdState {
 }
 
 /// Whether a learner has sent something just now. Apache's are pinged only every half tick.
-pub(super) fn is_active(host: &Host, follower: &Follower) -> bool {
-    let window_ms = if follower.supports(extension::PINGS) {
+pub(super) fn is_active(host: &Host, learner: &Follower) -> bool {
+    let window_ms = if learner.supports(extension::PINGS) {
         ACTIVE_MS
     } else {
         // ZooKeeper learners are pinged only twice per tick.
         ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2)
     };
-    host.now_ms() < follower.pings.last_packet_ms() + window_ms
+    host.now_ms() < learner.pings.last_packet_ms() + window_ms
 }
 
 impl Leader {
@@ -69,12 +69,13 @@ impl Leader {
         sid: Sid,
         theirs: Cluster,
     ) -> PacketResult {
-        host.peers.check_id(host.cx.now, sid, theirs).or_else(|why| {
+        if let Err(reason) = host.peers.check_id(host.cx.now, sid, theirs) {
             let mut data = PROTOCOL.to_be_bytes().to_vec();
             extension::put(host.peers.id, &mut data);
             host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
-            refuse(why)
-        })
+            return refuse(reason);
+        }
+        Ok(())
     }
 
     /// Closes a learner's older connections. If one of them is active, refuses the learner instead.
@@ -85,7 +86,7 @@ impl Leader {
         sid: Sid,
         extensions: u32,
     ) -> PacketResult {
-        let older = self.peers_where(|f| f.sid == sid && sid >= 0);
+        let older = self.peers_where(|learner| learner.sid == sid && sid >= 0);
         let is_connected = older.iter().any(|other| is_active(host, &self.learners[other]));
         let is_duplicate = host.check_for_duplicate(sid, self.learners[&peer].process);
         if sid == self.me || is_connected || is_duplicate {
@@ -103,6 +104,7 @@ impl Leader {
             };
             return refuse(format!("{}; {holder} has it already", duplicate_id(sid)));
         }
+
         // What the server acknowledged on an older connection may be truncated on this one.
         for other in older {
             self.drop_learner(host, other, "the server has connected again");
@@ -124,8 +126,9 @@ impl Leader {
     /// A voter that does not follow may have been recovered, and would then never call this
     /// ensemble.
     pub(super) fn probe_missing_voters(&self, host: &mut Host) {
-        let is_missing =
-            |sid: &Sid| *sid != self.me && self.learners.values().all(|f| f.sid != *sid);
+        let is_missing = |sid: &Sid| {
+            *sid != self.me && self.learners.values().all(|learner| learner.sid != *sid)
+        };
         // ZooKeeper would log each probe as a fault.
         if !host.peers.kinds.has_met_apache() || host.peers.apache_member().is_none() {
             for sid in Vec::from_iter(host.peers.known().committed.voters().filter(is_missing)) {
@@ -141,34 +144,43 @@ impl Leader {
         }
         let ours = host.peers.id;
         let round = self.clock.round();
-        for (peer, follower) in &mut self.learners {
-            let lacks_id = follower.ensemble_id.stored.is_some_and(|theirs| theirs.yields_to(ours));
-            if lacks_id && follower.serves() && follower.ensemble_id.in_flight.is_none() {
+        for (peer, learner) in &mut self.learners {
+            let lacks_id = learner.ensemble_id.stored.is_some_and(|theirs| theirs.yields_to(ours));
+            if lacks_id && learner.serves() && learner.ensemble_id.in_flight.is_none() {
                 let mut data = Vec::new();
                 extension::put_cluster(ours, &mut data);
                 host.cx.send_packet(*peer, kind::PING, host.pipeline.logged(), Some(&data));
-                follower.pings.on_sent(round, host.cx.now.mono_ms);
-                follower.ensemble_id.in_flight = Some((ours, follower.pings.unanswered_count()));
+                learner.pings.on_sent(round, host.cx.now.mono_ms);
+                learner.ensemble_id.in_flight = Some((ours, learner.pings.unanswered_count()));
             }
         }
     }
 
     fn next_id(&self, host: &Host) -> Option<Cluster> {
-        let ours = Some(host.peers.id).filter(|ours| !ours.agreed)?;
-        let serving = self.learners.values().filter(|f| f.serves());
-        let theirs = serving.filter_map(|f| Some((f.sid, f.ensemble_id.stored?)));
+        let ours = host.peers.id;
+        if ours.agreed {
+            return None;
+        }
+
+        let serving = self.learners.values().filter(|learner| learner.serves());
+        let theirs = serving.filter_map(|learner| Some((learner.sid, learner.ensemble_id.stored?)));
         if let Some((_, agreed)) = theirs.clone().find(|(_, id)| id.agreed) {
             return Some(agreed);
         }
-        let of = |sid| theirs.clone().find(|(other, _)| *other == sid).map(|(_, id)| id);
+
+        let id_of = |sid| theirs.clone().find(|(other, _)| *other == sid).map(|(_, id)| id);
         let electorate = host.peers.electorate();
-        let voters: Vec<Cluster> =
-            electorate.voters().filter(|sid| *sid != self.me).map(of).collect::<Option<_>>()?;
+        let voter_ids: Vec<Cluster> =
+            electorate.voters().filter(|sid| *sid != self.me).map(id_of).collect::<Option<_>>()?;
         if ours.id != 0 {
-            return voters.iter().all(|id| *id == ours).then_some(Cluster { agreed: true, ..ours });
+            return voter_ids
+                .iter()
+                .all(|id| *id == ours)
+                .then_some(Cluster { agreed: true, ..ours });
         }
-        let known = theirs.map(|(_, theirs)| theirs.id).find(|id| *id != 0);
+
+        let existing = theirs.map(|(_, theirs)| theirs.id).find(|id| *id != 0);
         let fresh = host.cx.config.ensemble.as_ref()?.fresh_cluster;
-        Some(Cluster { id: known.unwrap_or(fresh), agreed: false })
+        Some(Cluster { id: existing.unwrap_or(fresh), agreed: false })
     }
 }

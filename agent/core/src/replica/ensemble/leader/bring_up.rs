@@ -47,11 +47,13 @@ fn truncate_to(zxid: Zxid) -> SyncMethod {
 }
 
 /// The zxid after which txns follow a database that ends at `last`.
-fn after_database(last: Zxid, top: Zxid) -> Zxid {
-    match () {
-        () if bugs::on(Bug::Zk3104) => top,
-        () if bugs::on(Bug::TxnTwice) && last.counter() > 1 => Zxid(last.0 - 1),
-        () => last,
+fn after_database(last: Zxid, target: Zxid) -> Zxid {
+    if bugs::on(Bug::Zk3104) {
+        target
+    } else if bugs::on(Bug::TxnTwice) && last.counter() > 1 {
+        Zxid(last.0 - 1)
+    } else {
+        last
     }
 }
 
@@ -59,39 +61,45 @@ impl Leader {
     /// The zxid to which a learner is brought now. A committed txn is history even while this
     /// server's own disk lags: no learner may truncate it.
     pub(super) fn top(&self, pipeline: &Pipeline) -> Zxid {
-        match self.serves() {
-            true if bugs::on(Bug::CommittedCutOff) => pipeline.applied(),
-            true => pipeline.committed(),
-            false => pipeline.logged(),
+        if !self.serves() {
+            pipeline.logged()
+        } else if bugs::on(Bug::CommittedCutOff) {
+            pipeline.applied()
+        } else {
+            pipeline.committed()
         }
     }
 
-    fn method(&self, host: &Host, peer: PeerId) -> SyncMethod {
-        let (follower, history) = (&self.learners[&peer], &host.peers.history);
-        let (position, top) = (follower.position, self.top(host.pipeline));
+    fn choose_sync_method(&self, host: &Host, peer: PeerId) -> SyncMethod {
+        let learner = &self.learners[&peer];
+        let history = &host.peers.history;
+        let position = learner.position;
+        let target = self.top(host.pipeline);
         let begins_epoch = position.counter() == 0;
-        if follower.verdict != Verdict::Continues {
+        if learner.verdict != Verdict::Continues {
             return SyncMethod::Snap;
         }
-        if position >= top {
-            return if position == top || begins_epoch {
+        if position >= target {
+            return if position == target || begins_epoch {
                 SyncMethod::Diff
             } else {
-                truncate_to(top)
+                truncate_to(target)
             };
         }
         if position < history.before() {
             let may_read = host.cx.config.log_sync_permille.is_some()
-                && follower.stage != Stage::LogUseless
+                && learner.stage != Stage::LogUseless
                 && position > Zxid::ZERO.max(self.unreadable);
             return if may_read { SyncMethod::Log } else { SyncMethod::Snap };
         }
-        let unapplied = host.pipeline.pending().zxids().take_while(|zxid| *zxid <= top);
+
+        let unapplied = host.pipeline.pending().zxids().take_while(|zxid| *zxid <= target);
         let before = unapplied.clone().filter(|zxid| *zxid <= position).last();
         let before = before.or(history.at_or_below(position));
         if before == Some(position) || begins_epoch {
             return SyncMethod::Diff;
         }
+
         let mut later = history.after(position).map(|(zxid, _)| zxid).chain(unapplied);
         let next = later.find(|zxid| *zxid > position);
         match before {
@@ -105,7 +113,8 @@ impl Leader {
 
     pub(super) fn bring_up_waiting(&mut self, host: &mut Host) {
         if self.phase >= Phase::Synchronizing {
-            for peer in self.peers_where(|f| matches!(f.stage, Stage::Promised | Stage::LogUseless))
+            for peer in self
+                .peers_where(|learner| matches!(learner.stage, Stage::Promised | Stage::LogUseless))
             {
                 self.bring_up(host, peer);
             }
@@ -116,15 +125,25 @@ impl Leader {
         if self.rollover.is_some() {
             return;
         }
-        let (top, follower) = (self.top(host.pipeline), &self.learners[&peer]);
-        let (sid, position) = (follower.sid, follower.position);
-        let (kind, zxid, from, by) = match self.method(host, peer) {
-            SyncMethod::Diff => (kind::DIFF, top.max(position), position, "DIFF"),
+        let target = self.top(host.pipeline);
+        let learner = &self.learners[&peer];
+        let sid = learner.sid;
+        let position = learner.position;
+        let (kind, zxid, from, method_name) = match self.choose_sync_method(host, peer) {
+            SyncMethod::Diff => (kind::DIFF, target.max(position), position, "DIFF"),
             SyncMethod::Trunc(to) => (kind::TRUNC, to, to, "TRUNC"),
-            SyncMethod::Log => return self.read_log(host, peer, Stage::ReadingFirst),
-            SyncMethod::Snap => return self.send_database(host, peer),
+            SyncMethod::Log => {
+                self.read_log(host, peer, Stage::ReadingFirst);
+                return;
+            }
+            SyncMethod::Snap => {
+                self.send_database(host, peer);
+                return;
+            }
         };
-        let line = format!("ensemble: syncing server={sid} by={by} from={position} to={top}");
+
+        let line =
+            format!("ensemble: syncing server={sid} by={method_name} from={position} to={target}");
         host.cx.log(Level::Info, line);
         host.cx.measures.counts.diffs += 1;
         host.cx.send_packet(peer, kind, zxid, None);
@@ -133,23 +152,30 @@ impl Leader {
 
     /// Sends the txns after `from`, which must all be in memory, and NEWLEADER.
     fn offer(&mut self, host: &mut Host, peer: PeerId, from: Zxid) {
-        let (top, kept) = (self.top(host.pipeline), host.peers.history.before());
+        let target = self.top(host.pipeline);
+        let cache_start = host.peers.history.before();
         assert!(
-            from >= kept.min(top),
-            "{peer} lacks txns after {from}; memory begins after {kept}"
+            from >= cache_start.min(target),
+            "{peer} lacks txns after {from}; memory begins after {cache_start}"
         );
         let was_database = self.learners[&peer].stage == Stage::SendingDatabase;
-        let from = if was_database { after_database(from, top) } else { from };
+        let from = if was_database { after_database(from, target) } else { from };
+
         // A serving leader sends a proposed configuration with its txn, after UPTODATE.
         let known = host.peers.known();
         let members = if self.serves() { &known.committed } else { known.newest() };
-        let members = match self.learners[&peer].supports(extension::PROVENANCE) {
-            true => members,
-            false => &host.peers.members.disguised(members),
+        let members = if self.learners[&peer].supports(extension::PROVENANCE) {
+            members
+        } else {
+            &host.peers.members.disguised(members)
         };
-        let txns = txns_after(host.peers, host.pipeline, from).take_while(|(zxid, _)| *zxid <= top);
+
+        let txns =
+            txns_after(host.peers, host.pipeline, from).take_while(|(zxid, _)| *zxid <= target);
         host.cx.send_peer(peer, |out| {
-            txns.for_each(|(zxid, txn)| packet::put_committed(zxid, txn, out));
+            for (zxid, txn) in txns {
+                packet::put_committed(zxid, txn, out);
+            }
             packet::put(
                 kind::NEWLEADER,
                 first_zxid(self.epoch),
@@ -157,7 +183,7 @@ impl Leader {
                 out,
             );
         });
-        self.move_to(host.peers, peer, Stage::Offered, top);
+        self.move_to(host.peers, peer, Stage::Offered, target);
     }
 
     /// Begins to send the database, unless the snapshot cursor is in use or committed txns are not
@@ -173,7 +199,9 @@ impl Leader {
             host.pipeline.commit(host.pipeline.logged());
             self.apply(host);
         }
-        let (zxid, sid) = (host.pipeline.applied(), self.learners[&peer].sid);
+
+        let zxid = host.pipeline.applied();
+        let sid = self.learners[&peer].sid;
         if zxid >= self.top(host.pipeline) {
             host.cx.log(Level::Info, format!("ensemble: syncing server={sid} by=SNAP to={zxid}"));
             host.cx.measures.counts.databases += 1;
@@ -185,12 +213,14 @@ impl Leader {
 
     /// The network has taken everything that was sent to a learner.
     pub(super) fn on_drained(&mut self, host: &mut Host, peer: PeerId) {
-        let Some(follower) = self.learners.get_mut(&peer) else { return };
-        let (stage, queued) = (follower.stage, std::mem::take(&mut follower.queued));
-        host.cx.measures.add_drained(follower.sid, queued, host.cx.now.mono_ms);
+        let Some(learner) = self.learners.get_mut(&peer) else { return };
+        let stage = learner.stage;
+        let queued = std::mem::take(&mut learner.queued);
+        host.cx.measures.add_drained(learner.sid, queued, host.cx.now.mono_ms);
         if (Stage::ReadingFirst..Stage::Offered).contains(&stage) {
             self.extend_time(host.peers.limits, peer);
         }
+
         if stage == Stage::SendingPiece {
             self.send_rest(host, peer);
         } else if stage == Stage::SendingDatabase && host.pipeline.send_slice(&mut host.cx, peer) {
@@ -202,9 +232,11 @@ impl Leader {
 
     /// Continues from memory if that has all further txns, or else from the log.
     fn send_rest(&mut self, host: &mut Host, peer: PeerId) {
-        match self.learners[&peer].position {
-            position if position >= host.peers.history.before() => self.offer(host, peer, position),
-            _ => self.read_log(host, peer, Stage::ReadingNext),
+        let position = self.learners[&peer].position;
+        if position >= host.peers.history.before() {
+            self.offer(host, peer, position);
+        } else {
+            self.read_log(host, peer, Stage::ReadingNext);
         }
     }
 
@@ -215,38 +247,46 @@ impl Leader {
         stage: Stage,
         position: Zxid,
     ) {
-        let follower = self.follower(peer);
-        (follower.stage, follower.position) = (stage, position);
+        let learner = self.follower(peer);
+        learner.stage = stage;
+        learner.position = position;
         self.pin_history(peers);
     }
 
     /// Keeps the txns in memory that learners which are being brought up will need next.
     pub(super) fn pin_history(&self, peers: &mut Peers) {
         let stages = Stage::ReadingFirst..Stage::Serving;
-        let catching_up = self.learners.values().filter(|f| stages.contains(&f.stage));
-        peers.history.pin(catching_up.map(|f| f.position).min());
+        let catching_up = self.learners.values().filter(|learner| stages.contains(&learner.stage));
+        peers.history.pin(catching_up.map(|learner| learner.position).min());
     }
 
     /// Sends UPTODATE, and the txns that were made since NEWLEADER.
     pub(super) fn let_serve(&mut self, host: &mut Host, peer: PeerId) {
-        let follower = &self.learners[&peer];
-        let (sid, observer, position) = (follower.sid, follower.observer, follower.position);
+        let learner = &self.learners[&peer];
+        let sid = learner.sid;
+        let observer = learner.observer;
+        let position = learner.position;
         if position < host.peers.history.before() {
-            return self.drop_learner(host, peer, "it took too long to catch up");
+            self.drop_learner(host, peer, "the learner took too long to catch up");
+            return;
         }
-        let (txns, committed) =
-            (txns_after(host.peers, host.pipeline, position), host.pipeline.committed());
+
+        let txns = txns_after(host.peers, host.pipeline, position);
+        let committed = host.pipeline.committed();
         host.cx.send_peer(peer, |out| {
             packet::put(kind::UPTODATE, Zxid::NONE, None, out);
-            txns.for_each(|(zxid, txn)| match (observer, zxid <= committed) {
-                (true, true) => packet::put_inform(zxid, txn, self.me, out),
-                (true, false) => {}
-                (false, true) => packet::put_both(zxid, txn, self.me, out),
-                (false, false) => packet::put(kind::PROPOSAL, zxid, Some(txn), out),
-            });
+            for (zxid, txn) in txns {
+                match (observer, zxid <= committed) {
+                    (true, true) => packet::put_inform(zxid, txn, self.me, out),
+                    (true, false) => {}
+                    (false, true) => packet::put_both(zxid, txn, self.me, out),
+                    (false, false) => packet::put(kind::PROPOSAL, zxid, Some(txn), out),
+                }
+            }
         });
+
         let line =
-            format!("ensemble: serving server={sid} observer={observer} from={}", follower.acked);
+            format!("ensemble: serving server={sid} observer={observer} from={}", learner.acked);
         host.cx.log(Level::Info, line);
         self.move_to(host.peers, peer, Stage::Serving, position);
     }

@@ -42,25 +42,29 @@ impl Leader {
     /// Sends a new txn to the followers. `txn` is a range of the effects' bytes.
     pub fn propose(&mut self, cx: &mut Cx, zxid: Zxid, txn: Range<usize>) {
         let bytes = cx.encode(|out| packet::put_within(kind::PROPOSAL, zxid, txn, out));
-        for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.acknowledges()) {
-            follower.lag.get_or_insert((zxid, cx.now.mono_ms));
-            follower.queued.add(1, cx.now.mono_ms);
+        for (peer, learner) in
+            self.learners.iter_mut().filter(|(_, learner)| learner.acknowledges())
+        {
+            learner.lag.get_or_insert((zxid, cx.now.mono_ms));
+            learner.queued.add(1, cx.now.mono_ms);
             cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
         }
     }
 
     /// A follower has all txns through this one on disk.
     pub(super) fn on_ack(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> PacketResult {
-        let (last, follower) = (self.last_proposed(host.pipeline), self.follower(peer));
-        if zxid.counter() == 0 || zxid <= follower.acked {
+        let last = self.last_proposed(host.pipeline);
+        let learner = self.follower(peer);
+        if zxid.counter() == 0 || zxid <= learner.acked {
             return Ok(());
         }
         if zxid > last {
             return refuse(format!("it acknowledges {zxid}, and {last} is the last proposal"));
         }
-        follower.acked = zxid;
-        if let Some((_, sent_ms)) = follower.lag.take_if(|(oldest, _)| *oldest <= zxid) {
-            host.cx.measures.add_ack(follower.sid, host.cx.now.mono_ms - sent_ms);
+
+        learner.acked = zxid;
+        if let Some((_, sent_ms)) = learner.lag.take_if(|(oldest, _)| *oldest <= zxid) {
+            host.cx.measures.add_ack(learner.sid, host.cx.now.mono_ms - sent_ms);
         }
         self.commits.has_new_acks = true;
         Ok(())
@@ -71,12 +75,14 @@ impl Leader {
         &self,
         electorate: &Electorate<'_>,
         own: T,
-        of: impl Fn(&Follower) -> T,
+        value_of: impl Fn(&Follower) -> T,
     ) -> Option<T> {
-        let followers = self.learners.values().filter(|f| f.acknowledges());
-        let all = followers.map(|f| (f.sid, of(f))).chain([(self.me, own)]);
-        let has_reached = |sid, value| all.clone().any(|it| it.0 == sid && it.1 >= value);
-        all.clone().fold(None, |best, (_, value)| {
+        let followers = self.learners.values().filter(|learner| learner.acknowledges());
+        let values =
+            followers.map(|learner| (learner.sid, value_of(learner))).chain([(self.me, own)]);
+        let has_reached =
+            |sid, value| values.clone().any(|(server, reached)| server == sid && reached >= value);
+        values.clone().fold(None, |best, (_, value)| {
             let is_better =
                 Some(value) > best && electorate.has_quorum(|sid| has_reached(sid, value));
             if is_better { Some(value) } else { best }
@@ -84,24 +90,27 @@ impl Leader {
     }
 
     /// The newest txn on the disks of a quorum.
-    fn on_quorum(&self, electorate: &Electorate<'_>, durable: Zxid) -> Option<Zxid> {
+    fn durable_on_quorum(&self, electorate: &Electorate<'_>, durable: Zxid) -> Option<Zxid> {
         if bugs::on(Bug::CommitAlone) {
             return Some(durable);
         }
-        self.reached_by_quorum(electorate, durable, |f| f.acked)
+        self.reached_by_quorum(electorate, durable, |learner| learner.acked)
     }
 
     /// How far to commit next. The old configuration commits the txns before a reconfig, both
     /// together commit the reconfig by itself, and the new one commits the txns after it.
     fn committable(&self, known: &Known, durable: Zxid, committed: Zxid) -> Option<Zxid> {
         let is_due = |zxid: &Zxid| *zxid > committed && *zxid >= self.commits.barrier;
-        let by = |electorate| self.on_quorum(&electorate, durable).filter(is_due);
+        let acked_by = |electorate| self.durable_on_quorum(&electorate, durable).filter(is_due);
         match known.proposed.as_ref().map(|next| next.version) {
-            None => by(known.electorate()),
-            Some(at) if committed.0 + 1 < at => {
-                Some(by(known.committed.electorate())?.min(Zxid(at - 1)))
+            None => acked_by(known.electorate()),
+            Some(reconfig) if committed.0 + 1 < reconfig => {
+                Some(acked_by(known.committed.electorate())?.min(Zxid(reconfig - 1)))
             }
-            Some(at) => by(known.electorate()).and(Some(Zxid(at))).filter(|at| durable >= *at),
+            Some(reconfig) => {
+                let is_acked = acked_by(known.electorate()).is_some();
+                (is_acked && durable >= Zxid(reconfig)).then_some(Zxid(reconfig))
+            }
         }
     }
 
@@ -110,6 +119,7 @@ impl Leader {
         if !self.serves() {
             return self.advance(host);
         }
+
         while let before = host.pipeline.committed()
             && let Some(zxid) =
                 self.committable(host.peers.known(), host.pipeline.durable(), before)
@@ -128,6 +138,7 @@ impl Leader {
                 }
             }
         }
+
         self.apply(host);
         Ok(())
     }
@@ -139,16 +150,21 @@ impl Leader {
         // The zxids of an epoch have no gaps.
         let earlier = if before.epoch() == last.epoch() { before.counter() } else { 0 };
         let count = u64::from(last.counter().saturating_sub(earlier));
+
         for observers in [false, true] {
-            let receivers =
-                self.learners.iter_mut().filter(|(_, f)| f.serves() && f.observer == observers);
+            let receivers = self
+                .learners
+                .iter_mut()
+                .filter(|(_, learner)| learner.serves() && learner.observer == observers);
             let put = if observers { packet::put_inform } else { packet::put_commit };
             let encode = |out: &mut Vec<u8>| {
-                txns.clone().for_each(|(zxid, txn)| put(zxid, txn, leader, out))
+                for (zxid, txn) in txns.clone() {
+                    put(zxid, txn, leader, out);
+                }
             };
             let mut encoded = None;
-            for (peer, follower) in receivers {
-                follower.queued.add(count, host.cx.now.mono_ms);
+            for (peer, learner) in receivers {
+                learner.queued.add(count, host.cx.now.mono_ms);
                 let bytes = encoded.get_or_insert_with(|| host.cx.encode(encode)).clone();
                 host.cx.push(Effect::SendPeer { peer: *peer, bytes });
             }

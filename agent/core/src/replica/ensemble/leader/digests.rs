@@ -14,7 +14,7 @@ use crate::zab::extension;
 use crate::zab::message::{Comparison, Message};
 
 /// Time for a learner that was ordered to repair itself to connect again, in ms.
-const RETURN_MS: i64 = 2_000;
+const RECONNECT_MS: i64 = 2_000;
 
 /// The results of one learner's digest comparisons.
 #[derive(Clone, Copy, Debug, Default)]
@@ -53,26 +53,28 @@ impl RepairPacing {
 }
 
 impl Leader {
-    pub(super) fn on_compared(&mut self, peer: PeerId, compared: Comparison, may_repair: bool) {
-        if compared.zxid.epoch() == self.epoch {
+    pub(super) fn on_compared(&mut self, peer: PeerId, comparison: Comparison, may_repair: bool) {
+        if comparison.zxid.epoch() == self.epoch {
             let digest = &mut self.follower(peer).digest;
-            digest.latest = Some(compared);
+            digest.latest = Some(comparison);
             digest.may_repair = may_repair;
-            let since = digest.differs_since.unwrap_or(compared.zxid);
-            digest.differs_since = (compared.difference != 0).then_some(since);
+            let since = digest.differs_since.unwrap_or(comparison.zxid);
+            digest.differs_since = (comparison.difference != 0).then_some(since);
         }
     }
 
     /// Does nothing unless a tree is in doubt.
     pub(super) fn compare_trees(&mut self, host: &mut Host) -> RoleResult {
-        let differing = self.peers_where(|f| f.digest.has_mismatch());
+        let differing = self.peers_where(|learner| learner.digest.has_mismatch());
         if differing.is_empty() && host.pipeline.comparison().difference == 0 {
             return Ok(());
         }
+
         for peer in self.peers_where(Follower::takes_messages) {
             host.cx.send_message(peer, &Message::Compare);
         }
-        let agreeing = self.with_leader(|f| f.digest.is_match());
+
+        let agreeing = self.with_leader(|learner| learner.digest.is_match());
         if host.peers.electorate().is_quorum(&agreeing) {
             host.pipeline.set_difference(0);
         }
@@ -88,33 +90,43 @@ impl Leader {
         let learner = &self.learners[&peer];
         let electorate = host.peers.electorate();
         let difference = learner.digest.difference();
-        let is_alike =
+        let has_same_tree =
             |other: &Follower| other.digest.difference() == difference && other.is_settled();
-        let alike: BTreeSet<_> =
-            self.learners.values().filter(|other| is_alike(other)).map(|other| other.sid).collect();
-        if !electorate.is_quorum(&alike)
+        let agreeing: BTreeSet<_> = self
+            .learners
+            .values()
+            .filter(|other| has_same_tree(other))
+            .map(|other| other.sid)
+            .collect();
+        if !electorate.is_quorum(&agreeing)
             || !electorate.committed.is_voter(learner.sid)
             || bugs::on(Bug::LeaderAlwaysRight)
         {
             return Ok(());
         }
+
         host.pipeline.set_difference(difference.wrapping_neg());
         if host.peers.custody.may_repair(&host.cx) {
             host.peers.custody.repair_tree(&mut host.cx);
         }
-        self.hand_over(host, learner.sid, is_alike)
+        self.hand_over(host, learner.sid, has_same_tree)
     }
 
     /// One learner repairs itself at a time.
     fn order_repair_if_outvoted(&mut self, host: &mut Host, peer: PeerId) {
         let DigestCheck { differs_since, may_repair, .. } = self.learners[&peer].digest;
-        let agrees = |it: Comparison| it.difference == 0 && Some(it.zxid) >= differs_since;
-        let agreeing = self.with_leader(|f| f.digest.latest.is_some_and(agrees));
-        let is_free = host.now_ms() >= self.repairs.next_allowed_ms
-            && self.learners.values().all(|f| f.is_settled() || !f.supports(extension::PROVENANCE));
+        let agrees = |comparison: Comparison| {
+            comparison.difference == 0 && Some(comparison.zxid) >= differs_since
+        };
+        let agreeing = self.with_leader(|learner| learner.digest.latest.is_some_and(agrees));
+        let no_repair_running = host.now_ms() >= self.repairs.next_allowed_ms
+            && self
+                .learners
+                .values()
+                .all(|learner| learner.is_settled() || !learner.supports(extension::PROVENANCE));
         let is_outvoted = host.peers.electorate().is_quorum(&agreeing);
-        if may_repair && is_free && (is_outvoted || bugs::on(Bug::LeaderAlwaysRight)) {
-            self.repairs.next_allowed_ms = host.now_ms() + RETURN_MS;
+        if may_repair && no_repair_running && (is_outvoted || bugs::on(Bug::LeaderAlwaysRight)) {
+            self.repairs.next_allowed_ms = host.now_ms() + RECONNECT_MS;
             host.cx.send_message(peer, &Message::Repair);
         }
     }

@@ -85,24 +85,32 @@ impl Quorums {
     fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid), version: i64) -> bool {
         if history <= self.own {
             // A learner that reports no zxid does not know what it has acknowledged.
-            self.covered.extend((history.1 != Zxid::NONE).then_some(sid));
+            if history.1 != Zxid::NONE {
+                self.covered.insert(sid);
+            }
             return false;
         }
         // The proposed list has come into force, and may have committed txns without the old one.
-        let has_newer_list = version > known.committed.version && !bugs::on(Bug::NewListTruncated);
-        has_newer_list || known.electorate().is_quorum(&(&known.voters() - &self.covered))
+        let has_newer_membership =
+            version > known.committed.version && !bugs::on(Bug::NewListTruncated);
+        has_newer_membership || known.electorate().is_quorum(&(&known.voters() - &self.covered))
     }
 
     /// The voters of a proposed list that must still promise, because they are a quorum of it with
     /// servers that may have lost a disk. Those do not know that list, so they cannot wait for its
     /// voters themselves.
     fn awaited(&self, known: &Known) -> Vec<Sid> {
-        let changed = known.proposed.as_ref().filter(|list| !list.same_quorums(&known.committed));
-        let Some(list) = changed else { return Vec::new() };
+        let changed =
+            known.proposed.as_ref().filter(|proposed| !proposed.same_quorums(&known.committed));
+        let Some(proposed) = changed else { return Vec::new() };
         let missing: BTreeSet<Sid> =
-            list.voters().filter(|sid| !self.promised.contains(sid)).collect();
-        let may_have_more = list.is_quorum(&(&missing | &self.without_epoch));
-        missing.into_iter().filter(|_| may_have_more && !bugs::on(Bug::EmptyJoinerCounts)).collect()
+            proposed.voters().filter(|sid| !self.promised.contains(sid)).collect();
+        let may_have_more = proposed.is_quorum(&(&missing | &self.without_epoch));
+        if may_have_more && !bugs::on(Bug::EmptyJoinerCounts) {
+            Vec::from_iter(missing)
+        } else {
+            Vec::new()
+        }
     }
 
     fn is_synced(&self, electorate: &Electorate<'_>) -> bool {
@@ -162,7 +170,9 @@ impl Leader {
 
     /// Whether the learners that have introduced themselves make a quorum with the leader.
     pub(super) fn has_quorum_connected(&self, host: &Host) -> bool {
-        host.peers.electorate().is_quorum(&self.with_leader(|f| f.stage > Stage::Connected))
+        host.peers
+            .electorate()
+            .is_quorum(&self.with_leader(|learner| learner.stage > Stage::Connected))
     }
 
     /// Server `sid` has begun another election. A voter will not connect then unless a quorum has.
@@ -190,11 +200,12 @@ impl Leader {
 
     fn on_phase_timeout(&self, host: &mut Host) -> RoleResult {
         if self.phase != Phase::Discovery {
-            return leave(self.why_no_quorum(host));
+            return leave(self.describe_missing_quorum(host));
         }
         if host.peers.electorate().is_quorum(&self.quorums.reported) {
             return leave("this server lacks the reconfig that created its membership");
         }
+
         host.peers.attempts.unreached += 1;
         if !host.peers.attempts.seems_unreachable() {
             return leave("this server was elected, but no quorum connected to it in time");
@@ -208,23 +219,25 @@ impl Leader {
     }
 
     /// The reason for giving up when the time of a phase is over.
-    fn why_no_quorum(&self, host: &Host) -> String {
-        let why = format!("no quorum within initLimit, in phase {:?}", self.phase);
-        let (awaited, empty) =
-            (self.quorums.awaited(host.peers.known()), &self.quorums.without_epoch);
+    fn describe_missing_quorum(&self, host: &Host) -> String {
+        let reason = format!("no quorum within initLimit, in phase {:?}", self.phase);
+        let awaited = self.quorums.awaited(host.peers.known());
+        let empty = &self.quorums.without_epoch;
         if awaited.is_empty() || empty.is_empty() {
-            return why;
+            return reason;
         }
         format!(
-            "{why}: the list of members is changing and servers {:?} are empty, so servers {awaited:?} may \
-             have newer writes; start them, or run `zkctl cluster recover` if they are gone for good",
+            "{reason}: the list of members is changing and servers {:?} are empty, so servers \
+             {awaited:?} may have newer writes; start them, or run `zkctl cluster recover` if they \
+             are gone for good",
             Vec::from_iter(empty)
         )
     }
 
     /// Enters the next phase if this one has its quorum.
     pub(super) fn advance(&mut self, host: &mut Host) -> RoleResult {
-        let (electorate, epoch) = (host.peers.electorate(), self.epoch);
+        let electorate = host.peers.electorate();
+        let epoch = self.epoch;
         match self.phase {
             Phase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
                 if super::lineage::lacks_reconfig(host) {
@@ -242,8 +255,13 @@ impl Leader {
                 }
                 let lineage = self.offered_lineage(host);
                 self.empty_disks.on_quorum_promised(host, &self.quorums.promised, &lineage);
-                let before = lineage.epoch_before(epoch);
-                host.clients.on_epoch(&mut host.cx, epoch, before, self.resumes.is_logging());
+                let previous_epoch = lineage.epoch_before(epoch);
+                host.clients.on_epoch(
+                    &mut host.cx,
+                    epoch,
+                    previous_epoch,
+                    self.resumes.is_logging(),
+                );
                 self.enter(host, Phase::Entering);
                 host.store_list();
                 host.peers.custody.set_lineage(&mut host.cx, lineage);
@@ -277,7 +295,7 @@ impl Leader {
     }
 
     pub(super) fn send_epoch_to_waiting(&mut self, host: &mut Host) {
-        for peer in self.peers_where(|f| f.stage == Stage::Introduced) {
+        for peer in self.peers_where(|learner| learner.stage == Stage::Introduced) {
             self.send_epoch(host, peer);
         }
     }
@@ -297,41 +315,48 @@ impl Leader {
         packet: &Packet<'_>,
     ) -> PacketResult {
         let mut reader = Reader::new(packet.data.unwrap_or_default());
-        let (sid, accepted) = (reader.long("LearnerInfo.serverid")?, packet.zxid.epoch());
+        let sid = reader.long("LearnerInfo.serverid")?;
+        let accepted = packet.zxid.epoch();
         let version = reader.int("LearnerInfo.protocolVersion").unwrap_or(PROTOCOL);
         if version != PROTOCOL {
             return refuse(format!("server {sid} speaks protocol {version:#x}, not {PROTOCOL:#x}"));
         }
+
         if host.peers.is_impostor(&mut host.cx, peer, Some(sid)) {
             host.peers.close(&mut host.cx, peer, None);
             self.on_learner_gone(host, peer);
             return Ok(());
         }
         host.peers.certificates.forget(peer);
-        let mut config = reader.long("LearnerInfo.configVersion").unwrap_or(0);
-        let (extensions, id) =
-            (extension::supported(reader.rest()), extension::cluster(reader.rest()));
+
+        let mut membership_version = reader.long("LearnerInfo.configVersion").unwrap_or(0);
+        let extensions = extension::supported(reader.rest());
+        let id = extension::cluster(reader.rest());
         host.peers.check_epoch(host.cx.now, sid, accepted)?;
         self.check_ensemble(host, peer, sid, id.unwrap_or_default())?;
+
         self.follower(peer).extensions = extensions;
         if let Some((version, claim)) =
             extension::after_mark(reader.rest()).map(read_claim).transpose()?
         {
-            config = version;
+            membership_version = version;
             self.check_claim(host, peer, sid, &claim)?;
         }
-        if config > host.peers.known().newest().version {
-            self.supersede_list(host, config);
-            return refuse(format!("server {sid} has a newer configuration, {config:#x}"));
+        if membership_version > host.peers.known().newest().version {
+            self.supersede_list(host, membership_version);
+            return refuse(format!(
+                "server {sid} has a newer configuration, {membership_version:#x}"
+            ));
         }
+
         self.check_duplicate(host, peer, sid, extensions)?;
         host.peers.kinds.meet(sid, extensions & extension::PINGS != 0);
-        let follower = self.follower(peer);
-        follower.sid = sid;
-        follower.ensemble_id = EnsembleIdState::new(id);
-        follower.list_version = config;
-        (follower.observer, follower.stage) =
-            (packet.kind == kind::OBSERVERINFO, Stage::Introduced);
+        let learner = self.follower(peer);
+        learner.sid = sid;
+        learner.ensemble_id = EnsembleIdState::new(id);
+        learner.list_version = membership_version;
+        learner.observer = packet.kind == kind::OBSERVERINFO;
+        learner.stage = Stage::Introduced;
         self.register_session_owner(peer);
 
         if self.has_quorum_connected(host) {
@@ -359,10 +384,11 @@ impl Leader {
                 self.deadlines.phase_ms = due_ms;
             }
         }
+
         // This learner cannot follow the present epoch. If no rollover is possible, a voter causes
         // an election, and any other learner waits for one.
-        let is_above = self.serves() && self.rollover.is_none() && accepted > self.epoch;
-        if is_above && !self.begin_rollover(host, accepted + 1) && is_voter {
+        let has_newer_epoch = self.serves() && self.rollover.is_none() && accepted > self.epoch;
+        if has_newer_epoch && !self.begin_rollover(host, accepted + 1) && is_voter {
             host.peers.epochs.heard = host.peers.epochs.heard.max(accepted);
             return leave("a voter has promised a newer epoch");
         }
@@ -379,18 +405,27 @@ impl Leader {
     ) -> PacketResult {
         let data = packet.data.and_then(|data| data.first_chunk());
         let current = i64::from(i32::from_be_bytes(*data.ok_or("a promise without an epoch")?));
-        let (follower, last) = (self.follower(peer), packet.zxid);
-        (follower.position, follower.stage) = (last, Stage::Promised);
-        let (sid, version) = (follower.sid, follower.list_version);
-        let counts = self.phase == Phase::EpochAck && current != -1;
-        if counts && self.quorums.is_ahead(host.peers.known(), sid, (current, last), version) {
+        let learner = self.follower(peer);
+        let last = packet.zxid;
+        learner.position = last;
+        learner.stage = Stage::Promised;
+        let sid = learner.sid;
+        let version = learner.list_version;
+
+        let is_new_promise = self.phase == Phase::EpochAck && current != -1;
+        if is_new_promise
+            && self.quorums.is_ahead(host.peers.known(), sid, (current, last), version)
+        {
             return refuse(format!("server {sid} has more: epoch {current}, {last}"));
         }
         self.check_position(host, peer)?;
-        if counts && last != Zxid::NONE && host.peers.electorate().counts(sid) {
+        if is_new_promise && last != Zxid::NONE && host.peers.electorate().counts(sid) {
             self.quorums.promised.insert(sid);
-            self.quorums.without_epoch.extend((current == 0).then_some(sid));
+            if current == 0 {
+                self.quorums.without_epoch.insert(sid);
+            }
         }
+
         if self.phase >= Phase::Synchronizing {
             self.bring_up(host, peer);
         }
@@ -404,10 +439,12 @@ impl Leader {
             // Some versions acknowledge a proposal first (ZOOKEEPER-4685).
             return Ok(());
         }
-        let follower = self.follower(peer);
-        (follower.stage, follower.entered, follower.acked) =
-            (Stage::Synced, epoch, follower.position);
-        let sid = follower.sid;
+
+        let learner = self.follower(peer);
+        learner.stage = Stage::Synced;
+        learner.entered = epoch;
+        learner.acked = learner.position;
+        let sid = learner.sid;
         if host.peers.electorate().counts(sid) {
             self.quorums.synced.insert(sid);
         }
@@ -419,7 +456,8 @@ impl Leader {
 
     /// A quorum has the history: it is committed, and the epoch begins.
     fn establish(&mut self, host: &mut Host) -> RoleResult {
-        let (epoch, history_end) = (self.epoch, host.pipeline.logged());
+        let epoch = self.epoch;
+        let history_end = host.pipeline.logged();
         self.enter(host, Phase::Serving);
         self.deadlines.deserted_ms = None;
         host.peers.attempts.desertions = 0;
@@ -431,17 +469,20 @@ impl Leader {
             "the history is applied before the epoch begins"
         );
         assert!(first_zxid(epoch) > history_end, "epoch {epoch} begins below {history_end}");
+
         host.pipeline.begin_epoch(first_zxid(epoch));
         host.pipeline.on_caught_up();
         host.peers.voting.election.established(epoch);
         host.cx.log(Level::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
-        let stays = self.activate_inherited(host);
-        for peer in self.peers_where(|f| f.stage == Stage::Synced) {
+
+        let remains_leader = self.activate_inherited(host);
+        for peer in self.peers_where(|learner| learner.stage == Stage::Synced) {
             self.let_serve(host, peer);
         }
-        if !stays {
+        if !remains_leader {
             return leave("the configuration has another leader");
         }
+
         if !host.cx.config.leader_serves {
             host.clients.close_held(&mut host.cx, "this server leads, and leaderServes is off");
         }
@@ -461,7 +502,8 @@ mod tests {
         let committed = Members::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").unwrap();
         let known = Known { committed, ..Known::default() };
         for (reported, is_refused) in [(Zxid::new(1, 4), false), (Zxid::NONE, true)] {
-            let (own, covered) = ((1, Zxid::new(1, 5)), [1].into());
+            let own = (1, Zxid::new(1, 5));
+            let covered = [1].into();
             let mut quorums = Quorums { own, covered, ..Quorums::default() };
             assert!(!quorums.is_ahead(&known, 2, (1, reported), 0));
             assert_eq!(quorums.is_ahead(&known, 3, (1, Zxid::new(1, 6)), 0), is_refused);

@@ -94,8 +94,8 @@ impl Follower {
 
     /// A list with other roles has come into force. `file_counts`: a server outside of the list has
     /// the role that its own file gives it.
-    pub fn on_roles_changed(&mut self, next: &Members, file_counts: bool) {
-        let in_file = if file_counts { self.file.members() } else { None };
+    pub fn on_roles_changed(&mut self, next: &Members, file_applies: bool) {
+        let in_file = if file_applies { self.file.members() } else { None };
         self.is_demoted |= !self.observer && next.makes_observer(self.sid, in_file);
     }
 

@@ -15,7 +15,7 @@ use crate::replica::ensemble::host::Host;
 use crate::zab::packet::{self, kind};
 
 /// Bytes of txns in one piece.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 /// Bytes of a znode in a database that is sent, without its path and its data.
 const ZNODE_BYTES: u64 = 76;
 /// A log of this many times the txns in memory is sent however small the database is, because a
@@ -28,7 +28,7 @@ impl Leader {
         let after = self.learners[&peer].position;
         let through = host.pipeline.applied().min(host.pipeline.durable());
         self.move_to(host.peers, peer, stage, after);
-        host.cx.push(Effect::ReadLog { peer, after, through, bytes_max: PIECE_BYTES });
+        host.cx.push(Effect::ReadLog { peer, after, through, bytes_max: CHUNK_BYTES });
     }
 
     pub(super) fn on_log_read(
@@ -36,16 +36,17 @@ impl Leader {
         host: &mut Host,
         peer: PeerId,
         after: Zxid,
-        piece: Option<&LogPiece>,
+        chunk: Option<&LogPiece>,
     ) {
-        let Some(follower) = self.learners.get(&peer).filter(|f| f.position == after) else {
+        let Some(learner) = self.learners.get(&peer).filter(|learner| learner.position == after)
+        else {
             return;
         };
-        let piece = piece.and_then(|piece| Some((piece, piece.txns().next()?.0)));
-        match (follower.stage, piece) {
-            (Stage::ReadingFirst, _) => self.on_first_piece(host, peer, after, piece),
-            (Stage::ReadingNext, Some((piece, first))) if continues(piece, first, after) => {
-                self.send_piece(host, peer, piece);
+        let chunk = chunk.and_then(|chunk| Some((chunk, chunk.txns().next()?.0)));
+        match (learner.stage, chunk) {
+            (Stage::ReadingFirst, _) => self.on_first_chunk(host, peer, after, chunk),
+            (Stage::ReadingNext, Some((chunk, first))) if follows_directly(chunk, first, after) => {
+                self.send_chunk(host, peer, chunk);
             }
             (Stage::ReadingNext, _) => {
                 self.unreadable = self.unreadable.max(after);
@@ -56,38 +57,45 @@ impl Leader {
     }
 
     /// `piece` comes with the zxid of its first txn.
-    fn on_first_piece(
+    fn on_first_chunk(
         &mut self,
         host: &mut Host,
         peer: PeerId,
         after: Zxid,
-        piece: Option<(&LogPiece, Zxid)>,
+        chunk: Option<(&LogPiece, Zxid)>,
     ) {
-        let (top, sid) = (self.top(host.pipeline), self.learners[&peer].sid);
-        let piece = piece.filter(|(piece, _)| is_worth_sending(host, piece));
-        let method = piece.and_then(|(piece, first)| match piece.before? {
+        let target = self.top(host.pipeline);
+        let sid = self.learners[&peer].sid;
+        let chunk = chunk.filter(|(chunk, _)| is_worth_sending(host, chunk));
+        let method = chunk.and_then(|(chunk, first)| match chunk.before? {
             // An epoch's first zxid is in no log.
             before if before == after || after.counter() == 0 => {
-                Some((piece, "DIFF", kind::DIFF, top))
+                Some((chunk, "DIFF", kind::DIFF, target))
             }
-            before if first.epoch() == after.epoch() => Some((piece, "TRUNC", kind::TRUNC, before)),
+            before if first.epoch() == after.epoch() => Some((chunk, "TRUNC", kind::TRUNC, before)),
             _ => None,
         });
-        let Some((piece, by, kind, zxid)) = method else {
+        let Some((chunk, method_name, kind, zxid)) = method else {
             self.follower(peer).stage = Stage::LogUseless;
-            return self.bring_up(host, peer);
+            self.bring_up(host, peer);
+            return;
         };
-        let line = format!("ensemble: syncing server={sid} by={by} from={after} to={top} log=disk");
+
+        let line = format!(
+            "ensemble: syncing server={sid} by={method_name} from={after} to={target} log=disk"
+        );
         host.cx.log(Level::Info, line);
         host.cx.measures.counts.diffs += 1;
         host.cx.send_packet(peer, kind, zxid, None);
-        self.send_piece(host, peer, piece);
+        self.send_chunk(host, peer, chunk);
     }
 
-    fn send_piece(&mut self, host: &mut Host, peer: PeerId, piece: &LogPiece) {
-        let (last, _) = piece.txns().last().expect("empty pieces are not sent");
+    fn send_chunk(&mut self, host: &mut Host, peer: PeerId, chunk: &LogPiece) {
+        let (last, _) = chunk.txns().last().expect("empty pieces are not sent");
         host.cx.send_peer(peer, |out| {
-            piece.txns().for_each(|(zxid, txn)| packet::put_committed(zxid, txn, out));
+            for (zxid, txn) in chunk.txns() {
+                packet::put_committed(zxid, txn, out);
+            }
         });
         self.move_to(host.peers, peer, Stage::SendingPiece, last);
     }
@@ -95,17 +103,17 @@ impl Leader {
 
 /// Whether the rest of the log is short, or short enough beside the database
 /// (`snapshotSizeFactor`).
-fn is_worth_sending(host: &Host, piece: &LogPiece) -> bool {
+fn is_worth_sending(host: &Host, chunk: &LogPiece) -> bool {
     let tree = host.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
     let permille = host.cx.config.log_sync_permille.map(u64::from);
-    let is_short = piece.bytes_above < SHORT_LOG_FACTOR * host.cx.config.history_bytes_max as u64;
+    let is_short = chunk.bytes_above < SHORT_LOG_FACTOR * host.cx.config.history_bytes_max as u64;
     permille.is_some_and(|permille| {
-        is_short || permille == 0 || piece.bytes_above <= database_bytes / 1000 * permille
+        is_short || permille == 0 || chunk.bytes_above <= database_bytes / 1000 * permille
     })
 }
 
 /// Whether a piece that begins with the txn `first` directly follows `after`.
-fn continues(piece: &LogPiece, first: Zxid, after: Zxid) -> bool {
-    piece.before == Some(after) || (after.counter() == 0 && first.0 == after.0 + 1)
+fn follows_directly(chunk: &LogPiece, first: Zxid, after: Zxid) -> bool {
+    chunk.before == Some(after) || (after.counter() == 0 && first.0 == after.0 + 1)
 }

@@ -41,7 +41,7 @@ impl EmptyDiskTracker {
 /// This server's lineage once it has entered `epoch` with the history through `after`.
 pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     let mut lineage = host.peers.custody.lineage().clone();
-    let random = host.cx.config.ensemble.as_ref().map_or(0, |it| it.fresh_cluster);
+    let random = host.cx.config.ensemble.as_ref().map_or(0, |ensemble| ensemble.fresh_cluster);
     let id = hash(epoch as u64, &random.to_be_bytes()).max(1);
     let parent_epoch = host.peers.epochs.saved.current.max(after.epoch());
     let after = lineage.txn_through(after);
@@ -53,26 +53,28 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
 /// that membership has the reconfig unless disks were replaced, so this is reported.
 pub(super) fn lacks_reconfig(host: &mut Host) -> bool {
     let required = host.peers.members.required();
-    let lacks = host.history_end() < required && !bugs::on(Bug::ReconfigUnchecked);
-    if lacks {
+    let is_missing = host.history_end() < required && !bugs::on(Bug::ReconfigUnchecked);
+    if is_missing {
         host.peers.custody.on_reconfig_missing(&mut host.cx, required);
     }
-    lacks
+    is_missing
 }
 
 /// A txn that is in memory.
 fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
     let applied = host.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
-    let (_, txn) = applied.chain(host.pipeline.pending().txns()).find(|(of, _)| *of == zxid)?;
+    let (_, txn) =
+        applied.chain(host.pipeline.pending().txns()).find(|(txn_zxid, _)| *txn_zxid == zxid)?;
     Txn::decode(txn).ok()
 }
 
 /// Verifies a learner whose last txn has no branch here or there.
-fn by_digest(host: &Host, claim: &Claim) -> Verdict {
+fn verify_by_digest(host: &Host, claim: &Claim) -> Verdict {
     let (zxid, digest) = claim.tree;
-    let own = match zxid == host.peers.history.last() {
-        true => Some(host.pipeline.tree().digest()),
-        false => txn_at(host, zxid).and_then(|txn| txn.digest),
+    let own = if zxid == host.peers.history.last() {
+        Some(host.pipeline.tree().digest())
+    } else {
+        txn_at(host, zxid).and_then(|txn| txn.digest)
     };
     match (own.map(|own| own == digest), claim.was_standalone) {
         (Some(true), _) => Verdict::Continues,
@@ -82,10 +84,10 @@ fn by_digest(host: &Host, claim: &Claim) -> Verdict {
     }
 }
 
-fn diverged(sid: Sid, last: Zxid) -> PacketResult {
+fn refuse_diverged(sid: Sid, last: Zxid) -> PacketResult {
     refuse(format!(
-        "server {sid} has txns through {last} that are not all in this leader's history, and keeps them; \
-         to let it join, set its data aside with `zkctl cluster replace`"
+        "server {sid} has txns through {last} that are not all in this leader's history, and \
+         keeps them; to let it join, set its data aside with `zkctl cluster replace`"
     ))
 }
 
@@ -95,28 +97,24 @@ impl Leader {
     }
 
     /// The data of LEADERINFO for a learner.
-    pub(super) fn leader_info(
-        &self,
-        host: &Host,
-        follower: &Follower,
-        lineage: Lineage,
-    ) -> Vec<u8> {
+    pub(super) fn leader_info(&self, host: &Host, learner: &Follower, lineage: Lineage) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
-        if follower.supports(extension::PINGS) {
-            let bits = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
-            extension::put_with(bits, host.peers.id, &mut data);
-            let binds = host.peers.members.voter_without_list().is_none();
-            let list = binds.then(|| host.peers.known().committed.text.clone());
-            Terms { verdict: follower.verdict, list, lineage }.encode(&mut data);
+        if learner.supports(extension::PINGS) {
+            let flags = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
+            extension::put_with(flags, host.peers.id, &mut data);
+            let is_binding = host.peers.members.voter_without_list().is_none();
+            let list = is_binding.then(|| host.peers.known().committed.text.clone());
+            Terms { verdict: learner.verdict, list, lineage }.encode(&mut data);
         }
         data
     }
 
     /// The lineage that a learner has once it follows.
     pub(super) fn offered_lineage(&self, host: &Host) -> Lineage {
-        match self.phase >= Phase::Entering {
-            true => host.peers.custody.lineage().clone(),
-            false => lineage_with(host, self.epoch, host.pipeline.logged()),
+        if self.phase >= Phase::Entering {
+            host.peers.custody.lineage().clone()
+        } else {
+            lineage_with(host, self.epoch, host.pipeline.logged())
         }
     }
 
@@ -131,13 +129,15 @@ impl Leader {
     ) -> PacketResult {
         if host.suspects_copy(sid, claim.process) {
             return refuse(format!(
-                "server {sid} has not been reached at its stored address, and may run on a copy of \
-                 that member's data"
+                "server {sid} has not been reached at its stored address, and may run on a copy \
+                 of that member's data"
             ));
         }
+
         self.follower(peer).process = claim.process;
-        let (lineage, end) = (host.peers.custody.lineage(), self.end_of_history(host));
-        let verdict = lineage.verify(claim, end, || by_digest(host, claim));
+        let lineage = host.peers.custody.lineage();
+        let end = self.end_of_history(host);
+        let verdict = lineage.verify(claim, end, || verify_by_digest(host, claim));
         self.follower(peer).verdict = verdict;
         if verdict != Verdict::Diverged {
             if claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO {
@@ -145,11 +145,12 @@ impl Leader {
             }
             return Ok(());
         }
+
         // A candidate that lacks txns has only won an election too early.
         if self.serves() || claim.last.zxid <= end.1 {
             let data = self.leader_info(host, &self.learners[&peer], Lineage::default());
             host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
-            return diverged(sid, claim.last.zxid);
+            return refuse_diverged(sid, claim.last.zxid);
         }
         refuse(format!("server {sid} has more: {}", claim.last.zxid))
     }
@@ -157,18 +158,24 @@ impl Leader {
     /// Verifies a learner that makes no claim by the last zxid that it reports.
     pub(super) fn check_position(&mut self, host: &Host, peer: PeerId) -> PacketResult {
         let end = self.end_of_history(host);
-        let (follower, lineage) = (self.follower(peer), host.peers.custody.lineage());
-        let zxid = follower.position;
-        if follower.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
+        let learner = self.follower(peer);
+        let lineage = host.peers.custody.lineage();
+        let zxid = learner.position;
+        if learner.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
             return Ok(());
         }
-        let found = lineage.find(Position { zxid, branch: 0 }, end);
-        if found == Found::Apart && zxid.counter() != 0 {
-            return diverged(follower.sid, zxid);
+
+        let relation = lineage.find(Position { zxid, branch: 0 }, end);
+        if relation == Found::Apart && zxid.counter() != 0 {
+            return refuse_diverged(learner.sid, zxid);
         }
-        let by_standalone = lineage.branch_of(zxid).is_some_and(|it| it.first.counter() != 0);
-        if matches!(found, Found::Apart | Found::Reused) || by_standalone || zxid.epoch() == 0 {
-            follower.verdict = Verdict::Database;
+        let written_standalone =
+            lineage.branch_of(zxid).is_some_and(|branch| branch.first.counter() != 0);
+        if matches!(relation, Found::Apart | Found::Reused)
+            || written_standalone
+            || zxid.epoch() == 0
+        {
+            learner.verdict = Verdict::Database;
         }
         Ok(())
     }
@@ -190,8 +197,8 @@ impl Leader {
             None => String::new(),
         };
         let text = format!(
-            "servers {:?}, a quorum, have returned with empty disks and take this server's data; writes \
-             after {last}{time} may be missing",
+            "servers {:?}, a quorum, have returned with empty disks and take this server's data; \
+             writes after {last}{time} may be missing",
             Vec::from_iter(&self.empty_disks.learners)
         );
         host.peers.custody.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);

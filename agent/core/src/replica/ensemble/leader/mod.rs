@@ -198,14 +198,17 @@ impl Leader {
     }
 
     pub fn status(&self, peers: &Peers) -> LeadingStatus {
-        let serving = self.learners.values().filter(|f| f.serves());
-        let followers = serving.clone().filter(|f| !f.observer);
-        let voters = followers.clone().filter(|f| peers.known().committed.is_voter(f.sid)).count();
+        let serving = self.learners.values().filter(|learner| learner.serves());
+        let followers = serving.clone().filter(|learner| !learner.observer);
+        let voters = followers
+            .clone()
+            .filter(|learner| peers.known().committed.is_voter(learner.sid))
+            .count();
         LeadingStatus {
             epoch: self.epoch,
             learners: self.learners.len(),
             synced_followers: voters,
-            synced_observers: serving.filter(|f| f.observer).count(),
+            synced_observers: serving.filter(|learner| learner.observer).count(),
             synced_non_voting: followers.count() - voters,
             pending_syncs: self.syncs.len(),
         }
@@ -222,13 +225,13 @@ impl Leader {
     pub fn learner_statuses(&self) -> Vec<LearnerStatus> {
         self.learners
             .iter()
-            .filter(|(_, f)| f.stage != Stage::Connected)
-            .map(|(peer, f)| f.status(*peer))
+            .filter(|(_, learner)| learner.stage != Stage::Connected)
+            .map(|(peer, learner)| learner.status(*peer))
             .collect()
     }
 
     pub fn reset_observer_counts(&mut self) {
-        for observer in self.learners.values_mut().filter(|f| f.observer) {
+        for observer in self.learners.values_mut().filter(|learner| learner.observer) {
             observer.traffic.reset_counts();
         }
     }
@@ -238,13 +241,22 @@ impl Leader {
         self.learners.get_mut(&peer).expect("a learner stays until its connection ends")
     }
 
-    fn peers_where(&self, wanted: impl Fn(&Follower) -> bool) -> Vec<PeerId> {
-        self.learners.iter().filter(|(_, f)| wanted(f)).map(|(peer, _)| *peer).collect()
+    fn peers_where(&self, predicate: impl Fn(&Follower) -> bool) -> Vec<PeerId> {
+        self.learners
+            .iter()
+            .filter(|(_, learner)| predicate(learner))
+            .map(|(peer, _)| *peer)
+            .collect()
     }
 
     /// The ids of these learners and of the leader.
-    fn with_leader(&self, wanted: impl Fn(&Follower) -> bool) -> BTreeSet<Sid> {
-        self.learners.values().filter(|f| wanted(f)).map(|f| f.sid).chain([self.me]).collect()
+    fn with_leader(&self, predicate: impl Fn(&Follower) -> bool) -> BTreeSet<Sid> {
+        self.learners
+            .values()
+            .filter(|learner| predicate(learner))
+            .map(|learner| learner.sid)
+            .chain([self.me])
+            .collect()
     }
 
     pub fn add_learner(&mut self, limits: Limits, peer: PeerId, now_ms: i64) {
@@ -252,8 +264,8 @@ impl Leader {
         self.learners.insert(peer, Follower::new(self.clock.tick() + ticks, now_ms));
     }
 
-    fn drop_learner(&mut self, host: &mut Host, peer: PeerId, why: &str) {
-        host.peers.close(&mut host.cx, peer, Some(why));
+    fn drop_learner(&mut self, host: &mut Host, peer: PeerId, reason: &str) {
+        host.peers.close(&mut host.cx, peer, Some(reason));
         self.on_learner_gone(host, peer);
     }
 
@@ -308,30 +320,33 @@ impl Leader {
         let Some(bytes) = host.peers.inbox.get_mut(&peer).map(std::mem::take) else {
             return Ok(());
         };
+
         let mut used = 0;
         while self.learners.contains_key(&peer) {
-            let Some(cut) = Packet::cut(&bytes[used..]).transpose() else { break };
-            let handled = cut.map_err(Stop::from).and_then(|(packet, length)| {
+            let Some(decoded) = Packet::cut(&bytes[used..]).transpose() else { break };
+            let handled = decoded.map_err(Stop::from).and_then(|(packet, length)| {
                 used += length;
                 self.on_packet(host, peer, &packet)
             });
             match handled {
                 Ok(()) => {}
-                Err(Stop::Close(why)) => self.drop_learner(host, peer, &why),
+                Err(Stop::Close(reason)) => self.drop_learner(host, peer, &reason),
                 Err(Stop::Leave(leave)) => return Err(leave),
             }
         }
+
         host.peers.keep_rest(peer, bytes, used);
         Ok(())
     }
 
     fn on_packet(&mut self, host: &mut Host, peer: PeerId, packet: &Packet<'_>) -> PacketResult {
         self.extend_time(host.peers.limits, peer);
-        let follower = self.follower(peer);
-        follower.pings.on_packet(host.now_ms());
-        follower.traffic.count_packet(host.cx.now.wall_ms);
+        let learner = self.follower(peer);
+        learner.pings.on_packet(host.now_ms());
+        learner.traffic.count_packet(host.cx.now.wall_ms);
         host.cx.measures.counts.revalidations += u64::from(packet.kind == kind::REVALIDATE);
-        match (follower.stage, packet.kind) {
+
+        match (learner.stage, packet.kind) {
             (Stage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
                 self.on_introduction(host, peer, packet)
             }

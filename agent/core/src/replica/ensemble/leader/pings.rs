@@ -110,15 +110,17 @@ impl Leader {
     /// rest of `initLimit` if that is longer.
     pub(super) fn extend_time(&mut self, limits: Limits, peer: PeerId) {
         let deadline_tick = self.clock.tick() + limits.sync_ms / limits.tick_ms;
-        let follower = self.follower(peer);
-        if follower.serves() || deadline_tick > follower.pings.deadline_tick {
-            follower.pings.deadline_tick = deadline_tick;
+        let learner = self.follower(peer);
+        if learner.serves() || deadline_tick > learner.pings.deadline_tick {
+            learner.pings.deadline_tick = deadline_tick;
         }
     }
 
     /// The leader, and the followers that get proposals and were heard in time.
     pub(super) fn up_to_date(&self) -> BTreeSet<Sid> {
-        self.with_leader(|f| f.acknowledges() && f.pings.deadline_tick >= self.clock.tick())
+        self.with_leader(|learner| {
+            learner.acknowledges() && learner.pings.deadline_tick >= self.clock.tick()
+        })
     }
 
     /// Pings every serving learner, in a new round.
@@ -127,11 +129,13 @@ impl Leader {
         self.ping(cx, pipeline, |_| true);
     }
 
-    fn ping(&mut self, cx: &mut Cx, pipeline: &Pipeline, wanted: impl Fn(&Follower) -> bool) {
+    fn ping(&mut self, cx: &mut Cx, pipeline: &Pipeline, predicate: impl Fn(&Follower) -> bool) {
         let bytes = cx.encode(|out| packet::put(kind::PING, pipeline.logged(), None, out));
-        for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.serves() && wanted(f)) {
-            follower.pings.on_sent(self.clock.round, cx.now.mono_ms);
-            follower.queued.add(1, cx.now.mono_ms);
+        for (peer, learner) in
+            self.learners.iter_mut().filter(|(_, learner)| learner.serves() && predicate(learner))
+        {
+            learner.pings.on_sent(self.clock.round, cx.now.mono_ms);
+            learner.queued.add(1, cx.now.mono_ms);
             cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
         }
     }
@@ -143,17 +147,18 @@ impl Leader {
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
-        let mut list = Reader::new(packet.data.ok_or("a ping without a list of sessions")?);
-        let mut reported = Vec::new();
-        while !list.is_empty() {
-            reported.push((list.long("PING.session")?, list.int("PING.timeout")?));
+        let mut reader = Reader::new(packet.data.ok_or("a ping without a list of sessions")?);
+        let mut active_sessions = Vec::new();
+        while !reader.is_empty() {
+            active_sessions.push((reader.long("PING.session")?, reader.int("PING.timeout")?));
         }
-        host.pipeline.sessions_mut().touch_reported(reported);
-        let follower = self.follower(peer);
-        if let Some((round, sent_ms)) = follower.pings.unanswered.pop_front() {
-            follower.pings.answered_round = round;
-            follower.pings.answered_ms = sent_ms;
-            follower.ensemble_id.on_ping_reply();
+        host.pipeline.sessions_mut().touch_reported(active_sessions);
+
+        let learner = self.follower(peer);
+        if let Some((round, sent_ms)) = learner.pings.unanswered.pop_front() {
+            learner.pings.answered_round = round;
+            learner.pings.answered_ms = sent_ms;
+            learner.ensemble_id.on_ping_reply();
         }
         self.answer_syncs(host);
         Ok(())
@@ -165,7 +170,9 @@ impl Leader {
             self.clock.next_check_ms = now_ms + extension::PING_MS;
             if self.serves() {
                 self.check_disk(host)?;
-                self.ping(&mut host.cx, host.pipeline, |f| f.supports(extension::PINGS));
+                self.ping(&mut host.cx, host.pipeline, |learner| {
+                    learner.supports(extension::PINGS)
+                });
                 self.send_confirmations(host);
                 self.renew_revalidating_sessions(host);
                 self.agree_on_id(host);
@@ -178,6 +185,7 @@ impl Leader {
             self.bring_up_waiting(host);
             self.check_counter(host)?;
         }
+
         self.on_rollover_tick(host)?;
         self.check_deadlines(host)?;
 
@@ -190,22 +198,29 @@ impl Leader {
     }
 
     fn on_half_tick(&mut self, host: &mut Host) -> RoleResult {
-        let (tick, oldest_ms) = (self.clock.tick(), host.now_ms() - host.peers.limits.sync_ms);
-        let is_heard = |f: &Follower| f.pings.deadline_tick >= tick && f.follows();
+        let tick = self.clock.tick();
+        let oldest_ms = host.now_ms() - host.peers.limits.sync_ms;
+        let is_responsive =
+            |learner: &Follower| learner.pings.deadline_tick >= tick && learner.follows();
         if self.clock.half_ticks % 2 == 0
-            && !host.peers.electorate().is_quorum(&self.with_leader(is_heard))
+            && !host.peers.electorate().is_quorum(&self.with_leader(is_responsive))
         {
             let connected = self.with_leader(Follower::follows);
-            return leave(match host.peers.electorate().is_quorum(&connected) {
-                true => "no quorum has answered within syncLimit".to_owned(),
-                false => format!("followers have left, and servers {connected:?} are no quorum"),
-            });
+            if host.peers.electorate().is_quorum(&connected) {
+                return leave("no quorum has answered within syncLimit");
+            }
+            return leave(format!(
+                "followers have left, and servers {connected:?} do not form a quorum"
+            ));
         }
-        self.time_open_proposals(host);
-        let lags = |f: &Follower| f.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
-        for peer in self.peers_where(|f| f.pings.deadline_tick < tick || lags(f)) {
+
+        self.start_ack_timers(host);
+        let lags = |learner: &Follower| learner.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
+        for peer in self.peers_where(|learner| learner.pings.deadline_tick < tick || lags(learner))
+        {
             self.drop_learner(host, peer, "it lags behind or is silent");
         }
+
         self.begin_round(&mut host.cx, host.pipeline);
         self.answer_syncs(host);
         Ok(())
@@ -213,26 +228,31 @@ impl Leader {
 
     /// Only a new proposal starts a follower's timer. Without this, one whose disk stops after the
     /// first of two proposals would serve its old tree for as long as nobody writes.
-    fn time_open_proposals(&mut self, host: &Host) {
+    fn start_ack_timers(&mut self, host: &Host) {
         let last = self.last_proposed(host.pipeline);
-        let owes = |f: &Follower| f.acknowledges() && last.counter() > 0 && f.acked < last;
-        for follower in self.learners.values_mut().filter(|f| owes(f)) {
-            follower.lag.get_or_insert((last, host.now_ms()));
+        let owes_ack = |learner: &Follower| {
+            learner.acknowledges() && last.counter() > 0 && learner.acked < last
+        };
+        for learner in self.learners.values_mut().filter(|learner| owes_ack(learner)) {
+            learner.lag.get_or_insert((last, host.now_ms()));
         }
     }
 
     /// Steps down if the leader's own disk makes no progress while a quorum of followers has more.
     /// The followers' writes go on meanwhile, so it hurries only if syncs wait for this disk.
     fn check_disk(&mut self, host: &Host) -> RoleResult {
-        let (durable, now_ms) = (host.pipeline.durable(), host.now_ms());
-        let others = self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |f| f.acked);
+        let durable = host.pipeline.durable();
+        let now_ms = host.now_ms();
+        let followers_acked =
+            self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |learner| learner.acked);
         let since =
             self.clock.lagging.filter(|(zxid, _)| *zxid == durable).unwrap_or((durable, now_ms));
-        self.clock.lagging = (others > Some(durable)).then_some(since);
+        self.clock.lagging = (followers_acked > Some(durable)).then_some(since);
+
         let blocks_syncs =
             !self.syncs.is_empty() && host.pipeline.applied() < host.pipeline.committed();
-        let hurried_ms = if blocks_syncs { extension::HUNG_MS } else { i64::MAX };
-        let limit_ms = host.peers.limits.sync_ms.min(hurried_ms);
+        let short_limit_ms = if blocks_syncs { extension::HUNG_MS } else { i64::MAX };
+        let limit_ms = host.peers.limits.sync_ms.min(short_limit_ms);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
                 leave("a quorum waits for the disk of this server")

@@ -31,6 +31,7 @@ impl Leader {
         if request.config_id != -1 && request.config_id != known.committed.version {
             return Err(Code::BAD_VERSION);
         }
+
         let rules = Rules {
             standalone: config.standalone_enabled,
             several_addresses: config.several_addresses,
@@ -38,8 +39,8 @@ impl Leader {
             secure_clients: false,
         };
         let next = reconfig::next(&known.committed.text, request, &rules)?;
-        let able = &self.up_to_date() & &self.with_leader(Follower::is_settled);
-        let has_quorum = Members::of(&next).is_quorum(&able);
+        let available = &self.up_to_date() & &self.with_leader(Follower::is_settled);
+        let has_quorum = Members::of(&next).is_quorum(&available);
         if has_quorum { Ok(next) } else { Err(Code::NEW_CONFIG_NO_QUORUM) }
     }
 
@@ -50,17 +51,22 @@ impl Leader {
         sent: Zxid,
         next: Members,
     ) -> RoleResult {
-        let successor = (!host.peers.members.may_lead(&next)).then(|| self.successor(&next));
-        let leader = successor.flatten().unwrap_or(self.me);
+        let leader = if host.peers.members.may_lead(&next) {
+            self.me
+        } else {
+            self.successor(&next).unwrap_or(self.me)
+        };
         self.send_commits(host, sent, Zxid(next.version), leader);
         self.apply(host);
+
         let roles_change = !next.same_roles(&host.peers.known().committed);
-        for follower in self.learners.values_mut() {
-            follower.file.clear_edit();
+        for learner in self.learners.values_mut() {
+            learner.file.clear_edit();
             if roles_change {
-                follower.on_roles_changed(&next, !host.cx.config.reconfig_enabled);
+                learner.on_roles_changed(&next, !host.cx.config.reconfig_enabled);
             }
         }
+
         let needs_barrier = host.pipeline.logged().0 > next.version
             && !next.same_quorums(&host.peers.known().committed);
         host.activate(next, Some(leader));
@@ -85,18 +91,24 @@ impl Leader {
 
     /// The voter of `next` that has most txns on disk, and at least the reconfig.
     fn successor(&self, next: &Members) -> Option<Sid> {
-        let followers = self.learners.values().filter(|f| f.acknowledges() && f.sid != self.me);
-        let able = followers.filter(|f| f.acked.0 >= next.version && next.is_voter(f.sid));
-        able.max_by_key(|f| (f.acked, Reverse(f.sid))).map(|f| f.sid)
+        let followers = self
+            .learners
+            .values()
+            .filter(|learner| learner.acknowledges() && learner.sid != self.me);
+        let eligible = followers
+            .filter(|learner| learner.acked.0 >= next.version && next.is_voter(learner.sid));
+        eligible
+            .max_by_key(|learner| (learner.acked, Reverse(learner.sid)))
+            .map(|learner| learner.sid)
     }
 
     /// A new leader puts a proposed configuration into force: quorums of both have acknowledged it.
     /// Returns false if this server cannot lead under it.
     pub(super) fn activate_inherited(&self, host: &mut Host) -> bool {
         let Some(next) = host.peers.known().proposed.clone() else { return true };
-        let stays = host.peers.members.may_lead(&next);
-        host.activate(next, stays.then_some(self.me));
+        let remains_leader = host.peers.members.may_lead(&next);
+        host.activate(next, remains_leader.then_some(self.me));
         host.show_members();
-        stays
+        remains_leader
     }
 }

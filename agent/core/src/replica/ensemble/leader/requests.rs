@@ -30,7 +30,7 @@ pub enum SyncFrom {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Sync {
+struct PendingSync {
     from: SyncFrom,
     /// The newest proposal when it arrived.
     after: Zxid,
@@ -41,7 +41,7 @@ struct Sync {
 /// The sync requests that the leader has not answered yet, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct PendingSyncs {
-    queue: VecDeque<Sync>,
+    queue: VecDeque<PendingSync>,
 }
 
 impl PendingSyncs {
@@ -70,8 +70,10 @@ impl Leader {
             // The client repeats it under the next leader.
             return Ok(());
         }
+
         let mut body = Reader::new(packet.data.ok_or("a request without a body")?);
-        let (session, xid) = (body.long("REQUEST.session")?, body.int("REQUEST.cxid")?);
+        let session = body.long("REQUEST.session")?;
+        let xid = body.int("REQUEST.cxid")?;
         let op = Op(body.int("REQUEST.type")?);
         // A sync without a session is the learner's own, and does not count as a client's request.
         if session != 0 {
@@ -81,6 +83,7 @@ impl Leader {
             self.on_sync(host, peer);
             return Ok(());
         }
+
         let Host { cx, peers, pipeline, clients } = host;
         let request = Request::new(None, RequestHeader { xid, op }, cx.now);
         // An unknown session is local to the learner, and may not own ephemerals.
@@ -94,30 +97,39 @@ impl Leader {
             && !pipeline.pending().opens_session(session);
         let no_ephemerals = is_local.then_some(Code::SESSION_EXPIRED);
         let write = Write { request, session, ids: &packet.auth, no_ephemerals };
+
         let owner = self.owner(peer);
-        let up = &mut Leading { leader: self, peers };
+        let upstream = &mut Leading { leader: self, peers };
         if op == Op::CREATE_SESSION {
             let write = Write::new(write.request, session);
-            pipeline.create_session(cx, up, write, body.int("createSession.timeout")?);
+            pipeline.create_session(cx, upstream, write, body.int("createSession.timeout")?);
             return Ok(());
         }
-        let refused = match is_write(op) {
-            true => clients.session_error(cx.config, pipeline, op, session, Some(owner)),
-            false => Some(Code::UNIMPLEMENTED),
+        let refused = if is_write(op) {
+            clients.session_error(cx.config, pipeline, op, session, Some(owner))
+        } else {
+            Some(Code::UNIMPLEMENTED)
         };
-        pipeline.write(cx, up, write, body, refused).expect("a forwarded write becomes a txn");
+        pipeline
+            .write(cx, upstream, write, body, refused)
+            .expect("a forwarded write becomes a txn");
         Ok(())
     }
 
     /// A follower takes the answer only while it still follows, which confirms the leader as its
     /// reply to a ping would. So if the two are a quorum, no round of pings is needed.
     fn on_sync(&mut self, host: &mut Host, peer: PeerId) {
-        let (from, follower) = (SyncFrom::Learner(peer), &self.learners[&peer]);
+        let from = SyncFrom::Learner(peer);
+        let learner = &self.learners[&peer];
         // One that repairs itself needs a ping to end that.
-        let counts = follower.acknowledges() && follower.is_settled();
-        let confirms = |sid| sid == self.me || (counts && sid == follower.sid);
+        let can_confirm = learner.acknowledges() && learner.is_settled();
+        let confirms = |sid| sid == self.me || (can_confirm && sid == learner.sid);
         if host.peers.electorate().has_quorum(confirms) || bugs::on(Bug::SyncOfMinority) {
-            self.syncs.queue.push_back(Sync { from, after: host.pipeline.logged(), round: 0 });
+            self.syncs.queue.push_back(PendingSync {
+                from,
+                after: host.pipeline.logged(),
+                round: 0,
+            });
         } else {
             self.begin_sync(&mut host.cx, host.pipeline, from);
         }
@@ -132,21 +144,23 @@ impl Leader {
         packet: &Packet<'_>,
     ) -> PacketResult {
         let mut body = Reader::new(packet.data.ok_or("a revalidation without a session")?);
-        let (session, timeout_ms) =
-            (body.long("REVALIDATE.session")?, body.int("REVALIDATE.timeout")?);
-        let alive = match host.pipeline.sessions().find(session) {
-            Some(found) => !found.closing,
+        let session = body.long("REVALIDATE.session")?;
+        let timeout_ms = body.int("REVALIDATE.timeout")?;
+        let is_alive = match host.pipeline.sessions().find(session) {
+            Some(entry) => !entry.closing,
             None => host.pipeline.pending().opens_session(session),
         };
-        if !alive {
+        if !is_alive {
             self.refuse_resume(host, peer, session);
             return Ok(());
         }
+
         let sessions = host.pipeline.sessions_mut();
         let slot = sessions.renew(session, timeout_ms);
         sessions.touch(slot, session, timeout_ms);
         sessions.find_mut(session).expect("it was renewed just now").learner =
             Some(self.owner(peer));
+
         host.clients.close_owner(&mut host.cx, host.pipeline, session);
         self.announce_move(&mut host.cx, session, Some(peer));
         self.on_resumed_at(host, peer, session);
@@ -156,25 +170,25 @@ impl Leader {
     /// Reports to the other learners that a session has moved, before they get a txn of its new
     /// connection.
     pub fn announce_move(&self, cx: &mut Cx, session: i64, to: Option<PeerId>) {
-        for (peer, follower) in &self.learners {
-            if Some(*peer) != to && follower.serves() && follower.supports(extension::MOVES) {
+        for (peer, learner) in &self.learners {
+            if Some(*peer) != to && learner.serves() && learner.supports(extension::MOVES) {
                 cx.send_message(*peer, &Message::Moved(session));
             }
         }
     }
 
-    pub fn answer_revalidate(&self, cx: &mut Cx, peer: PeerId, session: i64, alive: bool) {
+    pub fn answer_revalidate(&self, cx: &mut Cx, peer: PeerId, session: i64, is_alive: bool) {
         if self.learners.contains_key(&peer) {
             let mut answer = Vec::new();
             answer.put_long(session);
-            answer.put_boolean(alive);
+            answer.put_boolean(is_alive);
             cx.send_packet(peer, kind::REVALIDATE, Zxid::NONE, Some(&answer));
         }
     }
 
     pub fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, from: SyncFrom) {
         let round = self.clock.round() + 1;
-        self.syncs.queue.push_back(Sync { from, after: pipeline.logged(), round });
+        self.syncs.queue.push_back(PendingSync { from, after: pipeline.logged(), round });
         // While an earlier sync waits for its round, the next round begins when that one has ended.
         if self.syncs.queue[0].round == round {
             self.begin_round(cx, pipeline);
@@ -219,7 +233,7 @@ impl Leader {
         if bugs::on(Bug::SyncUnconfirmed) {
             return round + 1;
         }
-        self.reached_by_quorum(&peers.electorate(), round, |f| f.pings.answered_round())
+        self.reached_by_quorum(&peers.electorate(), round, |learner| learner.pings.answered_round())
             .unwrap_or(0)
     }
 

@@ -23,7 +23,7 @@ pub(super) struct ResumeTracker {
     /// Whether resumes are logged. Learners rely on this, so a reload does not change it.
     is_logging: bool,
     /// The unanswered revalidations, oldest first.
-    revalidations: VecDeque<Revalidation>,
+    revalidations: VecDeque<PendingRevalidation>,
     /// The first connection of each learner that can hold its clients.
     first_peers: BTreeMap<Sid, PeerId>,
     /// The send time of the latest ping that a quorum is known to have answered.
@@ -58,7 +58,7 @@ pub(super) struct ResumeState {
 /// A REVALIDATE of a learner that does not sync after it. It is answered when its txn is applied,
 /// and in order: Apache's observer masters match an answer only with their oldest question.
 #[derive(Clone, Copy, Debug)]
-struct Revalidation {
+struct PendingRevalidation {
     zxid: Zxid,
     peer: PeerId,
     session: i64,
@@ -76,7 +76,8 @@ impl Leader {
     /// that.
     pub(super) fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
         let previous_ms = self.resumes.confirmed_ms;
-        let newest = self.reached_by_quorum(&peers.electorate(), now_ms, |f| f.pings.answered_ms());
+        let newest = self
+            .reached_by_quorum(&peers.electorate(), now_ms, |learner| learner.pings.answered_ms());
         newest.unwrap_or(previous_ms).max(previous_ms)
     }
 
@@ -89,11 +90,11 @@ impl Leader {
         self.resumes.confirmed_ms = confirmed_ms;
         host.clients.on_leader_confirmed(&host.cx, confirmed_ms);
 
-        let holds = |f: &Follower| f.serves() && f.supports(extension::HOLDS);
-        for (peer, follower) in self.learners.iter().filter(|(_, f)| holds(f)) {
-            let at_ms = match follower.resumes.last_report {
-                Some((their_ms, arrived_ms)) if has_advanced => {
-                    their_ms.saturating_sub((arrived_ms - confirmed_ms).max(0))
+        let can_hold = |learner: &Follower| learner.serves() && learner.supports(extension::HOLDS);
+        for (peer, learner) in self.learners.iter().filter(|(_, learner)| can_hold(learner)) {
+            let at_ms = match learner.resumes.last_report {
+                Some((learner_ms, arrived_ms)) if has_advanced => {
+                    learner_ms.saturating_sub((arrived_ms - confirmed_ms).max(0))
                 }
                 _ => i64::MIN,
             };
@@ -106,18 +107,18 @@ impl Leader {
         &mut self,
         host: &mut Host,
         peer: PeerId,
-        their_ms: i64,
+        learner_ms: i64,
         sessions: Vec<(i64, i32)>,
     ) {
         host.pipeline.sessions_mut().touch_reported(sessions);
-        self.follower(peer).resumes.last_report = Some((their_ms, host.now_ms()));
+        self.follower(peer).resumes.last_report = Some((learner_ms, host.now_ms()));
     }
 
     /// Determines the ID under which a newly introduced learner owns sessions.
     pub(super) fn register_session_owner(&mut self, peer: PeerId) {
-        let follower = &self.learners[&peer];
-        if self.resumes.is_logging && follower.supports(extension::HOLDS) {
-            let first_peer = *self.resumes.first_peers.entry(follower.sid).or_insert(peer);
+        let learner = &self.learners[&peer];
+        if self.resumes.is_logging && learner.supports(extension::HOLDS) {
+            let first_peer = *self.resumes.first_peers.entry(learner.sid).or_insert(peer);
             self.follower(peer).resumes.first_peer = Some(first_peer);
         }
     }
@@ -125,26 +126,32 @@ impl Leader {
     /// The id under which a learner owns sessions. A learner that may hold its clients keeps the id
     /// of its first connection, so it still owns their sessions after it has connected again.
     pub(super) fn owner(&self, peer: PeerId) -> PeerId {
-        self.learners.get(&peer).and_then(|f| f.resumes.first_peer).unwrap_or(peer)
+        self.learners.get(&peer).and_then(|learner| learner.resumes.first_peer).unwrap_or(peer)
     }
 
     /// Logs that a client has resumed its session at a learner, and answers that learner. One of
     /// ours syncs before it lets the client in. Any other gets its answer only after the commit.
     pub(super) fn on_resumed_at(&mut self, host: &mut Host, peer: PeerId, session: i64) {
-        let up = &mut Leading { leader: self, peers: host.peers };
-        host.pipeline.log_resume(&mut host.cx, up, session);
+        let upstream = &mut Leading { leader: self, peers: host.peers };
+        host.pipeline.log_resume(&mut host.cx, upstream, session);
         if self.follower(peer).supports(extension::MOVES) {
-            return self.answer_revalidate(&mut host.cx, peer, session, true);
+            self.answer_revalidate(&mut host.cx, peer, session, true);
+            return;
         }
         let zxid = if self.resumes.is_logging { host.pipeline.logged() } else { Zxid::ZERO };
-        self.resumes.revalidations.push_back(Revalidation { zxid, peer, session, was_alive: true });
+        self.resumes.revalidations.push_back(PendingRevalidation {
+            zxid,
+            peer,
+            session,
+            was_alive: true,
+        });
         self.answer_revalidations(host);
     }
 
     /// Answers for a session that has ended, or as soon as its end is applied.
     pub(super) fn refuse_resume(&mut self, host: &mut Host, peer: PeerId, session: i64) {
         if !self.follower(peer).supports(extension::MOVES) {
-            self.resumes.revalidations.push_back(Revalidation {
+            self.resumes.revalidations.push_back(PendingRevalidation {
                 zxid: Zxid::ZERO,
                 peer,
                 session,
@@ -168,16 +175,16 @@ impl Leader {
     }
 
     pub(super) fn answer_revalidations(&mut self, host: &mut Host) {
-        while let Some(&Revalidation { zxid, peer, session, was_alive }) =
+        while let Some(&PendingRevalidation { zxid, peer, session, was_alive }) =
             self.resumes.revalidations.front()
             && zxid <= host.pipeline.applied()
         {
-            let found = host.pipeline.sessions().find(session);
-            if found.is_some_and(|it| it.closing) {
+            let entry = host.pipeline.sessions().find(session);
+            if entry.is_some_and(|entry| entry.closing) {
                 return;
             }
             self.resumes.revalidations.pop_front();
-            self.answer_revalidate(&mut host.cx, peer, session, was_alive && found.is_some());
+            self.answer_revalidate(&mut host.cx, peer, session, was_alive && entry.is_some());
         }
     }
 }

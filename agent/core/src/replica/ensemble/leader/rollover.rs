@@ -31,7 +31,7 @@ use crate::zab::packet::{Packet, kind};
 const DRAIN_MS: i64 = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum RolloverStep {
     /// The old epoch's txns are committed, and acknowledged by every follower.
     Draining,
     /// The epoch is being stored as the accepted one.
@@ -49,7 +49,7 @@ pub(super) struct Rollover {
     epoch: i64,
     /// The last zxid of the old epoch.
     last: Zxid,
-    step: Step,
+    step: RolloverStep,
     /// When the step must have ended.
     due_ms: i64,
     begun_ms: i64,
@@ -83,7 +83,8 @@ impl Leader {
 
     /// Begins a rollover if one is due. If none is possible, steps down before the counter ends.
     pub(super) fn check_counter(&mut self, host: &mut Host) -> RoleResult {
-        let (counter, limit) = (host.pipeline.logged().counter(), host.cx.config.epoch_txns_max);
+        let counter = host.pipeline.logged().counter();
+        let limit = host.cx.config.epoch_txns_max;
         // Until a new leader serves, the counter is that of the epoch before.
         let is_due = counter > limit && self.serves() && self.rollover.is_none();
         // Half of the rest is more than any leader proposes between two checks.
@@ -98,17 +99,26 @@ impl Leader {
 
     /// Returns false if no rollover is possible now. The leader must serve, and have none running.
     pub(super) fn begin_rollover(&mut self, host: &mut Host, epoch: i64) -> bool {
-        let is_ready = |f: &Follower| {
-            let can_follow = f.supports(extension::EPOCHS) && f.serves() && f.entered == self.epoch;
-            can_follow || f.stage <= Stage::Introduced
+        let is_ready = |learner: &Follower| {
+            let can_follow = learner.supports(extension::EPOCHS)
+                && learner.serves()
+                && learner.entered == self.epoch;
+            can_follow || learner.stage <= Stage::Introduced
         };
         let is_busy = host.peers.known().proposed.is_some() || host.peers.stopping;
         if is_busy || epoch > i64::from(i32::MAX) || !self.learners.values().all(is_ready) {
             return false;
         }
-        let (last, begun_ms, done) = (host.pipeline.logged(), host.now_ms(), BTreeSet::new());
-        let (step, due_ms) = (Step::Draining, begun_ms + DRAIN_MS);
-        self.rollover = Some(Rollover { epoch, last, step, due_ms, begun_ms, done });
+
+        let now_ms = host.now_ms();
+        self.rollover = Some(Rollover {
+            epoch,
+            last: host.pipeline.logged(),
+            step: RolloverStep::Draining,
+            due_ms: now_ms + DRAIN_MS,
+            begun_ms: now_ms,
+            done: BTreeSet::new(),
+        });
         self.continue_rollover(host);
         true
     }
@@ -116,38 +126,48 @@ impl Leader {
     /// Takes the next step if this one is complete.
     pub(super) fn continue_rollover(&mut self, host: &mut Host) {
         let Some(rollover) = &mut self.rollover else { return };
-        let (epoch, last) = (rollover.epoch, rollover.last);
+        let epoch = rollover.epoch;
+        let last = rollover.last;
         let has_quorum = host.peers.electorate().is_quorum(&rollover.done);
-        let mut followers = self.learners.values().filter(|f| f.acknowledges());
+        let mut followers = self.learners.values().filter(|learner| learner.acknowledges());
         let is_drained = host.pipeline.applied() == last && host.pipeline.durable() == last;
+
         let (step, current) = match rollover.step {
-            Step::Draining if is_drained && followers.all(|f| f.has(last)) => {
-                (Step::Promising, host.peers.epochs.saved.current)
+            RolloverStep::Draining if is_drained && followers.all(|learner| learner.has(last)) => {
+                (RolloverStep::Promising, host.peers.epochs.saved.current)
             }
-            Step::Promised if has_quorum => {
+            RolloverStep::Promised if has_quorum => {
                 let lineage = lineage_with(host, epoch, last);
                 host.peers.custody.set_lineage(&mut host.cx, lineage);
-                (Step::Entering, epoch)
+                (RolloverStep::Entering, epoch)
             }
-            Step::Offered if has_quorum => return self.finish_rollover(host),
+            RolloverStep::Offered if has_quorum => {
+                self.finish_rollover(host);
+                return;
+            }
             _ => return,
         };
-        (rollover.step, rollover.due_ms) = (step, host.now_ms() + host.peers.limits.sync_ms);
+        rollover.step = step;
+        rollover.due_ms = host.now_ms() + host.peers.limits.sync_ms;
         host.save_epochs(epoch, current);
     }
 
     pub(super) fn on_rollover_saved(&mut self, host: &mut Host) {
         let Some(rollover) = &mut self.rollover else { return };
         let (step, kind) = match rollover.step {
-            Step::Promising => (Step::Promised, kind::LEADERINFO),
-            Step::Entering => (Step::Offered, kind::NEWLEADER),
+            RolloverStep::Promising => (RolloverStep::Promised, kind::LEADERINFO),
+            RolloverStep::Entering => (RolloverStep::Offered, kind::NEWLEADER),
             step => unreachable!("epochs were saved in {step:?}"),
         };
-        (rollover.step, rollover.done) = (step, [self.me].into());
+        rollover.step = step;
+        rollover.done = [self.me].into();
+
         let Rollover { epoch, last, .. } = *rollover;
-        for (peer, follower) in self.learners.iter().filter(|(_, f)| f.serves()) {
+        for (peer, learner) in self.learners.iter().filter(|(_, learner)| learner.serves()) {
             let data = match step {
-                Step::Promised => self.leader_info(host, follower, lineage_with(host, epoch, last)),
+                RolloverStep::Promised => {
+                    self.leader_info(host, learner, lineage_with(host, epoch, last))
+                }
                 _ => host.peers.known().committed.text.clone().into_bytes(),
             };
             host.cx.send_packet(*peer, kind, first_zxid(epoch), Some(&data));
@@ -162,19 +182,25 @@ impl Leader {
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
-        let (follower, zxid) = (self.follower(peer), packet.zxid);
-        let step = if packet.kind == kind::ACKEPOCH { Step::Promised } else { Step::Offered };
-        if step == Step::Offered {
-            follower.entered = zxid.epoch();
+        let learner = self.follower(peer);
+        let zxid = packet.zxid;
+        let step = if packet.kind == kind::ACKEPOCH {
+            RolloverStep::Promised
+        } else {
+            RolloverStep::Offered
+        };
+        if step == RolloverStep::Offered {
+            learner.entered = zxid.epoch();
         }
-        let sid = follower.sid;
+        let sid = learner.sid;
+
         // If the step is another one by now, a quorum has answered before this learner.
         if let Some(Rollover { last, done, .. }) =
-            self.rollover.as_mut().filter(|it| it.step == step)
+            self.rollover.as_mut().filter(|rollover| rollover.step == step)
         {
             // In an epoch without a txn a learner's log ends before the epoch's first zxid.
-            let is_equal = zxid == *last || (last.counter() == 0 && zxid < *last);
-            if step == Step::Promised && !is_equal {
+            let has_same_history = zxid == *last || (last.counter() == 0 && zxid < *last);
+            if step == RolloverStep::Promised && !has_same_history {
                 return refuse(format!("its log ends at {zxid}, not {last}"));
             }
             done.insert(sid);
@@ -189,10 +215,13 @@ impl Leader {
         self.epoch = epoch;
         host.pipeline.begin_epoch(first_zxid(epoch));
         host.peers.voting.election.established(epoch);
-        let (took_ms, waited) = (host.now_ms() - begun_ms, host.pipeline.pending().len());
+
+        let took_ms = host.now_ms() - begun_ms;
+        let waited = host.pipeline.pending().len();
         let line =
             format!("{LEADING} epoch={epoch} history={last} took_ms={took_ms} waited={waited}");
         host.cx.log(Level::Info, line);
+
         for peer in self.peers_where(Follower::serves) {
             host.cx.send_packet(peer, kind::UPTODATE, Zxid::NONE, None);
         }
@@ -201,6 +230,7 @@ impl Leader {
             host.cx.push(Effect::Append { zxid, txn: txn.clone() });
             self.propose(&mut host.cx, zxid, txn);
         }
+
         self.send_epoch_to_waiting(host);
         self.on_applied(host);
     }
@@ -214,17 +244,20 @@ impl Leader {
 
     pub(super) fn on_rollover_tick(&mut self, host: &mut Host) -> RoleResult {
         let now_ms = host.now_ms();
-        let Some(rollover) = self.rollover.as_mut().filter(|it| now_ms >= it.due_ms) else {
+        let Some(rollover) = self.rollover.as_mut().filter(|rollover| now_ms >= rollover.due_ms)
+        else {
             return Ok(());
         };
         let Rollover { epoch, last, step, begun_ms, .. } = *rollover;
-        if step != Step::Draining {
+        if step != RolloverStep::Draining {
             return leave(format!("epoch {epoch} did not begin in {step:?}"));
         }
+
         rollover.due_ms = now_ms + DRAIN_MS;
-        for peer in self.peers_where(|f| f.acknowledges() && !f.has(last)) {
+        for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has(last)) {
             self.drop_learner(host, peer, "it holds up the next epoch");
         }
+
         // New learners wait for the next epoch, so they cannot restore a lost quorum.
         let has_quorum = host.peers.electorate().is_quorum(&self.up_to_date());
         if !has_quorum || now_ms - begun_ms > host.peers.limits.sync_ms {

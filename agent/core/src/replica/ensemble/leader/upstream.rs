@@ -44,30 +44,40 @@ impl Sequencer for Leading<'_> {
     /// Another kind of server would let the session's client return, if it became the leader
     /// meanwhile.
     fn all_know_endings(&self) -> bool {
-        let mut learners = self.leader.learners.values().filter(|it| it.stage > Stage::Connected);
-        !self.has_apache_member() && learners.all(|it| it.supports(extension::OPERATIONS))
+        let mut learners =
+            self.leader.learners.values().filter(|learner| learner.stage > Stage::Connected);
+        !self.has_apache_member() && learners.all(|learner| learner.supports(extension::OPERATIONS))
     }
 
     /// Also among our own members: one may return as Apache's, and get the txn by a DIFF. But not
     /// during an upgrade, because our earlier releases would reply without the stat.
     fn hides_create2(&self, config: &Config) -> bool {
-        let is_earlier =
-            |f: &Follower| f.supports(extension::PINGS) && !f.supports(extension::PROVENANCE);
-        let is_upgrade = !self.has_apache_member() && self.leader.learners.values().any(is_earlier);
+        let is_earlier_release = |learner: &Follower| {
+            learner.supports(extension::PINGS) && !learner.supports(extension::PROVENANCE)
+        };
+        let is_upgrade =
+            !self.has_apache_member() && self.leader.learners.values().any(is_earlier_release);
         !config.create2_in_multi && !is_upgrade
     }
 
     fn check_size(&mut self, cx: &mut Cx, body_bytes: usize) -> Option<Code> {
-        let member = apache::is_too_large(body_bytes).then(|| self.peers.apache_member())??;
+        if !apache::is_too_large(body_bytes) {
+            return None;
+        }
+        let member = self.peers.apache_member()?;
         Some(self.peers.kinds.refuse(cx, member, body_bytes))
     }
 
-    fn plan_members(&self, config: &Config, asked: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
-        self.leader.plan_members(config, self.peers.known(), asked)
+    fn plan_members(
+        &self,
+        config: &Config,
+        request: &ReconfigRequest<'_>,
+    ) -> Result<Ensemble, Code> {
+        self.leader.plan_members(config, self.peers.known(), request)
     }
 
-    fn on_reconfig(&mut self, cx: &mut Cx, members: Members, at: usize) {
-        self.peers.members.propose_before(cx, &mut self.peers.voting, members, at);
+    fn on_reconfig(&mut self, cx: &mut Cx, members: Members, effect_index: usize) {
+        self.peers.members.propose_before(cx, &mut self.peers.voting, members, effect_index);
     }
 }
 
@@ -100,6 +110,8 @@ impl Upstream for Leading<'_> {
     }
 
     fn on_session_ended(&mut self, cx: &mut Cx, session: i64, learners: &[PeerId]) {
-        learners.iter().for_each(|peer| self.leader.answer_revalidate(cx, *peer, session, false));
+        for peer in learners {
+            self.leader.answer_revalidate(cx, *peer, session, false);
+        }
     }
 }

@@ -38,7 +38,7 @@ impl BroadcastState {
 
 impl Learner {
     pub(super) fn on_broadcast(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        if host.peers.stopping && self.skips_at_stop(host, packet) {
+        if host.peers.stopping && self.skip_during_shutdown(host, packet) {
             return Ok(());
         }
         match packet.kind {
@@ -66,7 +66,7 @@ impl Learner {
     /// Once its own writes are answered, a stopping server takes only pings, and the commits of
     /// what it has logged. Then the next process loads the state that the clients have seen.
     #[cold]
-    fn skips_at_stop(&mut self, host: &Host, packet: &Packet<'_>) -> bool {
+    fn skip_during_shutdown(&mut self, host: &Host, packet: &Packet<'_>) -> bool {
         let is_txn = matches!(packet.kind, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE);
         let may_hold = host.cx.config.hold_ms > 0 && self.contact().is_some();
         self.broadcast.is_draining |= is_txn && may_hold && self.requests.is_empty();
@@ -80,7 +80,8 @@ impl Learner {
     }
 
     fn on_proposal(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let (proposal, logged) = (Proposal::read(packet)?, host.pipeline.logged());
+        let proposal = Proposal::read(packet)?;
+        let logged = host.pipeline.logged();
         let zxid = proposal.zxid;
         if proposal.repeats(logged) {
             self.on_repeated(host, &proposal);
@@ -90,6 +91,7 @@ impl Learner {
             return refuse(format!("{zxid} is proposed again"));
         }
         proposal.check_follows(logged, self.epoch)?;
+
         self.note_reconfig(host, &proposal)?;
         host.pipeline.log_proposal(&mut host.cx, zxid, proposal.txn.header.op, proposal.bytes);
         if self.observer {
@@ -104,12 +106,14 @@ impl Learner {
     /// COMMIT or COMMITANDACTIVATE, also before UPTODATE.
     pub(super) fn on_commit(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let leader =
-            (packet.kind == kind::COMMITANDACTIVATE).then(|| next_leader(packet)).transpose()?;
-        let (zxid, committed) = (packet.zxid, host.pipeline.committed());
+            if packet.kind == kind::COMMITANDACTIVATE { Some(next_leader(packet)?) } else { None };
+        let zxid = packet.zxid;
+        let committed = host.pipeline.committed();
         if !self.serves() {
             self.commit_history(host, zxid)?;
         } else if zxid > committed {
-            let expected = host.pipeline.pending().txns_after(committed).next().map(|it| it.0);
+            let expected =
+                host.pipeline.pending().txns_after(committed).next().map(|(next, _)| next);
             if expected != Some(zxid) {
                 return refuse(format!("COMMIT of {zxid}, expected {expected:?}"));
             }
@@ -142,6 +146,7 @@ impl Learner {
                 }
             });
         }
+
         self.enter_if_flushed(host);
         self.enter_next_if_flushed(host);
         self.apply(host);
@@ -154,12 +159,14 @@ impl Learner {
         {
             host.peers.save_id(&mut host.cx, id);
         }
+
         let mut active = Vec::new();
         for (session, timeout_ms) in host.clients.take_active_sessions(&host.cx, host.pipeline) {
             active.put_long(session);
             active.put_int(timeout_ms);
         }
         host.cx.send_packet(self.peer, kind::PING, packet.zxid, Some(&active));
+
         self.requests.shrink();
         self.end_repair_if_caught_up(host, packet.zxid);
         if host.pipeline.comparison().difference != 0 {

@@ -19,12 +19,12 @@ use crate::zab::stream::{Progress, Receiver};
 
 /// Bytes of proposals that may wait in memory. It is more than a leader keeps in memory for a
 /// learner, and sends at once.
-const HELD_BYTES_MAX: usize = 256 << 20;
+const BUFFERED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug)]
 pub(super) struct CatchUp {
     /// The zxid of the database that was received, or NONE.
-    database: Zxid,
+    snapshot: Zxid,
     /// The newest proposal that has arrived.
     newest: Option<Zxid>,
     /// The history through this zxid is committed.
@@ -32,27 +32,36 @@ pub(super) struct CatchUp {
     /// Proposals that are not logged yet, oldest first. One is logged when it is committed or the
     /// epoch is entered, but never before a received database is on disk: until then the log is
     /// another history's.
-    held: VecDeque<(Zxid, Op, Box<[u8]>)>,
-    held_bytes: usize,
+    buffered: VecDeque<(Zxid, Op, Box<[u8]>)>,
+    buffered_bytes: usize,
     /// The configuration of NEWLEADER, which comes into force with UPTODATE.
     offered: Option<Members>,
 }
 
 impl CatchUp {
     pub fn new() -> CatchUp {
-        let (database, committed, held) = (Zxid::NONE, Zxid::NONE, VecDeque::new());
-        CatchUp { database, newest: None, committed, held, held_bytes: 0, offered: None }
+        CatchUp {
+            snapshot: Zxid::NONE,
+            newest: None,
+            committed: Zxid::NONE,
+            buffered: VecDeque::new(),
+            buffered_bytes: 0,
+            offered: None,
+        }
     }
 }
 
 impl Learner {
     /// DIFF, TRUNC or SNAP.
     pub(super) fn on_method(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let (kind, zxid, logged) = (packet.kind, packet.zxid, host.pipeline.logged());
+        let kind = packet.kind;
+        let zxid = packet.zxid;
+        let logged = host.pipeline.logged();
         let is_verified = self.terms.is_some() || self.sets_aside;
         if kind != kind::DIFF && zxid < host.peers.custody.floor() && !is_verified {
             return self.keep_history(host);
         }
+
         self.store_list(host)?;
         self.phase = match kind {
             kind::SNAP => {
@@ -77,15 +86,18 @@ impl Learner {
                 Phase::Truncating(zxid)
             }
         };
+
         if kind != kind::DIFF {
             host.clients.close_held(&mut host.cx, "the state is replaced by the leader's");
         }
-        let by = match kind {
+
+        let method_name = match kind {
             kind::DIFF => "DIFF",
             kind::TRUNC => "TRUNC",
             _ => "SNAP",
         };
-        let line = format!("ensemble: syncing kind={kind} by={by} zxid={zxid} from={logged}");
+        let line =
+            format!("ensemble: syncing kind={kind} by={method_name} zxid={zxid} from={logged}");
         host.cx.log(Level::Info, line);
         Ok(())
     }
@@ -115,18 +127,21 @@ impl Learner {
 
     /// The state was loaded from the truncated log.
     pub(super) fn on_truncated(&mut self, host: &mut Host) -> RoleResult {
-        let Phase::Truncating(wanted) = self.phase else { return Ok(()) };
-        let (last, entered) = (host.pipeline.logged(), host.peers.epochs.saved.current);
+        let Phase::Truncating(target) = self.phase else { return Ok(()) };
+        let last = host.pipeline.logged();
+        let entered = host.peers.epochs.saved.current;
         // An epoch's first zxid has no txn. A server that has entered the epoch has all txns before
         // it.
-        let has_epoch = wanted.counter() == 0 && last < wanted && wanted.epoch() <= entered;
-        if last != wanted && !has_epoch {
+        let has_epoch = target.counter() == 0 && last < target && target.epoch() <= entered;
+        if last != target && !has_epoch {
             // No older snapshot exists. The data stays until a database replaces it on disk,
             // because it may hold txns that this server has acknowledged.
             host.peers.attempts.needs_database = true;
-            return leave(format!("the log cannot be cut to {wanted}, it ends at {last}"));
+            return leave(format!("the log cannot be cut to {target}, it ends at {last}"));
         }
-        (self.phase, self.catch_up.committed) = (Phase::Syncing, last);
+
+        self.phase = Phase::Syncing;
+        self.catch_up.committed = last;
         self.take_lineage(host);
         self.take_packets(host)
     }
@@ -143,7 +158,9 @@ impl Learner {
             self.phase = Phase::Receiving(receiver, zxid);
             return Ok(bytes.len());
         };
-        (self.catch_up.database, self.catch_up.committed) = (zxid, zxid);
+
+        self.catch_up.snapshot = zxid;
+        self.catch_up.committed = zxid;
         let mut recovered = receiver.finish();
         recovered.tree.applied(zxid);
         host.pipeline.abandon_snapshot(&mut host.cx);
@@ -153,8 +170,10 @@ impl Learner {
             self.sets_aside,
         );
         host.install(recovered);
+
         let attempts = &mut host.peers.attempts;
-        (attempts.sender, attempts.needs_database) = (Some(self.leader), false);
+        attempts.sender = Some(self.leader);
+        attempts.needs_database = false;
         attempts.lineage = self.terms.as_ref().map(|terms| terms.lineage.clone());
         attempts.sets_aside = self.sets_aside;
         host.pipeline.write_received(&mut host.cx);
@@ -168,9 +187,11 @@ impl Learner {
 
     /// A proposal before UPTODATE.
     pub(super) fn on_history(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let (proposal, state) = (Proposal::read(packet)?, &mut self.catch_up);
-        let (zxid, last) = (proposal.zxid, state.newest.unwrap_or(host.pipeline.logged()));
-        if zxid <= state.database {
+        let proposal = Proposal::read(packet)?;
+        let state = &mut self.catch_up;
+        let zxid = proposal.zxid;
+        let last = state.newest.unwrap_or(host.pipeline.logged());
+        if zxid <= state.snapshot {
             // An Apache leader begins to forward proposals before it reads its database's zxid.
             return Ok(());
         }
@@ -179,20 +200,22 @@ impl Learner {
             return Ok(());
         }
         proposal.check_follows(last, self.epoch)?;
+
         state.newest = Some(zxid);
-        state.held.push_back((zxid, proposal.txn.header.op, proposal.bytes.into()));
-        state.held_bytes += proposal.bytes.len();
-        if state.held_bytes > HELD_BYTES_MAX {
+        state.buffered.push_back((zxid, proposal.txn.header.op, proposal.bytes.into()));
+        state.buffered_bytes += proposal.bytes.len();
+        if state.buffered_bytes > BUFFERED_BYTES_MAX {
             // The next connection continues from the database, once that is on disk.
             return refuse("too many proposals have arrived while the database is written");
         }
+
         self.note_reconfig(host, &proposal)?;
         if packet.kind != kind::PROPOSAL {
             self.commit_history(host, zxid)?;
             return Ok(Learner::activate(host, zxid, proposal.leader)?);
         }
         if matches!(self.phase, Phase::Offered) {
-            self.log_held(host);
+            self.log_buffered(host);
         }
         Ok(())
     }
@@ -209,8 +232,9 @@ impl Learner {
             self.apply(host);
             return Ok(());
         }
-        let at = state.held.partition_point(|(zxid, ..)| *zxid <= state.committed);
-        let next = state.held.get(at).map(|(zxid, ..)| *zxid);
+
+        let index = state.buffered.partition_point(|(zxid, ..)| *zxid <= state.committed);
+        let next = state.buffered.get(index).map(|(zxid, ..)| *zxid);
         if next != Some(zxid) {
             return refuse(format!("COMMIT of {zxid}, the next proposal is {next:?}"));
         }
@@ -222,10 +246,10 @@ impl Learner {
     fn log_committed(&mut self, host: &mut Host) {
         let state = &mut self.catch_up;
         while !host.pipeline.writes_received()
-            && state.held.front().is_some_and(|(zxid, ..)| *zxid <= state.committed)
-            && let Some((zxid, op, txn)) = state.held.pop_front()
+            && state.buffered.front().is_some_and(|(zxid, ..)| *zxid <= state.committed)
+            && let Some((zxid, op, txn)) = state.buffered.pop_front()
         {
-            state.held_bytes -= txn.len();
+            state.buffered_bytes -= txn.len();
             host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
             host.pipeline.commit(zxid);
         }
@@ -244,8 +268,8 @@ impl Learner {
                 host.peers.members.propose(&mut host.cx, &mut host.peers.voting, members);
             }
             // Apache's servers also go on without it.
-            Some(Err(why)) => {
-                host.cx.log(Level::Error, format!("ensemble: offer_unreadable {why}"))
+            Some(Err(reason)) => {
+                host.cx.log(Level::Error, format!("ensemble: offer_unreadable {reason}"))
             }
             None => {}
         }
@@ -265,13 +289,13 @@ impl Learner {
     pub(super) fn on_entered(&mut self, host: &mut Host) {
         self.phase = Phase::Offered;
         self.ack_leader(host);
-        self.log_held(host);
+        self.log_buffered(host);
     }
 
     /// Logs the proposals that are not committed yet.
-    fn log_held(&mut self, host: &mut Host) {
-        self.catch_up.held_bytes = 0;
-        for (zxid, op, txn) in std::mem::take(&mut self.catch_up.held) {
+    fn log_buffered(&mut self, host: &mut Host) {
+        self.catch_up.buffered_bytes = 0;
+        for (zxid, op, txn) in std::mem::take(&mut self.catch_up.buffered) {
             host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
             if !self.observer {
                 self.broadcast.ack_when_durable(zxid);
@@ -287,20 +311,26 @@ impl Learner {
                 return refuse("its configuration changes this server's role or leader");
             }
         }
+
         self.phase = Phase::Serving(None);
         self.restart_timeout(host);
         self.ack_leader(host);
-        (host.peers.attempts.pause_ms, host.peers.attempts.desertions) = (0, 0);
+        host.peers.attempts.pause_ms = 0;
+        host.peers.attempts.desertions = 0;
         host.peers.attempts.unreached = 0;
         host.peers.voting.election.established(self.epoch);
         host.pipeline.compare_from(first_zxid(self.epoch));
         self.send_file(host);
+
         // A quorum has the history, including what was in this log before.
         host.pipeline.commit(self.catch_up.committed);
         self.apply(host);
         host.pipeline.on_caught_up();
         host.pipeline.sessions_mut().collect_touches();
-        let (leader, epoch, zxid) = (self.leader, self.epoch, host.pipeline.applied());
+
+        let leader = self.leader;
+        let epoch = self.epoch;
+        let zxid = host.pipeline.applied();
         host.cx.log(Level::Info, format!("{FOLLOWING} leader={leader} epoch={epoch} zxid={zxid}"));
         self.serve_clients(host);
         Ok(())

@@ -25,32 +25,32 @@ const DIAL_PAUSE_MS: i64 = 100;
 const HANGUP_PAUSE_MS_MAX: i64 = 3_200;
 /// The first and the longest pause after a leader has refused this server's id as a duplicate, in
 /// ms.
-const DUPLICATE_PAUSES_MS: (i64, i64) = (250, 4_000);
+const DUPLICATE_BACKOFF_MS: (i64, i64) = (250, 4_000);
 /// The same after a leader has turned out to have another history.
-const DIVERGED_PAUSES_MS: (i64, i64) = (1_000, 10_000);
+const DIVERGED_BACKOFF_MS: (i64, i64) = (1_000, 10_000);
 
 #[derive(Debug)]
 pub(super) struct Dialing {
     count: u32,
-    again_at_ms: Option<i64>,
+    retry_at_ms: Option<i64>,
     /// A reconfig has named the leader, which may not know that yet.
     designated: bool,
 }
 
 impl Dialing {
     pub fn new(host: &Host, designated: bool) -> Dialing {
-        let again_at_ms = match host.peers.attempts.hangups {
+        let retry_at_ms = match host.peers.attempts.hangups {
             0 => None,
             hangups => {
                 let pause_ms = DIAL_PAUSE_MS << (hangups - 1).min(8);
                 Some(host.now_ms() + pause_ms.min(HANGUP_PAUSE_MS_MAX))
             }
         };
-        Dialing { count: 1, again_at_ms, designated }
+        Dialing { count: 1, retry_at_ms, designated }
     }
 
     pub fn deadline_ms(&self) -> i64 {
-        self.again_at_ms.unwrap_or(i64::MAX)
+        self.retry_at_ms.unwrap_or(i64::MAX)
     }
 }
 
@@ -61,8 +61,8 @@ fn claim(host: &Host) -> Claim {
 
 /// The terms in LEADERINFO.
 pub(super) fn terms_of(packet: &Packet<'_>) -> Result<Option<Terms>, DecodeError> {
-    let mark = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
-    extension::after_mark(mark).map(Terms::decode).transpose()
+    let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
+    extension::after_mark(marker).map(Terms::decode).transpose()
 }
 
 impl Learner {
@@ -71,11 +71,11 @@ impl Learner {
             host.peers.voting.election.observe();
         }
         host.peers.close_quorum_port(&mut host.cx);
-        if self.dialing.again_at_ms.is_none() { self.dial(host) } else { Ok(()) }
+        if self.dialing.retry_at_ms.is_none() { self.dial(host) } else { Ok(()) }
     }
 
     pub(super) fn dial_again_if_due(&mut self, host: &mut Host) -> RoleResult {
-        if self.dialing.again_at_ms.take_if(|at_ms| host.now_ms() >= *at_ms).is_none() {
+        if self.dialing.retry_at_ms.take_if(|at_ms| host.now_ms() >= *at_ms).is_none() {
             return Ok(());
         }
         self.dialing.count += 1;
@@ -104,6 +104,7 @@ impl Learner {
         host.peers.certificates.forget(self.peer);
         self.phase = Phase::Introduced;
         self.restart_timeout(host);
+
         let mut info = Vec::new();
         info.put_long(host.peers.me);
         info.put_int(PROTOCOL);
@@ -133,12 +134,14 @@ impl Learner {
 
     pub fn on_leader_gone(&mut self, host: &mut Host) -> RoleResult {
         let hung_up = matches!(self.phase, Phase::Introduced);
-        let may_come = matches!(self.phase, Phase::Dialing) || (hung_up && self.dialing.designated);
-        if may_come && self.dialing.count < DIALS_MAX {
+        let may_be_starting =
+            matches!(self.phase, Phase::Dialing) || (hung_up && self.dialing.designated);
+        if may_be_starting && self.dialing.count < DIALS_MAX {
             self.phase = Phase::Dialing;
-            self.dialing.again_at_ms = Some(host.now_ms() + DIAL_PAUSE_MS);
+            self.dialing.retry_at_ms = Some(host.now_ms() + DIAL_PAUSE_MS);
             return Ok(());
         }
+
         // The leader refuses this server, or a proxy has lost its server. The next election would
         // find the same leader at once, so the next attempt waits.
         let hangups = &mut host.peers.attempts.hangups;
@@ -154,23 +157,27 @@ impl Learner {
 
     /// LEADERINFO.
     pub(super) fn on_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let (peers, now, leader) = (&mut *host.peers, host.cx.now, self.leader);
+        let peers = &mut *host.peers;
+        let now = host.cx.now;
+        let leader = self.leader;
         peers.attempts.hangups = 0;
-        let mark = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
-        if extension::supported(mark) & extension::DUPLICATE != 0 {
+        let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
+        if extension::supported(marker) & extension::DUPLICATE != 0 {
             let pause_ms =
-                peers.back_off(now, leader, DUPLICATE_PAUSES_MS.0, DUPLICATE_PAUSES_MS.1);
-            let why = format!("the leader, server {leader}, refuses this server");
+                peers.back_off(now, leader, DUPLICATE_BACKOFF_MS.0, DUPLICATE_BACKOFF_MS.1);
+            let reason = format!("the leader, server {leader}, refuses this server");
             return refuse(format!(
-                "{why}: {}; tried again in {pause_ms} ms",
+                "{reason}: {}; tried again in {pause_ms} ms",
                 duplicate_id(peers.me)
             ));
         }
-        if let Err(why) = peers.check_id(now, leader, extension::cluster(mark).unwrap_or_default())
+        if let Err(reason) =
+            peers.check_id(now, leader, extension::cluster(marker).unwrap_or_default())
         {
             peers.custody.on_diverged(&mut host.cx, leader, host.pipeline.logged());
-            return refuse(why);
+            return refuse(reason);
         }
+
         self.terms = terms_of(packet)?;
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
             Some(Verdict::Diverged) => return self.keep_history(host),
@@ -182,20 +189,26 @@ impl Learner {
                     && claim(host).was_standalone
             }
         };
+
         let peers = &mut *host.peers;
-        let (epoch, have) = (packet.zxid.epoch(), peers.epochs.saved);
-        if epoch < have.accepted {
-            return refuse(format!("the leader's epoch {epoch} is below {}", have.accepted));
+        let epoch = packet.zxid.epoch();
+        let saved = peers.epochs.saved;
+        if epoch < saved.accepted {
+            return refuse(format!("the leader's epoch {epoch} is below {}", saved.accepted));
         }
         peers.check_epoch(now, leader, epoch)?;
-        (self.epoch, self.extensions) = (epoch, extension::supported(mark));
+
+        self.epoch = epoch;
+        self.extensions = extension::supported(marker);
         peers.kinds.meet(leader, self.extensions & extension::PINGS != 0);
-        let before = self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
+        let previous_epoch =
+            self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
         let logs_resumes = self.extensions & extension::RESUMES != 0;
-        host.clients.on_epoch(&mut host.cx, epoch, before, logs_resumes);
-        if epoch > have.accepted {
+        host.clients.on_epoch(&mut host.cx, epoch, previous_epoch, logs_resumes);
+
+        if epoch > saved.accepted {
             self.phase = Phase::Promising;
-            host.save_epochs(epoch, have.current);
+            host.save_epochs(epoch, saved.current);
         } else {
             // It was promised before, perhaps to another leader. With -1 this server is brought up,
             // but does not count for the quorum.
@@ -208,7 +221,7 @@ impl Learner {
     /// tries again.
     pub(super) fn keep_history(&self, host: &mut Host) -> PacketResult {
         host.peers.custody.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
-        host.peers.back_off(host.cx.now, self.leader, DIVERGED_PAUSES_MS.0, DIVERGED_PAUSES_MS.1);
+        host.peers.back_off(host.cx.now, self.leader, DIVERGED_BACKOFF_MS.0, DIVERGED_BACKOFF_MS.1);
         Ok(leave("the leader has another history")?)
     }
 
@@ -222,13 +235,10 @@ impl Learner {
         // A server that reports no zxid is sent the database, and does not count for the quorum.
         let peers = &host.peers;
         let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
-        let counts = trusted && !self.needs_database(host);
+        let last =
+            if trusted && !self.needs_database(host) { host.pipeline.logged() } else { Zxid::NONE };
         self.phase = Phase::Promised;
-        self.send_ack_epoch(
-            host,
-            if counts { host.pipeline.logged() } else { Zxid::NONE },
-            current,
-        );
+        self.send_ack_epoch(host, last, current);
     }
 
     pub(super) fn send_ack_epoch(&self, host: &mut Host, last: Zxid, current: i64) {

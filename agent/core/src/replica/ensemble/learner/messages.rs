@@ -17,17 +17,18 @@ pub(super) struct RepairProgress {
 impl Learner {
     /// Returns false if the leader takes no messages.
     pub fn send_message(&self, host: &mut Host, message: &Message) -> bool {
-        let is_taken = self.serves() && self.terms.is_some();
-        if is_taken {
+        let can_send = self.serves() && self.terms.is_some();
+        if can_send {
             host.cx.send_message(self.peer, message);
         }
-        is_taken
+        can_send
     }
 
     /// By the first of these messages the leader also learns that no repair runs here.
     pub fn send_file(&self, host: &mut Host) {
         if host.peers.custody.repair().is_none() {
-            let (text, known) = (host.peers.members.file().text.clone(), host.peers.known());
+            let text = host.peers.members.file().text.clone();
+            let known = host.peers.known();
             self.send_message(host, &Message::File(text, known.edited.is_some()));
         }
     }
@@ -50,8 +51,8 @@ impl Learner {
                 leave("it repairs its tree")?;
             }
             Message::Repair => {}
-            Message::HandOver(next, is_right) => {
-                if is_right {
+            Message::HandOver(next, has_correct_tree) => {
+                if has_correct_tree {
                     host.pipeline.set_difference(0);
                 }
                 host.peers.voting.designated = Some(next);
@@ -72,9 +73,9 @@ impl Learner {
     /// here.
     pub(super) fn end_repair_if_caught_up(&mut self, host: &mut Host, proposed: Zxid) {
         if host.peers.custody.repair().is_some() {
-            let through = *self.repair.target.get_or_insert(proposed);
-            let has_all = through.counter() == 0 || through <= host.pipeline.durable();
-            if has_all || bugs::on(Bug::RepairEndsEarly) {
+            let target = *self.repair.target.get_or_insert(proposed);
+            let is_caught_up = target.counter() == 0 || target <= host.pipeline.durable();
+            if is_caught_up || bugs::on(Bug::RepairEndsEarly) {
                 host.peers.custody.end_repair(&mut host.cx);
                 self.send_file(host);
             }

@@ -157,10 +157,10 @@ impl Learner {
 
     /// A leader learns only from the first packet whether a learner observes.
     fn check_role(&self, host: &Host) -> PacketResult {
-        match host.peers.members.is_observer() == self.observer {
-            true => Ok(()),
-            false => Ok(leave("the list has changed this server's role")?),
+        if host.peers.members.is_observer() != self.observer {
+            leave("the new membership has changed this server's role")?;
         }
+        Ok(())
     }
 
     /// Whether this server has a prefix of the leader's history, and receives the rest.
@@ -245,19 +245,24 @@ impl Learner {
         let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
             return Ok(());
         };
+
         let mut used = 0;
         while used < bytes.len() && !self.phase.waits_for_disk() {
-            match self.take_next(host, &bytes[used..]).inspect_err(|_| self.apply_new_commits(host))
-            {
+            let result = self.process_next(host, &bytes[used..]);
+            if result.is_err() {
+                self.apply_new_commits(host);
+            }
+            match result {
                 Ok(Some(length)) => used += length,
                 Ok(None) => break,
-                Err(Stop::Close(why)) => {
-                    host.peers.close(&mut host.cx, self.peer, Some(&why));
+                Err(Stop::Close(reason)) => {
+                    host.peers.close(&mut host.cx, self.peer, Some(&reason));
                     return self.on_leader_gone(host);
                 }
                 Err(Stop::Leave(leave)) => return Err(leave),
             }
         }
+
         self.apply_new_commits(host);
         host.peers.keep_rest(self.peer, bytes, used);
         Ok(())
@@ -265,18 +270,20 @@ impl Learner {
 
     /// Takes one packet or a part of the database, and returns its length; `None` if it is
     /// incomplete.
-    fn take_next(&mut self, host: &mut Host, bytes: &[u8]) -> Result<Option<usize>, Stop> {
+    fn process_next(&mut self, host: &mut Host, bytes: &[u8]) -> Result<Option<usize>, Stop> {
         if matches!(self.phase, Phase::Receiving(..)) {
             self.restart_timeout(host);
             return Ok(Some(self.on_database(host, bytes)?));
         }
+
         let Some((packet, length)) = Packet::cut(bytes)? else { return Ok(None) };
         self.restart_timeout(host);
         self.timeout.on_packet();
         if packet.kind != kind::COMMIT {
             self.apply_new_commits(host);
         }
-        self.on_packet(host, &packet).map(|()| Some(length))
+        self.on_packet(host, &packet)?;
+        Ok(Some(length))
     }
 
     fn on_packet(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {

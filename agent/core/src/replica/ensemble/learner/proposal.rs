@@ -24,7 +24,8 @@ pub fn next_leader(packet: &Packet<'_>) -> Result<Sid, Stop> {
 
 impl<'a> Proposal<'a> {
     pub fn read(packet: &Packet<'a>) -> Result<Proposal<'a>, Stop> {
-        let (zxid, data) = (packet.zxid, packet.data.ok_or("a proposal without a txn")?);
+        let zxid = packet.zxid;
+        let data = packet.data.ok_or("a proposal without a txn")?;
         let (leader, bytes) = match packet.kind {
             kind::INFORMANDACTIVATE => (Some(next_leader(packet)?), &data[8..]),
             _ => (None, data),

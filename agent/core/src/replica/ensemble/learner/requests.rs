@@ -107,7 +107,8 @@ impl Upstream for Following<'_> {
     fn next_refused(&mut self, applied: Zxid) -> Option<(Request, Zxid, Code)> {
         let requests = &mut self.learner.requests;
         loop {
-            let (header, code) = *requests.refusals.front().filter(|(it, _)| it.zxid <= applied)?;
+            let (header, code) =
+                *requests.refusals.front().filter(|(header, _)| header.zxid <= applied)?;
             requests.refusals.pop_front();
             if let Some(request) = requests.writes.take_write(&header) {
                 return Some((request, header.zxid, code));
@@ -196,11 +197,11 @@ impl Learner {
 
     pub(super) fn on_revalidated(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let mut answer = Reader::new(packet.data.ok_or("a revalidation without an answer")?);
-        let (session, alive) =
-            (answer.long("REVALIDATE.session")?, answer.boolean("REVALIDATE.valid")?);
+        let session = answer.long("REVALIDATE.session")?;
+        let alive = answer.boolean("REVALIDATE.valid")?;
         let waiting = &mut self.requests.revalidations;
-        let at = waiting.iter().position(|(asked, _)| *asked == session);
-        if let Some((_, client)) = at.and_then(|at| waiting.remove(at)) {
+        let index = waiting.iter().position(|(pending, _)| *pending == session);
+        if let Some((_, client)) = index.and_then(|index| waiting.remove(index)) {
             let upstream = &mut Following { learner: self, peers: host.peers };
             let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
             host.clients.on_revalidated(server, client, session, alive);
@@ -216,7 +217,8 @@ mod tests {
 
     #[test]
     fn memory_returns_when_many_clients_are_answered() {
-        let (mut requests, client) = (Requests::default(), Client { conn: ConnId(0), serial: 1 });
+        let mut requests = Requests::default();
+        let client = Client { conn: ConnId(0), serial: 1 };
         requests.revalidations.extend((0..20_000).map(|session| (session, client)));
         requests.revalidations.clear();
         requests.shrink();

@@ -22,7 +22,8 @@ pub(super) enum Rollover {
 impl Learner {
     /// LEADERINFO or NEWLEADER while the learner serves.
     pub(super) fn on_next_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let (epochs, epoch) = (host.peers.epochs.saved, packet.zxid.epoch());
+        let epochs = host.peers.epochs.saved;
+        let epoch = packet.zxid.epoch();
         match (packet.kind, &self.phase) {
             (kind::LEADERINFO, Phase::Serving(None)) if epoch > epochs.accepted => {
                 self.terms = terms_of(packet)?;
@@ -57,7 +58,8 @@ impl Learner {
                 self.send_ack_epoch(host, host.pipeline.logged(), host.peers.epochs.saved.current);
             }
             Some(Rollover::Entering(epoch)) => {
-                (self.phase, self.epoch) = (Phase::Serving(None), epoch);
+                self.phase = Phase::Serving(None);
+                self.epoch = epoch;
                 host.peers.voting.election.established(epoch);
                 self.ack_leader(host);
                 host.cx.log(Level::Info, format!("{FOLLOWING} epoch={epoch}"));

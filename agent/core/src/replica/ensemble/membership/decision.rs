@@ -140,19 +140,23 @@ mod tests {
     fn a_copy_forgets_the_original_or_must_be_confirmed() {
         check(
             |facts| facts.read_at == Startup && facts.hosts != Shared,
-            |facts, it| {
-                it.addresses == AddressSource::FileOnly || (it.may_be_copy && facts.hosts != Other)
+            |facts, decision| {
+                decision.addresses == AddressSource::FileOnly
+                    || (decision.may_be_copy && facts.hosts != Other)
             },
         );
-        check(|facts| facts.read_at == Reload || facts.hosts == Shared, |_, it| !it.may_be_copy);
+        check(
+            |facts| facts.read_at == Reload || facts.hosts == Shared,
+            |_, decision| !decision.may_be_copy,
+        );
     }
 
     #[test]
     fn a_superseded_file_undoes_no_reconfig() {
-        check(|facts| facts.age == Superseded, |_, it| it.roles == RoleSource::Stored);
+        check(|facts| facts.age == Superseded, |_, decision| decision.roles == RoleSource::Stored);
         check(
             |facts| facts.age == Superseded && facts.hosts != Other,
-            |_, it| it.addresses == AddressSource::Stored,
+            |_, decision| decision.addresses == AddressSource::Stored,
         );
     }
 
@@ -163,19 +167,25 @@ mod tests {
                 Startup => facts.stored == Binding && facts.age == Current,
                 Reload => facts.stored != Absent && facts.age != Superseded,
             },
-            |facts, it| match facts.roles {
-                Edited => it.roles == RoleSource::StoredUntilReconfig,
-                _ => it.roles == RoleSource::Stored,
+            |facts, decision| match facts.roles {
+                Edited => decision.roles == RoleSource::StoredUntilReconfig,
+                _ => decision.roles == RoleSource::Stored,
             },
         );
     }
 
     #[test]
     fn the_addresses_of_a_current_file_apply() {
-        check(|facts| facts.age != Superseded, |_, it| it.addresses != AddressSource::Stored);
+        check(
+            |facts| facts.age != Superseded,
+            |_, decision| decision.addresses != AddressSource::Stored,
+        );
         check(
             |facts| facts.hosts != Other || facts.read_at == Reload,
-            |_, it| (it.addresses == AddressSource::FileOnly) == (it.roles == RoleSource::File),
+            |_, decision| {
+                (decision.addresses == AddressSource::FileOnly)
+                    == (decision.roles == RoleSource::File)
+            },
         );
     }
 
@@ -187,7 +197,7 @@ mod tests {
                 facts.age != Superseded
                     && (facts.stored == Absent || (facts.read_at == Startup && is_outrun))
             },
-            |_, it| it.roles == RoleSource::File,
+            |_, decision| decision.roles == RoleSource::File,
         );
     }
 
@@ -195,9 +205,9 @@ mod tests {
     fn a_mixed_ensemble_follows_its_files_but_drops_no_voter_without_an_edit() {
         check(
             |facts| (facts.read_at, facts.stored, facts.age) == (Startup, Mixed, Current),
-            |facts, it| match facts.roles {
-                Edited | Wider => it.roles == RoleSource::File,
-                Same | Narrower => it.roles == RoleSource::Stored,
+            |facts, decision| match facts.roles {
+                Edited | Wider => decision.roles == RoleSource::File,
+                Same | Narrower => decision.roles == RoleSource::Stored,
             },
         );
     }

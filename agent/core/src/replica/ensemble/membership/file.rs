@@ -19,6 +19,7 @@ impl Membership {
         let decision = decide(facts);
         let previous = std::mem::replace(&mut self.file, file);
         self.remember_template();
+
         let file = &self.file;
         let known = &mut self.known;
         let readdress = |members: &Members| match decision.addresses {
@@ -28,6 +29,7 @@ impl Membership {
             }
             AddressSource::Stored => members.clone(),
         };
+
         self.may_be_copy |= decision.may_be_copy && file.is_voter(self.me);
         self.is_file_ignored = facts.age == FileAge::Superseded
             && file.version == 0
@@ -41,6 +43,7 @@ impl Membership {
         if decision.roles != RoleSource::File || facts.hosts == FileHosts::Other {
             known.proposed = known.proposed.as_ref().map(readdress);
         }
+
         match decision.roles {
             // The version never falls, or a stale member's membership would count as the newer one.
             RoleSource::File => file.with_version(file.version.max(known.committed.version)),
@@ -96,18 +99,21 @@ impl Membership {
     }
 
     fn hosts_of(&self, file: &Members) -> FileHosts {
-        let is_stored = |sid: Sid| self.known.both().any(|it| it.shares_address(file, sid));
+        let is_stored =
+            |sid: Sid| self.known.both().any(|members| members.shares_address(file, sid));
         // Behind NAT, the file has always had other addresses than the stored ones.
         let is_known = |sid: Sid| is_stored(sid) || self.file.shares_address(file, sid);
-        let members = self.known.both().flat_map(|it| it.servers.keys().copied());
+        let members = self.known.both().flat_map(|members| members.servers.keys().copied());
         let others = Vec::from_iter(members.filter(|sid| *sid != self.me));
         let is_current = !self.supersedes(file);
         let is_shared = |sid: &Sid| if is_current { is_known(*sid) } else { is_stored(*sid) };
         if others.iter().any(is_shared) || bugs::on(Bug::CopyTrusted) {
             return FileHosts::Shared;
         }
+
         let predates_reconfig = |sid: Sid| {
-            !is_current && self.template.as_ref().is_some_and(|it| it.shares_address(file, sid))
+            !is_current
+                && self.template.as_ref().is_some_and(|template| template.shares_address(file, sid))
         };
         let has_moved = |sid: &Sid| {
             file.servers.contains_key(sid) && !is_known(*sid) && !predates_reconfig(*sid)

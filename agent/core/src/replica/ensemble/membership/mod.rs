@@ -101,7 +101,7 @@ impl Membership {
         let text =
             pipeline.tree().find(CONFIG_PATH).and_then(|number| pipeline.tree().data(number));
         self.loaded = text.and_then(|text| parse(text).ok());
-        let is_newer = |it: &Members| it.reconfig_zxid().0 > self.known.newest().version;
+        let is_newer = |loaded: &Members| loaded.reconfig_zxid().0 > self.known.newest().version;
         if self.is_outrun && self.is_dynamic && self.loaded.as_ref().is_some_and(is_newer) {
             // The earlier release has logged a reconfig that neither the file nor the stored record
             // has.
@@ -121,22 +121,26 @@ impl Membership {
         cx: &mut Cx,
         voting: &mut Voting,
         members: Members,
-        at: usize,
+        effect_index: usize,
     ) {
         let committed = &self.known.committed;
         if members.version == self.known.newest().version || members.version < committed.version {
             return;
         }
+
         let members = self.localized(members);
-        cx.effects.list.insert(at, Effect::MembersProposed { members: Box::new(members.clone()) });
+        cx.effects
+            .list
+            .insert(effect_index, Effect::MembersProposed { members: Box::new(members.clone()) });
         let text = members.text.replace('\n', " ");
         cx.log(Level::Info, format!("ensemble: configuration_proposed {text}"));
+
         let sids = members.servers.keys().copied();
         let joining: Vec<Sid> = sids.filter(|sid| !committed.servers.contains_key(sid)).collect();
         // A leader that offers the configuration in force knows no newer one: the proposal has
         // failed.
-        self.known.proposed = Some(members).filter(|members| members.version > committed.version);
-        self.save_before(cx, at);
+        self.known.proposed = (members.version > committed.version).then_some(members);
+        self.save_before(cx, effect_index);
         if self.known.proposed.is_some() {
             voting.dial(cx, &self.known, joining);
         }
@@ -162,7 +166,9 @@ impl Membership {
         if members.version <= self.known.committed.version {
             return false;
         }
-        let (members, was_observer) = (self.localized(members), self.is_observer());
+
+        let members = self.localized(members);
+        let was_observer = self.is_observer();
         cx.log(Level::Info, format!("{CONFIGURATION_IN_FORCE} version={:x}", members.version));
         // An older edit must not undo this change.
         if self.is_dynamic && members.reconfig_zxid() != Zxid::ZERO {
@@ -173,14 +179,20 @@ impl Membership {
         } else if !members.same_roles(&self.known.committed) {
             self.known.edited = None;
         }
+
         let before = self.replace(cx, voting, members);
         if before.same_servers(&self.known.committed) {
             return false;
         }
+
         let current = voting.election.current().leader;
         let address = self.known.committed.voter_place(current);
         let has_moved = address.is_none() || address != before.voter_place(current);
-        leader.map_or(has_moved, |next| next != current) || self.is_observer() != was_observer
+        let leader_changes = match leader {
+            Some(next) => next != current,
+            None => has_moved,
+        };
+        leader_changes || self.is_observer() != was_observer
     }
 
     /// Takes another server's list in force if it is newer, or has the same version and other
@@ -188,7 +200,7 @@ impl Membership {
     /// was taken.
     pub fn take(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         self.require_reconfig_of(&members);
-        self.take_unproven(cx, voting, members)
+        self.adopt_unproven(cx, voting, members)
     }
 
     fn require_reconfig_of(&mut self, members: &Members) {
@@ -199,18 +211,20 @@ impl Membership {
 
     /// The same for a membership that may come from a dynamic file which has outlived its data, as
     /// after a restore. Then no server has its reconfig.
-    fn take_unproven(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
+    fn adopt_unproven(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         let own = &self.known.committed;
         if members.version > own.version {
             self.activate(cx, voting, members, None);
             return true;
         }
+
         let is_same =
             if own.is_voter(self.me) { members.same_quorums(own) } else { members.same_roles(own) };
         let differs = members.version == own.version && !is_same;
         if !differs || self.voter_without_list().is_some() || bugs::on(Bug::FileTrusted) {
             return false;
         }
+
         // The file of a server that comes without data is no edit.
         let is_edit = self.source == Source::Data
             && !self.file.same_roles(&members)
@@ -230,18 +244,20 @@ impl Membership {
         if *members == before {
             return before;
         }
+
         let is_newer = members.version > before.version;
         self.was_member |= is_newer && members.servers.contains_key(&self.me);
         let kept = self.was_member && is_newer && self.is_dynamic;
         cx.push(Effect::MembersInForce { members: Box::new(members.clone()), kept });
+
         voting.with_links(cx, &self.known, |links, actions| {
             // A server that was removed keeps its address.
             if let Some(address) = own_address(self.me, members) {
                 links.set_address(address);
             }
             for sid in links.known() {
-                let [old, new] =
-                    [&before, members].map(|it| it.servers.get(&sid).map(|m| &m.election));
+                let old = before.servers.get(&sid).map(|member| &member.election);
+                let new = members.servers.get(&sid).map(|member| &member.election);
                 if old != new {
                     links.forget(sid, actions);
                 }
@@ -253,11 +269,14 @@ impl Membership {
     /// Whether a notification's list would let this server vote without a voter of its file that it
     /// has not heard yet. That voter may have a newer list, and newer data.
     pub fn would_skip_voter(&self, payload: &[u8]) -> bool {
-        let text = notification::config(payload).filter(|_| self.source == Source::File);
-        text.and_then(|it| Members::parse(it).ok()).is_some_and(|list| {
-            let is_skipped = |sid| !list.is_voter(sid) && !self.heard.contains(&sid);
-            list.is_voter(self.me) && self.file.voters().any(is_skipped)
-        })
+        if self.source != Source::File {
+            return false;
+        }
+        let Some(Ok(theirs)) = notification::config(payload).map(Members::parse) else {
+            return false;
+        };
+        let is_skipped = |sid| !theirs.is_voter(sid) && !self.heard.contains(&sid);
+        theirs.is_voter(self.me) && self.file.voters().any(is_skipped)
     }
 
     /// Takes over the configuration of a notification if it is newer, or if it is stored and this
@@ -270,38 +289,49 @@ impl Membership {
         payload: &[u8],
     ) -> bool {
         self.learn_addresses(cx, voting, pipeline, payload);
-        let (have, trailer) = (self.known.committed.version, Trailer::of(payload));
+
+        let own_version = self.known.committed.version;
+        let trailer = Trailer::of(payload);
         let text = notification::config(payload).filter(|text| match trailer {
-            Some(it) if it.version == have => it.binds && self.source == Source::File,
-            Some(it) => it.version > have,
-            None => self.is_dynamic && may_be_newer(text, have),
+            Some(trailer) if trailer.version == own_version => {
+                trailer.binds && self.source == Source::File
+            }
+            Some(trailer) => trailer.version > own_version,
+            None => self.is_dynamic && may_be_newer(text, own_version),
         });
-        let Some(members) = text.and_then(|it| Members::parse(it).ok()) else { return false };
-        let version = trailer.map_or(members.version, |it| it.version);
-        if trailer.is_none() && version <= have {
+        let Some(Ok(members)) = text.map(Members::parse) else { return false };
+        let version = trailer.map_or(members.version, |trailer| trailer.version);
+        if trailer.is_none() && version <= own_version {
             return false;
         }
-        let (members, before) = (members.with_version(version), self.known.committed.clone());
+
+        let members = members.with_version(version);
+        let before = self.known.committed.clone();
         voting.trailer.recovery = voting.trailer.recovery.max(trailer.unwrap_or_default().recovery);
-        let vote = notification::decode(self.me, payload).map(|heard| heard.vote);
-        if trailer.is_some_and(|it| it.binds) || vote.is_some_and(|it| it.zxid.0 >= version) {
+        let vote = notification::decode(self.me, payload).map(|received| received.vote);
+        if trailer.is_some_and(|trailer| trailer.binds)
+            || vote.is_some_and(|vote| vote.zxid.0 >= version)
+        {
             self.require_reconfig_of(&members);
         }
-        self.take_unproven(cx, voting, self.with_own_address(members));
+        self.adopt_unproven(cx, voting, self.with_own_address(members));
         if self.source == Source::File {
             self.source = Source::Peer;
         }
+
         // A server that has the txn of an even newer configuration needs a quorum of that one too.
         // Otherwise it could lead a second ensemble, together with servers that missed the change.
-        let newer = self
-            .loaded
-            .clone()
-            .filter(|it| self.is_dynamic && version > have && it.version > version);
-        if let (Some(newer), None) = (newer, &self.known.proposed) {
+        if self.is_dynamic
+            && version > own_version
+            && self.known.proposed.is_none()
+            && let Some(newer) = self.loaded.clone()
+            && newer.version > version
+        {
             self.known.proposed = Some(newer.clone());
             cx.push(Effect::MembersProposed { members: Box::new(newer) });
             self.save(cx);
         }
+
         pipeline.show_members(&self.known.committed, cx.now);
         !before.same_servers(&self.known.committed)
     }
@@ -351,6 +381,7 @@ impl Membership {
         let Some(lost) = self.known.proposed.take_if(|next| is_lost(Zxid(next.version))) else {
             return;
         };
+
         cx.push(Effect::MembersProposed { members: Box::new(self.known.committed.clone()) });
         self.save(cx);
         let line = format!("ensemble: configuration_forgotten version={:x}", lost.version);
@@ -361,7 +392,7 @@ impl Membership {
 /// False if the text ends in a version that is not newer. Most texts do, and need not be parsed.
 fn may_be_newer(text: &str, version: i64) -> bool {
     let Some((_, digits)) = text.rsplit_once("version=") else { return true };
-    i64::from_str_radix(digits.trim(), 16).is_ok_and(|named| named > version)
+    i64::from_str_radix(digits.trim(), 16).is_ok_and(|theirs| theirs > version)
 }
 
 pub fn parse(data: &[u8]) -> Result<Members, String> {

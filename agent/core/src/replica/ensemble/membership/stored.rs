@@ -26,7 +26,7 @@ impl Membership {
         let recovery = config.provenance.lineage.recovery().0;
         let version =
             file.version.max(if bugs::on(Bug::ForeignListAdopted) { 0 } else { recovery });
-        let mut new = Membership {
+        let mut membership = Membership {
             me: config.me,
             known: Known { committed: file.with_version(version), ..Known::default() },
             loaded: None,
@@ -44,22 +44,25 @@ impl Membership {
             is_file_ignored: false,
             required: Zxid::ZERO,
         };
+
         if let Some(stored) = &config.list {
-            new.is_outrun = stored.is_outrun(&config.provenance, epochs.current);
-            new.resume(stored.clone());
+            membership.is_outrun = stored.is_outrun(&config.provenance, epochs.current);
+            membership.resume(stored.clone());
         }
-        if new.known.proposed.is_none()
-            || new.is_outrun
-            || file.version > new.known.committed.version
+        if membership.known.proposed.is_none()
+            || membership.is_outrun
+            || file.version > membership.known.committed.version
         {
-            new.known.proposed.clone_from(&config.proposed);
+            membership.known.proposed.clone_from(&config.proposed);
         }
-        let active = new.reconcile(file.clone(), ReadAt::Startup);
-        new.must_move_ports = new.supersedes(file) && active.line(new.me) != file.line(new.me);
-        new.known.proposed.take_if(|next| next.version <= active.version);
-        new.known.committed = active;
-        new.is_unsaved = new.stored() != config.list;
-        new
+
+        let active = membership.reconcile(file.clone(), ReadAt::Startup);
+        membership.must_move_ports =
+            membership.supersedes(file) && active.line(membership.me) != file.line(membership.me);
+        membership.known.proposed.take_if(|next| next.version <= active.version);
+        membership.known.committed = active;
+        membership.is_unsaved = membership.stored() != config.list;
+        membership
     }
 
     fn resume(&mut self, stored: StoredList) {
@@ -89,18 +92,19 @@ impl Membership {
     /// How the file differs from the list in force, and what to do.
     pub fn warning(&self) -> Option<String> {
         let Known { committed, edited, .. } = &self.known;
-        let (listed, voters) =
-            (Vec::from_iter(self.file.voters()), Vec::from_iter(committed.voters()));
+        let listed = Vec::from_iter(self.file.voters());
+        let voters = Vec::from_iter(committed.voters());
         let remedy = match edited {
             _ if committed.servers.values().any(Member::lacks_address) => {
-                "the data comes from an ensemble on other hosts, which this server does not contact; \
-                 list every member in the configuration file, or, to use a copy of the data on its \
-                 own, run `zk-agent recover`"
+                "the data comes from an ensemble on other hosts, which this server does not \
+                 contact; list every member in the configuration file, or, to use a copy of the \
+                 data on its own, run `zk-agent recover`"
             }
             _ if self.may_be_copy && !(self.is_file_ignored && self.file.servers.len() > 1) => {
-                "the configuration file names no other member, so they admit this server only after \
-                 they have reached it at its stored address; if they are gone for good, run `zkctl \
-                 cluster recover`; to use a copy of the data on its own, run `zk-agent recover`"
+                "the configuration file names no other member, so they admit this server only \
+                 after they have reached it at its stored address; if they are gone for good, run \
+                 `zkctl cluster recover`; to use a copy of the data on its own, run `zk-agent \
+                 recover`"
             }
             _ if self.is_file_ignored => {
                 "with reconfigEnabled, server lines without a version do not override a reconfig; \
@@ -110,19 +114,20 @@ impl Membership {
                 "a voter is Apache's or of an earlier release, so restart this server"
             }
             Some(_) => {
-                "the change waits until the added voters run, all running voters of the new list have it in \
-                 their files, and quorums of both lists follow one leader; to remove voters, the leader \
-                 must also reach this server's election port; if the old quorum is gone for \
-                 good, run `zkctl cluster recover`"
+                "the change waits until the added voters run, all running voters of the new list \
+                 have it in their files, and quorums of both lists follow one leader; to remove \
+                 voters, the leader must also reach this server's election port; if the old quorum \
+                 is gone for good, run `zkctl cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
             None if !committed.servers.contains_key(&self.me) => {
-                "this server is no member: if it was removed or replaced, stop and disable it; if it \
-                 is new, it waits for the members' edited files, or for `zkctl cluster join` here"
+                "this server is no member: if it was removed or replaced, stop and disable it; if \
+                 it is new, it waits for the members' edited files, or for `zkctl cluster join` \
+                 here"
             }
             None => {
-                "run `zkctl cluster save-list` to write the list in force into the file; \
-                 `zkctl cluster join` and `remove` change the members"
+                "run `zkctl cluster save-list` to write the list in force into the file; `zkctl \
+                 cluster join` and `remove` change the members"
             }
         };
         Some(format!(
@@ -144,9 +149,9 @@ impl Membership {
         (self.source == Source::Data).then_some(list)
     }
 
-    pub(super) fn save_before(&self, cx: &mut Cx, at: usize) {
+    pub(super) fn save_before(&self, cx: &mut Cx, effect_index: usize) {
         if let Some(list) = self.stored() {
-            cx.effects.list.insert(at, Effect::SaveList { list: Box::new(list) });
+            cx.effects.list.insert(effect_index, Effect::SaveList { list: Box::new(list) });
         }
     }
 
@@ -175,6 +180,7 @@ impl Membership {
         if !is_new {
             return false;
         }
+
         // A new server has learned only now that the ensemble is mixed, and need not wait for a
         // restart.
         let follows_file = !self.known.committed.is_voter(self.me)
@@ -200,12 +206,16 @@ impl Membership {
     }
 
     /// Notes whether a server stores its list.
-    pub fn meet(&mut self, cx: &mut Cx, voting: &mut Voting, sid: Sid, stores_list: bool) {
-        self.heard.extend(self.file.is_voter(sid).then_some(sid));
+    pub fn meet(&mut self, cx: &mut Cx, voting: &mut Voting, sid: Sid, stores_membership: bool) {
+        if self.file.is_voter(sid) {
+            self.heard.insert(sid);
+        }
+
         let is_voter = self.known.electorate().is_voter(sid) || self.file.is_voter(sid);
-        let has_changed = match stores_list || !is_voter {
-            true => self.without_list.remove(&sid),
-            false => self.without_list.insert(sid),
+        let has_changed = if stores_membership || !is_voter {
+            self.without_list.remove(&sid)
+        } else {
+            self.without_list.insert(sid)
         };
         if has_changed {
             self.save(cx);
@@ -223,8 +233,8 @@ impl Membership {
     pub fn announce(&self, voting: &mut Voting) {
         voting.trailer.process.may_be_copy = self.may_be_copy;
         voting.list = self.disguised(&self.known.committed).text;
-        (voting.trailer.version, voting.trailer.binds) =
-            (self.known.committed.version, self.binds());
+        voting.trailer.version = self.known.committed.version;
+        voting.trailer.binds = self.binds();
     }
 
     /// Another server's list with the addresses that hold here. Files may differ in them, most
@@ -233,10 +243,12 @@ impl Membership {
         if self.is_dynamic {
             return members.without_wildcards(self.me, &[&self.known.committed, &self.file]);
         }
-        let (file, known) = (&self.file, &self.known);
+
+        let file = &self.file;
+        let known = &self.known;
         // After a reconfig an unedited file may have another server's address under the same id.
         let is_current = members.version == 0 || known.edited.is_some();
-        let is_local = |it: &Member| it.quorum.iter().any(|(host, _)| is_special(host));
+        let is_local = |member: &Member| member.quorum.iter().any(|(host, _)| is_special(host));
         let from_file =
             |sid| is_current || sid == self.me || members.servers.get(&sid).is_some_and(is_local);
         let members = members.with_addresses(file, from_file);
