@@ -1,6 +1,7 @@
-//! Apache's fast leader election. Notifications and time come in; messages and a decision go out.
+//! ZooKeeper's fast leader election, implemented as a state machine without I/O.
 //!
-//! Safety does not depend on it, but on discovery and synchronisation (`agent/core/README.md`).
+//! Its inputs are notifications and the time, and its outputs are [`ElectionAction`]s. Safety does
+//! not depend on the election, but on the discovery and synchronization phases that follow it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,34 +10,31 @@ use zk_wire::Zxid;
 use super::{Electorate, Members, Sid};
 use crate::config::EmptyDisk;
 
-/// The candidate in the vote of a server that cannot lead.
+/// The placeholder candidate in the vote of a server that cannot lead.
 pub const NOBODY: Sid = i64::MIN;
-/// First wait for notifications before the own vote is sent again, in ms.
+/// The initial delay before this server sends its vote again.
 const RESEND_MS_MIN: i64 = 200;
-/// Non-voters whose last notification is remembered.
+/// The maximum number of non-voters whose latest notification is remembered. All of them are
+/// forgotten when the limit is reached.
 const NON_VOTERS_MAX: usize = 64;
-/// The wait doubles up to this, in ms. Apache's servers go up to a minute.
+/// The limit up to which the resend delay doubles. ZooKeeper's limit is one minute.
 const RESEND_MS_MAX: i64 = 2_000;
 
-/// How long a withdrawn server waits for another candidate, in ms. Every voter repeats its vote
-/// sooner.
+/// How long a withdrawn server waits for another candidate. Every voter resends its vote within
+/// this time.
 const WITHDRAWN_MS: i64 = RESEND_MS_MAX + 500;
 
-/// The state that a server reports.
+/// The state that a server reports in its notifications.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It looks for a leader.
     Looking,
-    /// It follows.
     Following,
-    /// It leads.
     Leading,
-    /// It observes.
     Observing,
 }
 
 impl State {
-    /// The number on the wire.
+    /// Returns the number that represents this state on the wire.
     pub fn number(self) -> i32 {
         match self {
             State::Looking => 0,
@@ -46,7 +44,7 @@ impl State {
         }
     }
 
-    /// The state of that number.
+    /// Returns the state that `number` represents on the wire, if any.
     pub fn from_number(number: i32) -> Option<State> {
         [State::Looking, State::Following, State::Leading, State::Observing]
             .into_iter()
@@ -54,10 +52,10 @@ impl State {
     }
 }
 
-/// A server's vote.
+/// A vote for a candidate, with the values by which candidates are ranked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
-    /// The candidate, or the leader.
+    /// The candidate, or the leader if the election has ended.
     pub leader: Sid,
     /// The newest zxid in the candidate's log.
     pub zxid: Zxid,
@@ -74,56 +72,55 @@ impl Vote {
         (self.epoch, self.zxid.0, self.leader)
     }
 
-    /// Whether the candidate is no voter here. This server could never follow it.
+    /// Returns whether the candidate is not a voter in `electorate`, so this server could never
+    /// follow it.
     fn is_for_non_voter(&self, electorate: &Electorate<'_>) -> bool {
         self.leader != NOBODY && !electorate.is_voter(self.leader)
     }
 }
 
-/// A notification of another server, or of this one.
+/// A decoded election notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// The sender.
     pub from: Sid,
     /// The sender's state.
     pub state: State,
-    /// Its vote, or the leader that it has settled on.
+    /// The sender's vote, which names its leader if its election has ended.
     pub vote: Vote,
-    /// Version of the notification's format.
+    /// The version of the notification format.
     pub version: i32,
 }
 
-/// What a voter claims for itself.
+/// The state with which a voter stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The newest zxid in its log.
+    /// The newest zxid in the voter's log.
     pub zxid: Zxid,
-    /// The epoch whose history it has.
+    /// The latest epoch that the voter has entered.
     pub epoch: i64,
-    /// `Votes` unless its disk is empty.
+    /// The restriction on voting that applies if the voter has lost its data.
     pub disk: EmptyDisk,
 }
 
-/// What the election asks for.
+/// An action that the election asks its caller to carry out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionAction {
-    /// Send this to one server.
+    /// Send a notification to one server.
     To(Sid, State, Vote),
-    /// Send the own proposal to every voter.
+    /// Send this server's vote to every voter.
     All(Vote),
-    /// Dial every voter again: nothing has been heard.
+    /// Reconnect to every voter, because no notification has arrived recently.
     Redial,
-    /// This server does not vote yet: its disk is empty, and [`Election::unheard`] voters are
-    /// missing.
+    /// Report that this server cannot vote yet, because its disk is empty and some voters have not
+    /// answered.
     Waits,
-    /// The election is over: this server has to lead, or to follow the leader.
+    /// Start leading or following, because the given server has been elected.
     Settled(Sid),
 }
 
-/// The content of a notification.
 type StateAndVote = (State, Vote);
 
-/// A received vote. Two settled ones are compared by leader alone if only one has a format version.
+/// A vote together with its sender's state and notification format.
 #[derive(Clone, Copy, Debug)]
 struct ReceivedVote {
     state: State,
@@ -132,6 +129,8 @@ struct ReceivedVote {
 }
 
 impl ReceivedVote {
+    /// Returns whether two votes count as the same. If both senders have a leader but only one uses
+    /// a versioned format, only the leaders are compared.
     fn equals(&self, other: &ReceivedVote) -> bool {
         if self.state == State::Looking || other.state == State::Looking {
             self.vote == other.vote
@@ -143,37 +142,42 @@ impl ReceivedVote {
     }
 }
 
-/// The election of one server.
+/// One server's state in the leader election.
 #[derive(Debug)]
 pub struct Election {
     me: Sid,
     round: i64,
     state: State,
-    /// The vote that is shown once settled.
+    /// The vote that this server reports after the election has ended.
     current: Vote,
+    /// The vote with which this server starts each round.
     own: Vote,
     candidate: Option<Candidate>,
-    /// Each voter's best vote since this process began, but for votes for non-voters.
+    /// Each voter's best vote since this process started, excluding votes for non-voters.
     best_votes: BTreeMap<Sid, Vote>,
+    /// The vote that this server currently supports.
     proposal: Vote,
+    /// The votes of the current round.
     received: BTreeMap<Sid, ReceivedVote>,
+    /// The votes of the servers that already have a leader, from any round.
     settled_votes: BTreeMap<Sid, ReceivedVote>,
     /// The last notification of each non-voter, and this server's answer.
     answered: BTreeMap<Sid, (StateAndVote, StateAndVote)>,
     resend_ms: i64,
     resend_at_ms: i64,
-    /// A quorum agrees. The election ends at this time unless a better vote arrives.
+    /// The time at which the election ends unless a better vote arrives. It is set once a quorum
+    /// agrees.
     settle_at_ms: Option<i64>,
     settle_ms: i64,
     heard_since_resend: bool,
-    /// This server has voted for the leader of this election, or could have.
+    /// Whether this server voted for the elected leader, or could have done so.
     trusted: bool,
-    /// Until this time the server is no candidate: see [`Election::withdraw`].
+    /// The time until which this server is not a candidate. See [`LeaderElection::withdraw`].
     withdrawn_until_ms: Option<i64>,
 }
 
 impl Election {
-    /// `settle_ms`: how long to wait for a better vote once a quorum agrees.
+    /// Creates an election that waits `settle_ms` for a better vote once a quorum agrees.
     pub fn new(me: Sid, settle_ms: i64) -> Election {
         Election {
             me,
@@ -197,17 +201,16 @@ impl Election {
         }
     }
 
-    /// This server's state.
     pub fn state(&self) -> State {
         self.state
     }
 
-    /// The vote that others are shown.
+    /// Returns the vote that this server reports to the others.
     pub fn current(&self) -> Vote {
         if self.state == State::Looking { self.proposal } else { self.current }
     }
 
-    /// Begins an election. Without `candidate` this server votes for nobody.
+    /// Starts an election. If `candidate` is `None`, this server does not stand for election.
     pub fn start(
         &mut self,
         now_ms: i64,
@@ -215,7 +218,7 @@ impl Election {
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        // A peer can name any round. Apache's counter wraps too.
+        // A peer can send any round number, so the counter may wrap, as it does in ZooKeeper.
         self.round = self.round.wrapping_add(1);
         self.state = State::Looking;
         self.candidate = candidate;
@@ -223,7 +226,7 @@ impl Election {
         self.best_votes.retain(|_, vote| !vote.is_for_non_voter(electorate));
         self.own = self.own_vote(electorate);
 
-        // An abstention in epoch 0 would make voters with empty disks believe that this one is
+        // If this server abstained in epoch 0, voters with empty disks would assume that it is
         // empty too.
         let hides_data = self.own.epoch == 0 && self.own.zxid != Zxid::ZERO;
         if self.own.leader != self.me || self.abstains() || hides_data {
@@ -243,7 +246,7 @@ impl Election {
         self.heard_since_resend = true;
         self.propose(self.proposal, out);
 
-        // A single voter need not wait.
+        // A voter that is a quorum by itself does not need to wait.
         let own_ballot = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
         if candidate.is_some() && Election::quorum_agrees(&self.received, &own_ballot, electorate) {
             self.settle_at_ms = Some(now_ms);
@@ -253,14 +256,14 @@ impl Election {
     /// Keeps this server from winning the next election, because the others seem unable to connect
     /// to it.
     ///
-    /// It abstains until it hears of another candidate that is at least as current as itself, and
-    /// then votes for that one. If there is none, it becomes a candidate again after a short time.
+    /// The server abstains until it hears of a candidate that is at least as up to date, and then
+    /// votes for that candidate. If none appears soon, the server becomes a candidate again.
     pub fn withdraw(&mut self) {
         self.withdrawn_until_ms = Some(i64::MAX);
     }
 
-    /// Whether a withdrawn server may support this vote without putting its own transactions at
-    /// risk.
+    /// Returns whether a withdrawn server can support `vote` without putting its own transactions
+    /// at risk.
     fn may_replace_own(&self, vote: &Vote, electorate: &Electorate<'_>) -> bool {
         let is_current = (vote.epoch, vote.zxid) >= (self.own.epoch, self.own.zxid);
         vote.leader != self.me
@@ -270,19 +273,20 @@ impl Election {
             && is_current
     }
 
-    /// Ends a withdrawal with this vote, in a round that its other supporters accept.
+    /// Ends a withdrawal by proposing `vote` in a round that the vote's other supporters accept.
     fn end_withdrawal(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.withdrawn_until_ms = None;
         self.round = self.round.max(vote.round);
         self.propose(Vote { round: self.round, ..vote }, out);
     }
 
-    /// Whether the sender has begun a later election than the one that gave this server its role.
+    /// Returns whether the sender has started a later election than the one that gave this server
+    /// its role.
     pub fn is_of_later_election(&self, notification: &Heard) -> bool {
         notification.state == State::Looking && notification.vote.round > self.round
     }
 
-    /// The vote to begin with.
+    /// Returns this server's initial vote.
     fn own_vote(&self, electorate: &Electorate<'_>) -> Vote {
         let Some(Candidate { zxid, epoch, disk }) = self.candidate else { return Vote::NONE };
         let own = Vote { leader: self.me, zxid, round: 0, epoch };
@@ -293,31 +297,31 @@ impl Election {
             return Vote { zxid: Zxid::NONE, ..own };
         }
 
-        // Votes for this server are from before it lost its disk, and are void.
+        // Votes for this server are invalid, because they date from before it lost its disk.
         let others = self.best_votes.values().copied();
         let others = others.filter(|vote| vote.zxid != Zxid::NONE && vote.leader != self.me);
         others.chain([own]).max_by_key(Vote::rank).expect("there is its own")
     }
 
-    /// The voters that have sent no vote since this process began.
+    /// Returns the voters that have not sent a vote since this process started.
     pub fn unheard(&self, electorate: &Electorate<'_>) -> impl Iterator<Item = Sid> {
         let voters: Vec<Sid> = electorate.voters().collect();
         voters.into_iter().filter(|sid| *sid != self.me && !self.best_votes.contains_key(sid))
     }
 
-    /// Whether this server abstains, because its disk is empty.
+    /// Returns whether this server is abstaining because it may have lost data.
     fn abstains(&self) -> bool {
         self.own.zxid == Zxid::NONE
     }
 
-    /// Whether its promise may count: its disk was not empty, or it voted after hearing every
-    /// voter.
+    /// Returns whether this server's promise can count toward a quorum. If its disk was empty, it
+    /// must have heard from every voter before it voted.
     pub fn is_trusted(&self) -> bool {
         self.trusted || self.candidate.is_none_or(|candidate| candidate.disk == EmptyDisk::Votes)
     }
 
-    /// Notes a voter's vote. If that was the last missing one, a server with an empty disk votes
-    /// now.
+    /// Records a voter's vote. A server with an empty disk stops abstaining once it has heard from
+    /// every voter.
     fn record_vote(
         &mut self,
         notification: &Heard,
@@ -339,12 +343,12 @@ impl Election {
         }
     }
 
-    /// The leader is established with this epoch, which the vote shows from now on.
+    /// Records the epoch of the established leader, which this server's vote reports from now on.
     pub fn established(&mut self, epoch: i64) {
         self.current.epoch = epoch;
     }
 
-    /// When `on_time` has something to do, on the monotonic clock in ms.
+    /// Returns the monotonic time at which the next timer expires.
     pub fn deadline_ms(&self) -> i64 {
         match self.state {
             State::Looking => self.resend_at_ms.min(self.settle_at_ms.unwrap_or(i64::MAX)),
@@ -352,7 +356,7 @@ impl Election {
         }
     }
 
-    /// Lets time pass.
+    /// Ends the election or resends this server's vote if the corresponding timer has expired.
     pub fn on_time(&mut self, now_ms: i64, out: &mut Vec<ElectionAction>) {
         if self.state != State::Looking {
             return;
@@ -380,8 +384,8 @@ impl Election {
         }
     }
 
-    /// Ends the wait for a better vote if none can come: each voter has voted as this server has,
-    /// or is down. The candidate and a quorum must be up.
+    /// Stops waiting for a better vote if every voter either agrees with this server or is down.
+    /// The candidate and a quorum must be running.
     pub fn stop_waiting_if_complete(
         &mut self,
         now_ms: i64,
@@ -405,7 +409,7 @@ impl Election {
         self.settle_at_ms = None;
         self.resend_at_ms = i64::MAX;
         self.withdrawn_until_ms = None;
-        // An observer corrects this by `observe`.
+        // An observer corrects its state afterward by calling `observe`.
         let leads = vote.leader == self.me;
         self.state = if leads { State::Leading } else { State::Following };
         self.received.clear();
@@ -413,20 +417,20 @@ impl Election {
         out.push(ElectionAction::Settled(vote.leader));
     }
 
-    /// A reconfig has named the next leader, so no election is held. As in Apache's servers, the
-    /// vote's epoch is -1 until that leader is established.
+    /// Skips the election because the previous leader has named its successor. As in ZooKeeper, the
+    /// vote's epoch is -1 until the new leader is established.
     pub fn designate(&mut self, leader: Sid, zxid: Zxid) {
         let mut decided = Vec::new();
         self.settle(Vote { leader, zxid, round: self.round, epoch: -1 }, &mut decided);
     }
 
-    /// This server observes instead of following.
+    /// Changes this server's reported state from following to observing.
     pub fn observe(&mut self) {
         assert_eq!(self.state, State::Following, "a leader cannot observe");
         self.state = State::Observing;
     }
 
-    /// Takes a notification.
+    /// Handles a notification from another server.
     pub fn on_heard(
         &mut self,
         now_ms: i64,
@@ -435,7 +439,7 @@ impl Election {
         out: &mut Vec<ElectionAction>,
     ) {
         if !electorate.is_voter(notification.from) {
-            // From this answer observers and joining servers learn the leader.
+            // Observers and joining servers learn who the leader is from this answer.
             let vote = Vote { round: self.round, ..self.current() };
             if notification.from != self.me && self.should_answer(&notification, vote) {
                 out.push(ElectionAction::To(notification.from, self.state, vote));
@@ -450,7 +454,8 @@ impl Election {
         }
 
         self.heard_since_resend = true;
-        // A server that repairs itself does not know what it had, so an empty one goes on waiting.
+        // A server under repair does not know which transactions it had, so its vote must not end
+        // the wait of a server with an empty disk.
         let is_repairing = notification.vote.zxid == Zxid::NONE && notification.vote.epoch > 0;
         if notification.state == State::Looking
             && !notification.vote.is_for_non_voter(electorate)
@@ -477,8 +482,8 @@ impl Election {
             return;
         }
 
-        // A server that does not know yet that it is a voter votes for nobody. Its round is ahead
-        // of ours, and it counts no vote of our round.
+        // A server that does not know yet that it is a voter votes for nobody. If its round is
+        // ahead, this server must catch up, because the sender ignores votes from earlier rounds.
         let is_ahead = notification.state == State::Looking && notification.vote.round > self.round;
         let is_unaware = is_ahead && notification.vote.leader == NOBODY;
         if !electorate.is_voter(notification.vote.leader) && !is_unaware {
@@ -490,14 +495,15 @@ impl Election {
             State::Looking => {
                 self.on_looking(now_ms, Heard { vote, ..notification }, electorate, out)
             }
-            // These servers will find no leader, and vote again.
+            // These servers will fail to find their leader and then vote again.
             State::Following | State::Leading if is_outdated => {}
             State::Following | State::Leading => self.on_settled(notification, electorate, out),
             State::Observing => {}
         }
     }
 
-    /// Corrects a vote for this server: others may remember its zxid from before a truncation.
+    /// Lowers a vote for this server to its actual epoch and zxid, and returns whether that was
+    /// necessary. Other servers may remember a zxid from before a truncation.
     fn corrected(&self, vote: Vote) -> (Vote, bool) {
         match self.candidate {
             Some(Candidate { zxid, epoch, disk: EmptyDisk::Votes })
@@ -509,8 +515,10 @@ impl Election {
         }
     }
 
-    /// Whether to answer a non-voter. Two servers that do not both count each other as voters would
-    /// answer forever, so an answer is not repeated, unless the sender is looking for the leader.
+    /// Returns whether to answer a non-voter.
+    ///
+    /// Two servers that do not both consider each other voters would reply to each other forever.
+    /// An answer is therefore only repeated if the sender is looking for the leader.
     fn should_answer(&mut self, notification: &Heard, answer: Vote) -> bool {
         if self.state != State::Looking && notification.state == State::Looking {
             return true;
@@ -533,7 +541,7 @@ impl Election {
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        // A server that abstains neither votes nor is voted for.
+        // An abstaining server neither casts nor receives votes.
         if self.abstains() || notification.vote.zxid == Zxid::NONE {
             return;
         }
@@ -556,7 +564,7 @@ impl Election {
         if Election::beats(electorate, &self.proposal, &notification.vote)
             && notification.from != self.me
         {
-            // The sender may have ignored our vote, because it was not looking yet.
+            // The sender may have ignored this server's vote because it was not looking yet.
             out.push(ElectionAction::To(notification.from, State::Looking, self.proposal));
         }
 
@@ -587,8 +595,9 @@ impl Election {
         electorate.is_quorum(&sids)
     }
 
-    /// Whether a quorum follows a leader. Either configuration is enough: the proposed one may have
-    /// failed without this server's knowledge, and discovery checks again.
+    /// Returns whether a quorum follows a leader. A quorum of either membership is enough, because
+    /// the proposed one may have failed without this server's knowledge, and discovery checks
+    /// again.
     fn quorum_follows(
         votes: &BTreeMap<Sid, ReceivedVote>,
         expected: &ReceivedVote,
@@ -634,8 +643,10 @@ impl Election {
         }
     }
 
-    /// Settles on the leader that others have settled on. If this server could have voted for it,
-    /// its promise counts as if it had: the leader may need that promise for its quorum.
+    /// Joins the leader that other servers have already elected.
+    ///
+    /// If this server could have voted for that leader, its promise counts as if it had, because
+    /// the leader may need the promise for its quorum.
     fn join(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.trusted = !self.abstains() && vote.rank() >= self.own.rank();
         self.settle(vote, out);

@@ -1,28 +1,30 @@
-//! Which epochs elections can have reached.
+//! Rejects implausibly high epochs.
 //!
-//! Each election takes the epoch after the largest accepted one. A damaged file or a hostile peer
-//! with a huge epoch would use up all that are left, so an epoch far above the known ones is
-//! refused.
+//! Each new leader uses the epoch after the highest accepted one. A huge epoch from a damaged file
+//! or a hostile peer would use up all remaining epochs, so an epoch far above the known ones is
+//! rejected.
 
 use zk_wire::Zxid;
 
-/// Elections that others may have held while a server was away: one a second for half a year.
+/// The maximum number of elections that a server may have missed. This allows for one election per
+/// second for half a year.
 const AHEAD_MAX: i64 = 1 << 24;
-/// The largest epoch that a server without an epoch accepts; half of all epochs remain.
+/// The highest epoch that a server without an epoch accepts. It leaves half of all epochs
+/// available.
 const FIRST_MAX: i64 = 1 << 30;
 
-/// The zxid at which an epoch begins. No txn has it.
+/// Returns the zxid at which an epoch begins. No transaction has this zxid.
 pub fn first_zxid(epoch: i64) -> Zxid {
     Zxid::new(i32::try_from(epoch).expect("an epoch has 32 bits"), 0)
 }
 
-/// Whether an epoch that another server names can be true. `known`: the newest that this server has
-/// accepted, 0 for none.
+/// Returns whether an epoch that another server has reported is plausible. `known` is the newest
+/// epoch that this server has accepted, or 0 if there is none.
 pub fn is_credible(known: i64, reported: i64) -> bool {
     reported <= if known > 0 { known + AHEAD_MAX } else { FIRST_MAX }
 }
 
-/// The reason for refusing a server with such an epoch, and the remedy.
+/// Returns the message that explains why a server with an implausible epoch is rejected.
 pub fn refusal(sid: i64, reported: i64, known: i64) -> String {
     format!(
         "server {sid} names epoch {reported}, which no elections have reached: {known} is known \

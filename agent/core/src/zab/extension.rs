@@ -1,85 +1,87 @@
-//! Our extensions of the quorum protocol, and how our servers recognise each other.
+//! Negotiates zk-agent's extensions to the quorum protocol.
 //!
-//! Apache's servers ignore extra bytes at the end of LearnerInfo, LEADERINFO and notifications. Our
-//! servers add a mark to each.
+//! ZooKeeper ignores extra bytes at the end of LearnerInfo, LEADERINFO and notifications. zk-agent
+//! servers recognize each other by a marker that they append to each of these.
 //!
 //! ```text
-//! mark = "zkag", u32 with the bits below; with CLUSTER also the ensemble's id as u128 (0 for none)
-//! and a u8 that is 1 if the id is agreed
+//! "zkag"   magic bytes
+//! u32      the extension flags defined below
+//! u128     the ensemble ID, or 0 if there is none (only with CLUSTER)
+//! u8       1 if the ensemble ID is agreed (only with CLUSTER)
 //! ```
 
 use crate::ids::Cluster;
 
-/// The leader pings every [`PING_MS`], however long a tick is.
+/// The leader pings every [`PING_MS`], regardless of `tickTime`.
 pub const PINGS: u32 = 1;
-/// The leader may begin another epoch while the learner serves.
+/// The leader can start a new epoch while the learner is serving.
 pub const EPOCHS: u32 = 2;
-/// The ensemble's id follows, and is also sent in pings.
+/// The marker includes the ensemble ID, which may also be sent in pings.
 pub const CLUSTER: u32 = 4;
 /// The learner understands [`DUPLICATE`].
 pub const DUPLICATES: u32 = 8;
-/// The leader refuses: another server has the learner's id.
+/// The leader rejects the learner because another server has the same ID.
 pub const DUPLICATE: u32 = 16;
-/// The sender stores its provenance and its list. The records of [`message`](super::message) follow
-/// the id.
+/// The sender stores its provenance and its membership. The records defined in
+/// [`message`](super::message) follow the ensemble ID.
 pub const PROVENANCE: u32 = 32;
-/// The learner understands [`Message::Moved`](super::message::Message::Moved).
+/// The learner understands the message that announces a moved session.
 pub const MOVES: u32 = 64;
-/// The server knows restoreZnode, and sessions that end in several txns.
+/// The server supports `restoreZnode` and closing a session in several transactions.
 pub const OPERATIONS: u32 = 128;
-/// The learner may hold its clients, and understands
-/// [`Message::Confirmed`](super::message::Message::Confirmed).
+/// The learner can hold its clients and understands the leader's confirmations.
 pub const HOLDS: u32 = 256;
-/// The leader logs each resume of a session, so its learners may hold their clients.
+/// The leader logs every session resume, which allows its learners to hold their clients.
 pub const RESUMES: u32 = 512;
-/// The leader sends confirmations to learners with [`HOLDS`] even if it logs no resumes.
+/// The leader sends confirmations to learners with [`HOLDS`] even if it does not log resumes.
 pub const CONFIRMS: u32 = 1024;
-/// Pause between two pings of a leader to a learner of ours, in ms.
+/// The interval at which a leader pings its zk-agent learners.
 pub const PING_MS: i64 = 200;
-/// A leader of ours that is silent this long is considered hung, in ms.
+/// How long a zk-agent leader can be silent before it is considered hung.
 pub const HUNG_MS: i64 = 1_500;
-/// A learner whose check for silence runs this late was stalled itself, and waits once more, in ms.
+/// How late a learner's timeout check must run for the learner to conclude that its own process was
+/// stalled. It then waits this long again.
 pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
-/// The extensions of this version.
+/// The extensions that this release supports.
 const SUPPORTED: u32 =
     PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS | HOLDS | CONFIRMS;
-/// Bytes of a mark with an id.
+/// The size of a marker that includes an ensemble ID.
 const MARKER_BYTES: usize = 25;
 
-/// Adds the mark of this version.
+/// Appends the marker of this release.
 pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
     put_with(0, cluster, out);
 }
 
-/// The same, with further bits.
+/// Appends the marker of this release with additional `flags` set.
 pub fn put_with(flags: u32, cluster: Cluster, out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&(SUPPORTED | flags).to_be_bytes());
     put_cluster(cluster, out);
 }
 
-/// Adds the mark of a leader that refuses a learner because another server has its id.
+/// Appends the marker with which a leader rejects a duplicate server ID.
 pub fn put_refusal(out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&DUPLICATE.to_be_bytes());
 }
 
-/// Adds an ensemble's id, for a mark or a ping.
+/// Appends an ensemble ID to a marker or a ping.
 pub fn put_cluster(cluster: Cluster, out: &mut Vec<u8>) {
     out.extend_from_slice(&cluster.id.to_be_bytes());
     out.push(u8::from(cluster.agreed));
 }
 
-/// Reads an ensemble's id.
+/// Decodes an ensemble ID, or returns `None` if `bytes` is too short.
 pub fn read_cluster(bytes: &[u8]) -> Option<Cluster> {
     let (id, rest) = bytes.split_first_chunk()?;
     let id = u128::from_be_bytes(*id);
     Some(Cluster { id, agreed: *rest.first()? != 0 && id != 0 })
 }
 
-/// The ensemble's id in a mark; `None` if the sender's version has no such ids.
+/// Returns the ensemble ID in a marker, or `None` if the sender does not support ensemble IDs.
 pub fn cluster(marker: &[u8]) -> Option<Cluster> {
     if supported(marker) & CLUSTER == 0 {
         return None;
@@ -87,7 +89,7 @@ pub fn cluster(marker: &[u8]) -> Option<Cluster> {
     read_cluster(marker.get(8..)?)
 }
 
-/// The bytes after a mark; `None` without [`PROVENANCE`].
+/// Returns the bytes that follow a marker, or `None` if the sender does not support [`PROVENANCE`].
 pub fn after_mark(marker: &[u8]) -> Option<&[u8]> {
     if supported(marker) & PROVENANCE == 0 {
         return None;
@@ -95,7 +97,7 @@ pub fn after_mark(marker: &[u8]) -> Option<&[u8]> {
     marker.get(MARKER_BYTES..)
 }
 
-/// The extensions in a mark; 0 for Apache's servers, which send none.
+/// Returns the extension flags in a marker, or 0 for ZooKeeper, which sends no marker.
 pub fn supported(marker: &[u8]) -> u32 {
     match marker.split_first_chunk::<4>() {
         Some((MAGIC, rest)) => rest.first_chunk().map_or(0, |flags| u32::from_be_bytes(*flags)),
@@ -118,7 +120,7 @@ mod tests {
         for end in 0..8 {
             assert_eq!((supported(&marker[..end]), cluster(&marker[..end])), (0, None));
         }
-        // An earlier version has no id.
+        // The marker of an earlier release has no ensemble ID.
         assert_eq!(cluster(b"zkag\0\0\0\x01"), None);
         assert_eq!(cluster(&marker[..24]), None);
         assert_eq!(supported(b"zkax\0\0\0\x01"), 0);

@@ -1,8 +1,9 @@
-//! The connections of the election port, without I/O: bytes come in, and actions go out.
+//! Manages the connections of the election port, as a state machine without I/O.
 //!
-//! Of two servers the one with the larger id dials. The other one connects to announce itself, and
-//! Apache's server closes that connection. Two of ours use it until the right one is made, because
-//! a name server may still have the old address of a server that has moved.
+//! Two servers keep the connection that was opened by the server with the larger ID. The other
+//! server connects only to announce itself, and ZooKeeper closes that connection. zk-agent servers
+//! use it until the regular connection is established, because DNS may still return the old address
+//! of a server that has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,25 +14,26 @@ use zk_wire::jute::Reader;
 use super::{Sid, notification};
 use crate::ids::PeerId;
 
-/// First long of the initial message when it names one address.
+/// The protocol version of an initial message that contains one address.
 const VERSION_ONE: i64 = -65536;
-/// First long when it names several.
+/// The protocol version of an initial message that contains several addresses.
 const VERSION_SEVERAL: i64 = -65535;
-/// Longest text of addresses, in bytes.
+/// The maximum length of the addresses in an initial message.
 const ADDRESS_BYTES_MAX: i32 = 2048;
-/// Longest notification, in bytes.
+/// The maximum length of a notification. A longer one causes the connection to be closed.
 const FRAME_BYTES_MAX: i32 = 512 << 10;
-/// The id that an observer without an id sends.
+/// The placeholder that an observer sends if it has no server ID.
 const ANONYMOUS: Sid = i64::MAX;
-/// Servers that are remembered as down. Beyond that all are forgotten.
+/// The maximum number of servers remembered as down. All of them are forgotten when the limit is
+/// reached.
 const DOWN_MAX: usize = 256;
 
-/// What the election port asks for.
+/// An action for the caller to carry out, or an event for it to handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LinkAction {
-    /// Dial a server; at the addresses that it named, when it named some.
+    /// Connect to a server, using the addresses that it has advertised if there are any.
     Dial(PeerId, Sid, Vec<(String, u16)>),
-    /// Send bytes.
+    /// Send bytes on a connection.
     Send(PeerId, Vec<u8>),
     /// Close a connection once everything is sent.
     Close(PeerId),
@@ -39,7 +41,7 @@ pub enum LinkAction {
     Heard(Sid, Vec<u8>),
     /// The server at the address of this member has answered a probe with this notification.
     Probed(Sid, Vec<u8>),
-    /// A connection is closed because of its bytes.
+    /// A connection is being closed because of a protocol error.
     Fault(PeerId, String),
 }
 
@@ -49,7 +51,7 @@ struct ElectionLink {
     dialed: Option<Sid>,
     /// The server at the other end, once it is known.
     sid: Option<Sid>,
-    /// The member whose address is probed. Such a connection has neither `dialed` nor `sid`.
+    /// The member whose address is being probed. A probe connection has neither `dialed` nor `sid`.
     probed: Option<Sid>,
     bytes: Vec<u8>,
 }
@@ -61,17 +63,20 @@ pub struct Links {
     address: String,
     links: BTreeMap<PeerId, ElectionLink>,
     active: BTreeMap<Sid, PeerId>,
-    /// The connections that the smaller id has dialed, while they stand in for an active one.
+    /// The connections opened by the server with the smaller ID, which are used until there is an
+    /// active one.
     interim: BTreeMap<Sid, PeerId>,
+    /// The latest notification for each server, which is resent on every new connection.
     last_frames: BTreeMap<Sid, Vec<u8>>,
-    /// Servers whose connection has ended or could not be made, and that have not connected since.
+    /// The servers whose latest connection was closed or could not be established.
     down: BTreeSet<Sid>,
     last_peer_id: u64,
     last_anonymous_sid: Sid,
 }
 
 impl Links {
-    /// No connections. `address`: the own election address, as `host:port`.
+    /// Creates an empty set of connections. `address` is this server's election address as
+    /// `host:port`.
     pub fn new(me: Sid, address: String) -> Links {
         Links {
             me,
@@ -91,7 +96,7 @@ impl Links {
         self.address = address;
     }
 
-    /// The servers that are connected, or were sent a notification.
+    /// Returns the servers that are connected or have been sent a notification.
     pub fn known(&self) -> BTreeSet<Sid> {
         self.active
             .keys()
@@ -121,43 +126,43 @@ impl Links {
         }
     }
 
-    /// Whether this is a connection of the election port.
+    /// Returns whether `peer` is a connection on the election port.
     pub fn has(&self, peer: PeerId) -> bool {
         self.links.contains_key(&peer)
     }
 
-    /// The server that a connection is being dialed for.
+    /// Returns the server that an outgoing connection is trying to reach.
     pub fn dialed(&self, peer: PeerId) -> Option<Sid> {
         self.links.get(&peer).and_then(|link| link.dialed.or(link.probed))
     }
 
-    /// Whether a server is connected.
+    /// Returns whether there is an active connection to a server.
     pub fn is_up(&self, sid: Sid) -> bool {
         self.active.contains_key(&sid)
     }
 
-    /// Whether a server's connection has ended or could not be made, and it has not connected
-    /// since.
+    /// Returns whether the latest connection to a server was closed or could not be established.
     pub fn is_down(&self, sid: Sid) -> bool {
         self.down.contains(&sid) && !self.interim.contains_key(&sid)
     }
 
-    /// Sends a notification. It replaces one that could not be sent yet.
+    /// Sends a notification, replacing any earlier one that is still waiting for a connection.
     pub fn send(&mut self, sid: Sid, payload: &[u8], out: &mut Vec<LinkAction>) {
         let mut frame = Vec::with_capacity(4 + payload.len());
         frame.put_buffer(Some(payload));
         if let Some(peer) = self.active.get(&sid).or(self.interim.get(&sid)) {
             out.push(LinkAction::Send(*peer, frame.clone()));
         }
-        // Another announcement would replace the connection on which the answer comes.
+        // Announcing this server again would replace the connection on which the answer will
+        // arrive.
         if sid < self.me || !self.interim.contains_key(&sid) {
             self.dial(sid, Vec::new(), out);
         }
         self.last_frames.insert(sid, frame);
     }
 
-    /// Stops repeating the last vote on new connections, because the election has ended. A server
-    /// that has lost its disk must not take it for a current vote.
+    /// Stops resending the latest vote on new connections after the election has ended. A server
+    /// that has lost its disk must not mistake that vote for a current one.
     pub fn forget_votes(&mut self) {
         self.last_frames.clear();
     }
@@ -173,19 +178,19 @@ impl Links {
     }
 
     fn add(&mut self, link: ElectionLink) -> PeerId {
-        // Even numbers are the election port's, odd ones the quorum port's.
+        // The election port uses even IDs, and the quorum port uses odd ones.
         self.last_peer_id += 2;
         self.links.insert(PeerId(self.last_peer_id), link);
         PeerId(self.last_peer_id)
     }
 
-    /// The connection of a probe that has not been answered yet.
+    /// Returns the connection of the unanswered probe to a member, if there is one.
     pub fn pending_probe(&self, sid: Sid) -> Option<PeerId> {
         self.links.iter().find(|(_, link)| link.probed == Some(sid)).map(|(peer, _)| *peer)
     }
 
     /// Asks the server at a member's address for one notification. The probe introduces itself as
-    /// an observer without an id, so it displaces no connection and counts in no election.
+    /// an observer without an ID, so it does not replace a connection or affect an election.
     pub fn probe(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
         if let Some(old) = self.pending_probe(sid) {
             self.links.remove(&old);
@@ -195,7 +200,7 @@ impl Links {
         out.push(LinkAction::Dial(peer, sid, Vec::new()));
     }
 
-    /// A dialed connection is established.
+    /// Sends the initial message on a newly established outgoing connection.
     pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if link.probed.is_some() {
@@ -212,19 +217,20 @@ impl Links {
         hello.put_string(&self.address);
         out.push(LinkAction::Send(peer, hello));
         if self.me < sid {
-            // It will dial us.
+            // The other server has the larger ID, so it will open the regular connection.
             self.use_as_interim(peer, sid, out);
         } else {
             self.use_as_active(peer, sid, out);
         }
     }
 
-    /// A peer has connected.
+    /// Registers an incoming connection.
     pub fn on_accepted(&mut self, peer: PeerId) {
         self.links.insert(peer, ElectionLink::default());
     }
 
-    /// A connection is gone.
+    /// Removes a closed connection, and marks its server as down unless another connection has
+    /// replaced it.
     pub fn on_closed(&mut self, peer: PeerId) {
         let Some(link) = self.links.remove(&peer) else { return };
         let Some(sid) = link.sid.or(link.dialed) else { return };
@@ -233,7 +239,7 @@ impl Links {
         } else if self.active.get(&sid).is_none_or(|active| *active == peer) {
             self.active.remove(&sid);
             if sid < 0 {
-                // An observer without an id gets another number when it returns.
+                // An observer without an ID is assigned a new number when it reconnects.
                 self.last_frames.remove(&sid);
                 return;
             }
@@ -255,7 +261,7 @@ impl Links {
         self.replace(&[old], peer, sid, out);
     }
 
-    /// Closes a server's `old` connections, and repeats the last notification on its new one.
+    /// Closes a server's `old` connections, and resends the latest notification on its new one.
     fn replace(
         &mut self,
         old: &[Option<PeerId>],
@@ -281,7 +287,7 @@ impl Links {
         out.push(LinkAction::Close(peer));
     }
 
-    /// Takes bytes of a connection.
+    /// Handles bytes that have arrived on a connection.
     pub fn on_bytes(&mut self, peer: PeerId, bytes: &[u8], out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.bytes.extend_from_slice(bytes);
@@ -354,13 +360,13 @@ impl Links {
     }
 }
 
-/// The sender's id and addresses; `None` while the message is incomplete.
+/// The sender's ID and addresses from an initial message, or `None` if the message is incomplete.
 pub type Hello = Result<Option<(Sid, Vec<(String, u16)>)>, String>;
 
-/// Reads an initial message.
+/// Decodes the initial message of an election connection.
 ///
 /// # Errors
-/// If the message is malformed.
+/// Returns an error if the message is malformed.
 pub fn hello(reader: &mut Reader<'_>) -> Hello {
     let Ok(first) = reader.long("version") else { return Ok(None) };
     if first >= 0 {
@@ -425,7 +431,7 @@ mod tests {
             assert_eq!(out, []);
             links.on_bytes(accepted(1), &golden[cut..], &mut out);
             let named = vec![("zk1".to_owned(), 3888)];
-            // The smaller id has announced itself, and is dialed at the address that it sent.
+            // The server with the smaller ID is called back at the address that it announced.
             assert_eq!(out, [LinkAction::Dial(PeerId(2), 1, named)]);
         }
     }
@@ -452,7 +458,7 @@ mod tests {
         links.on_bytes(accepted(1), b"\0\0\0\x02hi\0\0", &mut out);
         assert_eq!(out, [LinkAction::Heard(3, b"hi".to_vec())]);
         out.clear();
-        // A newer one takes its place.
+        // A newer connection replaces the old one.
         links.on_accepted(accepted(2));
         links.on_bytes(accepted(2), &hello_of(3), &mut out);
         assert_eq!(out[0], LinkAction::Close(accepted(1)));

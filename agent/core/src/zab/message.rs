@@ -1,10 +1,10 @@
-//! What servers with the extension [`PROVENANCE`](super::extension::PROVENANCE) send each other, as
-//! jute.
+//! Encodes the records that servers with the [`PROVENANCE`](super::extension::PROVENANCE) extension
+//! exchange. All records use the jute format.
 //!
 //! ```text
-//! after the mark of LearnerInfo   the version of its list, Claim
-//! after the mark of LEADERINFO    Verdict, the leader's list, Lineage
-//! packet MESSAGE                  the number of a Message, its fields
+//! after the marker in LearnerInfo   membership version, claim
+//! after the marker in LEADERINFO    verdict, the leader's membership, lineage
+//! in a MESSAGE packet               message type, fields
 //! ```
 
 use zk_wire::jute::{DecodeError, Reader, Result};
@@ -17,7 +17,7 @@ use crate::provenance::{Branch, Claim, Lineage, Position, ServerProcess, Verdict
 const VERDICTS: [Verdict; 4] =
     [Verdict::Continues, Verdict::Database, Verdict::SetsAside, Verdict::Diverged];
 
-/// Writes a learner's claim, after the version of its list.
+/// Encodes a learner's membership version and the claim that describes its history.
 pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
     out.put_long(version);
     for position in [claim.floor, claim.last, claim.end] {
@@ -31,10 +31,10 @@ pub fn put_claim(version: i64, claim: &Claim, out: &mut Vec<u8>) {
     claim.process.encode(out);
 }
 
-/// Reads them.
+/// Decodes a learner's membership version and claim.
 ///
 /// # Errors
-/// The field that is missing.
+/// Returns an error that names the missing field.
 pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
     let mut reader = Reader::new(bytes);
     let version = reader.long("Claim.version")?;
@@ -50,19 +50,19 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
     Ok((version, Claim { floor, last, end, tree, was_standalone, process }))
 }
 
-/// A leader's answer to a claim.
+/// The terms on which a learner can join, which the leader sends in reply to the learner's claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// What becomes of the learner's history.
+    /// The leader's decision about the learner's history.
     pub verdict: Verdict,
-    /// The text of the leader's list in force; `None` while each server goes by its own file.
+    /// The text of the leader's active membership, or `None` if each server follows its own
+    /// configuration file.
     pub list: Option<String>,
-    /// The leader's lineage, with the epoch that it offers.
+    /// The leader's lineage, including the epoch that it is offering.
     pub lineage: Lineage,
 }
 
 impl Terms {
-    /// Writes them.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(VERDICTS.iter().take_while(|verdict| **verdict != self.verdict).count() as i32);
         out.put_ustring(self.list.as_deref());
@@ -75,10 +75,10 @@ impl Terms {
         }
     }
 
-    /// Reads them.
+    /// Decodes the terms from the bytes that follow the marker in LEADERINFO.
     ///
     /// # Errors
-    /// The field that is missing or invalid.
+    /// Returns an error that names the missing or invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Terms> {
         let mut reader = Reader::new(bytes);
         let number = reader.int("Terms.verdict")?;
@@ -98,44 +98,48 @@ impl Terms {
     }
 }
 
-/// The newest comparison of a learner's digest with its leader's.
+/// The result of comparing a learner's tree digest with its leader's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
-    /// The txn.
+    /// The transaction after which the digests were compared.
     pub zxid: Zxid,
-    /// The learner's digest minus the leader's. A digest is a sum over the znodes, so two learners
-    /// with equal trees mostly have the same difference at different txns too.
+    /// The learner's digest minus the leader's. A digest is a sum over all znodes, so two learners
+    /// with equal trees usually have the same difference even at different transactions.
     pub difference: u64,
 }
 
-/// A message between a leader and a learner that both serve.
+/// A zk-agent extension message between a leader and a serving learner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// To the leader: the list of the learner's file, and whether that is an edit which waits.
+    /// Tells the leader the membership in the learner's configuration file, and whether it is a
+    /// pending edit.
     File(String, bool),
-    /// To the leader: an order, with its number.
+    /// Forwards a numbered operator command to the leader.
     Order(i64, Order),
-    /// The answer to the order with this number.
+    /// Answers the operator command with the given number.
     Answer(i64, Answer),
-    /// To a learner: send [`Message::Compared`].
+    /// Asks a learner for its latest digest comparison.
     Compare,
-    /// To the leader: the newest comparison, and whether the learner may repair itself.
+    /// Tells the leader the latest digest comparison, and whether the learner may repair itself.
     Compared(Comparison, bool),
-    /// To a learner: a quorum has another tree.
+    /// Tells a learner to repair itself because a quorum has a different tree.
     Repair,
-    /// To a learner: the next leader, and whether the learner's tree has been found right.
+    /// Tells a learner who the next leader is, and whether a quorum has confirmed the learner's
+    /// tree.
     HandOver(Sid, bool),
-    /// To a learner: the client of this session has connected to another server.
+    /// Tells a learner that the client of this session has connected to another server.
     Moved(i64),
-    /// To a learner: at this time on its clock the leader had a quorum, and knew its active
-    /// sessions. It answers with [`Message::Active`].
+    /// Tells a learner that the leader had a quorum and knew the learner's active sessions at this
+    /// time on the learner's clock. The learner replies with its active sessions.
     Confirmed(i64),
-    /// To the leader: the time on the learner's clock, and the active sessions with their timeouts.
+    /// Tells the leader the time on the learner's clock, and the active sessions with their
+    /// timeouts.
     Active(i64, Vec<(i64, i32)>),
 }
 
 impl Message {
-    /// The data of its packet: a kind, a flag, a text and numbers.
+    /// Encodes the payload of a MESSAGE packet, which consists of a type, a flag, a string and a
+    /// sequence of numbers.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, flag, text, numbers): (i32, bool, &str, Vec<i64>) = match self {
             Message::File(text, edited) => (0, *edited, text, vec![]),
@@ -171,10 +175,10 @@ impl Message {
         out
     }
 
-    /// Reads it.
+    /// Decodes the payload of a MESSAGE packet.
     ///
     /// # Errors
-    /// The field that is missing or invalid.
+    /// Returns an error that names the missing or invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Message> {
         let mut reader = Reader::new(bytes);
         let kind = reader.int("Message.kind")?;

@@ -1,7 +1,6 @@
-//! Apache's quorum protocol: its packets, its election, and our extensions.
+//! The packets and the leader election of ZooKeeper's quorum protocol, with zk-agent's extensions.
 //!
-//! The leader and the learner are in `replica/ensemble`. `agent/core/README.md` describes the
-//! protocol.
+//! The leader and the learner are in `replica/ensemble`. See `agent/core/README.md` for the design.
 
 pub mod election;
 pub mod packet;

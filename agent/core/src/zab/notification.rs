@@ -1,4 +1,4 @@
-//! The notifications of an election, as bytes.
+//! Encodes and decodes election notifications.
 
 use zk_wire::jute::Reader;
 use zk_wire::{Writer, Zxid};
@@ -9,11 +9,11 @@ use super::extension;
 use crate::ids::Cluster;
 use crate::provenance::ServerProcess;
 
-/// Version of the notifications that carry a configuration.
+/// The format version of notifications that include a membership.
 const VERSION: i32 = 2;
 
-/// Writes a notification. `config`: the text of the committed configuration; never an empty one,
-/// which stops the elections of some of Apache's servers.
+/// Encodes a notification. `config` is the text of the active membership. It must not be empty,
+/// because that stops the election in some ZooKeeper versions.
 pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
     out.put_int(state.number());
     out.put_long(vote.leader);
@@ -24,8 +24,8 @@ pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
     out.put_buffer(Some(config.as_bytes()));
 }
 
-/// A notification that only asks for an answer. It has no candidate and, as in 3.4, no
-/// configuration.
+/// Returns a notification whose only purpose is to trigger a reply. It names no candidate and uses
+/// the ZooKeeper 3.4 format, which has no membership.
 pub fn question() -> Vec<u8> {
     let mut out = Vec::new();
     out.put_int(State::Looking.number());
@@ -34,7 +34,7 @@ pub fn question() -> Vec<u8> {
     out
 }
 
-/// Reads a notification of any version since 3.4; `None` if it is malformed.
+/// Decodes a notification in any format since ZooKeeper 3.4, or returns `None` if it is malformed.
 pub fn decode(from: Sid, payload: &[u8]) -> Option<Heard> {
     let mut reader = Reader::new(payload);
     let state = State::from_number(reader.int("state").ok()?)?;
@@ -51,7 +51,7 @@ pub fn decode(from: Sid, payload: &[u8]) -> Option<Heard> {
     Some(Heard { from, state, vote, version })
 }
 
-/// The text of the sender's configuration, if the notification has one.
+/// Returns the text of the sender's membership, if the notification includes one.
 pub fn config(payload: &[u8]) -> Option<&str> {
     std::str::from_utf8(config_and_rest(payload)?.0).ok()
 }
@@ -68,25 +68,27 @@ fn config_and_rest(payload: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((config, reader.rest()))
 }
 
-/// What our servers add to a notification.
+/// The fields that zk-agent appends to a notification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Trailer {
-    /// The id of the sender's ensemble.
+    /// The ID of the sender's ensemble.
     pub cluster: Cluster,
-    /// The version of its list. Without `reconfigEnabled` the text has that of its file.
+    /// The version of the sender's membership. Without `reconfigEnabled`, the membership text
+    /// carries the version from the configuration file instead.
     pub version: i64,
-    /// Its list decides, and not each server's file.
+    /// Whether the sender's membership takes precedence over each server's configuration file.
     pub binds: bool,
-    /// The first zxid of the recovery from which its list descends; 0 if it knows none.
+    /// The first zxid of the recovery from which the sender's membership descends, or 0 if there is
+    /// none.
     pub recovery: Zxid,
-    /// The process that sends it.
+    /// The sending process.
     pub process: ServerProcess,
-    /// The sender's server id. A probe has no other way to learn it.
+    /// The sender's server ID, which a probe has no other way to learn.
     pub sid: Sid,
 }
 
 impl Trailer {
-    /// Adds it to a notification.
+    /// Appends the trailer to an encoded notification.
     pub fn encode(&self, out: &mut Vec<u8>) {
         extension::put(self.cluster, out);
         out.put_long(self.version);
@@ -96,7 +98,8 @@ impl Trailer {
         out.put_long(self.sid);
     }
 
-    /// That of a notification; `None` from Apache's servers and earlier releases.
+    /// Decodes the trailer of a notification. Returns `None` for ZooKeeper and earlier releases,
+    /// which do not send one.
     pub fn of(payload: &[u8]) -> Option<Trailer> {
         let (_, marker) = config_and_rest(payload)?;
         let mut reader = Reader::new(extension::after_mark(marker)?);

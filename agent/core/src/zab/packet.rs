@@ -1,4 +1,4 @@
-//! The packets of the quorum port, as bytes.
+//! Encodes and decodes the packets of the quorum port.
 
 use std::ops::Range;
 
@@ -7,78 +7,80 @@ use zk_wire::{Id, Op, Writer, Zxid};
 
 use crate::txn::TxnHeader;
 
-/// Types of packets.
+/// The packet types, named as in ZooKeeper.
 pub mod kind {
-    /// A write of a learner's client.
+    /// Forwards a client's write or sync to the leader.
     pub const REQUEST: i32 = 1;
-    /// A txn to log.
+    /// Asks a follower to log a transaction.
     pub const PROPOSAL: i32 = 2;
-    /// A txn is logged.
+    /// Confirms that a transaction is on the follower's disk.
     pub const ACK: i32 = 3;
-    /// A txn is committed.
+    /// Announces that a transaction is committed.
     pub const COMMIT: i32 = 4;
-    /// A sign of life; the reply lists active sessions.
+    /// Checks that a learner is alive. The reply lists the learner's active sessions.
     pub const PING: i32 = 5;
-    /// The question whether a session is alive, and its answer.
+    /// Asks the leader whether a session is still valid, or carries the answer.
     pub const REVALIDATE: i32 = 6;
-    /// A sync is done.
+    /// Tells a learner that a sync is complete.
     pub const SYNC: i32 = 7;
-    /// A committed txn, for observers.
+    /// Sends a committed transaction to an observer.
     pub const INFORM: i32 = 8;
-    /// A reconfig is committed: its configuration is in force.
+    /// Commits a reconfig and activates its membership.
     pub const COMMITANDACTIVATE: i32 = 9;
-    /// The history is sent; the epoch begins.
+    /// Marks the end of the leader's history and the start of its epoch.
     pub const NEWLEADER: i32 = 10;
-    /// A follower introduces itself.
+    /// Introduces a follower to the leader.
     pub const FOLLOWERINFO: i32 = 11;
-    /// The learner may serve clients.
+    /// Allows a learner to start serving clients.
     pub const UPTODATE: i32 = 12;
-    /// The history follows.
+    /// Announces that the learner's missing transactions follow.
     pub const DIFF: i32 = 13;
-    /// The learner truncates its log.
+    /// Tells a learner to truncate its log.
     pub const TRUNC: i32 = 14;
-    /// The database follows.
+    /// Announces that a snapshot follows.
     pub const SNAP: i32 = 15;
-    /// An observer introduces itself.
+    /// Introduces an observer to the leader.
     pub const OBSERVERINFO: i32 = 16;
-    /// The new epoch.
+    /// Announces the leader's new epoch.
     pub const LEADERINFO: i32 = 17;
-    /// The epoch is promised.
+    /// Carries a learner's promise to follow the new epoch.
     pub const ACKEPOCH: i32 = 18;
-    /// A committed reconfig, for observers.
+    /// Sends a committed reconfig to an observer.
     pub const INFORMANDACTIVATE: i32 = 19;
-    /// Between our servers: a [`Message`](crate::zab::message::Message).
+    /// Carries an extension [message](crate::zab::message). Only zk-agent uses this type.
     pub const MESSAGE: i32 = 1000;
 }
 
-/// Version of the protocol that every server since 3.4 names.
+/// The protocol version that every server since ZooKeeper 3.4 sends.
 pub const PROTOCOL: i32 = 0x1_0000;
-/// The longest packet that is accepted, in bytes: the sender may have a raised `jute.maxbuffer`.
+/// The maximum size of a received packet. It allows for a sender with a raised `jute.maxbuffer`.
 pub const BYTES_MAX: usize = 64 << 20;
-/// The longest request or txn that is sent. The rest of a packet is for headers and identities.
+/// The maximum size of a request or transaction in a sent packet. The rest of the packet is
+/// reserved for headers and identities.
 pub const DATA_BYTES_MAX: usize = BYTES_MAX - (1 << 20);
 
-/// Identities of a request, at most.
+/// The maximum number of client identities in a forwarded request.
 const AUTH_MAX: i32 = 4096;
 
-/// A packet.
+/// A decoded packet, which borrows its payload from the receive buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet<'a> {
-    /// Its type.
+    /// The packet type, which is one of the constants in the `kind` module.
     pub kind: i32,
-    /// A zxid, or -1.
+    /// The zxid that the packet refers to, or -1 if there is none.
     pub zxid: Zxid,
-    /// What it carries.
+    /// The payload, whose format depends on the packet type.
     pub data: Option<&'a [u8]>,
-    /// The identities of the client.
+    /// The identities of the client that sent a forwarded request.
     pub auth: Vec<Id>,
 }
 
 impl<'a> Packet<'a> {
-    /// Reads the packet at the front of `bytes`, with its length; `None` if it is incomplete.
+    /// Decodes the packet at the start of `bytes` and returns it with its length. Returns `None` if
+    /// the packet is incomplete.
     ///
     /// # Errors
-    /// When no packet can begin like this.
+    /// Returns an error if `bytes` cannot be the start of a valid packet.
     pub fn cut(bytes: &'a [u8]) -> Result<Option<(Packet<'a>, usize)>> {
         let mut reader = Reader::new(bytes);
         match Packet::decode(&mut reader) {
@@ -91,7 +93,7 @@ impl<'a> Packet<'a> {
     fn decode(reader: &mut Reader<'a>) -> Result<Packet<'a>> {
         let kind = reader.int("QuorumPacket.type")?;
         let zxid = Zxid(reader.long("QuorumPacket.zxid")?);
-        // An impossible length is refused before its bytes arrive.
+        // Reject an oversized payload without waiting for its bytes to arrive.
         if let Some(head) = reader.rest().first_chunk::<4>() {
             let length = i32::from_be_bytes(*head);
             if length > BYTES_MAX as i32 {
@@ -115,7 +117,7 @@ impl<'a> Packet<'a> {
     }
 }
 
-/// Writes a packet without authentication.
+/// Writes a packet without client identities.
 pub fn put(kind: i32, zxid: Zxid, data: Option<&[u8]>, out: &mut Vec<u8>) {
     out.put_int(kind);
     out.put_long(zxid.0);
@@ -123,7 +125,7 @@ pub fn put(kind: i32, zxid: Zxid, data: Option<&[u8]>, out: &mut Vec<u8>) {
     out.put_int(-1);
 }
 
-/// Writes a packet whose data is already in the same buffer.
+/// Writes a packet whose payload is copied from the range `data` of the same buffer.
 pub fn put_within(kind: i32, zxid: Zxid, data: Range<usize>, out: &mut Vec<u8>) {
     out.put_int(kind);
     out.put_long(zxid.0);
@@ -132,18 +134,18 @@ pub fn put_within(kind: i32, zxid: Zxid, data: Range<usize>, out: &mut Vec<u8>) 
     out.put_int(-1);
 }
 
-/// Writes a txn of the history. A reconfig among them takes effect through NEWLEADER.
+/// Writes a proposal and a plain commit during synchronization. If the transaction is a reconfig,
+/// it takes effect through NEWLEADER instead.
 pub fn put_committed(zxid: Zxid, txn: &[u8], out: &mut Vec<u8>) {
     put(kind::PROPOSAL, zxid, Some(txn), out);
     put(kind::COMMIT, zxid, None, out);
 }
 
-/// The commit of a reconfig names the next leader.
 fn is_reconfig(txn: &[u8]) -> bool {
     TxnHeader::op_of(txn) == Some(Op::RECONFIG)
 }
 
-/// Writes that a txn is committed.
+/// Writes the commit of a transaction. The commit of a reconfig also names the next `leader`.
 pub fn put_commit(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     if is_reconfig(txn) {
         put(kind::COMMITANDACTIVATE, zxid, Some(&leader.to_be_bytes()), out);
@@ -152,7 +154,7 @@ pub fn put_commit(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a committed txn for observers.
+/// Writes a committed transaction for an observer.
 pub fn put_inform(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     if is_reconfig(txn) {
         let data = [&leader.to_be_bytes(), txn].concat();
@@ -162,7 +164,7 @@ pub fn put_inform(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes proposal and commit of a txn that a follower has not been sent.
+/// Writes both the proposal and the commit of a transaction that a follower has not received yet.
 pub fn put_both(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     put(kind::PROPOSAL, zxid, Some(txn), out);
     put_commit(zxid, txn, leader, out);
@@ -184,7 +186,7 @@ pub fn put_for(kind: i32, zxid: Zxid, data: &[u8], auth: &[Id], out: &mut Vec<u8
 pub(crate) mod tests {
     use super::*;
 
-    /// Bytes from hex digits; white space is skipped.
+    /// Parses hexadecimal digits into bytes, ignoring whitespace.
     pub fn hex(text: &str) -> Vec<u8> {
         let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(16)).collect();
         digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect()

@@ -1,7 +1,7 @@
-//! The database on the wire, as a SNAP carries it: sessions, ACLs, znodes with parents first, a
-//! mark.
+//! Parses the snapshot that follows a SNAP packet.
 //!
-//! It is read as it comes, in pieces cut anywhere; no more than one record is kept.
+//! The stream contains the sessions, the ACLs, the znodes (parents first) and a signature. It is
+//! parsed incrementally from chunks of any size, and at most one incomplete record is buffered.
 
 use std::fmt;
 
@@ -12,10 +12,11 @@ use zk_wire::request::AclList;
 use crate::load::{Loader, Recovered};
 use crate::tree::sending::SIGNATURE;
 
-/// A record above this is refused, in bytes. The largest znode an Apache server can send holds
-/// `jute.maxbuffer` and its surplus; servers with larger settings send larger ones.
+/// The maximum size of one record, beyond which the snapshot is rejected. ZooKeeper can send znodes
+/// slightly larger than `jute.maxbuffer`, and the sender may have raised that setting.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 
+/// The section of the stream that is expected next, with its number of remaining records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StreamSection {
     SessionCount,
@@ -27,7 +28,7 @@ enum StreamSection {
     Done,
 }
 
-/// A database that is being received.
+/// An incremental parser for a snapshot that is being received from the leader.
 #[derive(Debug)]
 pub struct Receiver {
     section: StreamSection,
@@ -35,25 +36,25 @@ pub struct Receiver {
     partial_record: Vec<u8>,
 }
 
-/// The result of taking bytes.
+/// The state of the transfer after a chunk has been parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// All of them belong to it, and more must come.
+    /// The entire chunk was consumed, and more bytes are needed.
     More,
-    /// It is complete, and this many of them belong to it.
+    /// The snapshot ended after this many bytes of the chunk.
     Complete(usize),
 }
 
 impl Receiver {
-    /// Receives into an empty loader.
+    /// Creates a receiver that fills `loader`, which must be empty.
     pub fn new(loader: Loader) -> Receiver {
         Receiver { section: StreamSection::SessionCount, loader, partial_record: Vec::new() }
     }
 
-    /// Takes the next bytes.
+    /// Parses the next chunk of the stream.
     ///
     /// # Errors
-    /// If the database is malformed; one line that names the place.
+    /// Returns an error if the snapshot is malformed.
     pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, SnapshotStreamError> {
         let buffered = self.partial_record.len();
         let mut joined = std::mem::take(&mut self.partial_record);
@@ -82,7 +83,7 @@ impl Receiver {
         Ok(Progress::Complete(used - buffered))
     }
 
-    /// The database, once it is complete.
+    /// Returns the loaded state. The snapshot must be complete.
     pub fn finish(self) -> Recovered {
         assert!(self.section == StreamSection::Done, "the database is not complete");
         self.loader.finish()

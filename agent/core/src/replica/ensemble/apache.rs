@@ -1,9 +1,9 @@
-//! Which members run Apache's server. While one does, nothing is committed that it cannot take.
+//! Tracks which members run ZooKeeper, so that the leader commits nothing that they cannot handle.
 //!
-//! Our servers recognise each other by the mark of `zab::extension`, which a leader and a learner
-//! exchange. Each server remembers the kind of the members that it has met since its start. A
-//! member that it has not met may be Apache's, unless the ensemble has an agreed id: only our
-//! voters agree on one.
+//! zk-agent servers recognize each other by the `zab::extension` marker that a leader and a learner
+//! exchange. Each server remembers which software the members run that it has seen since startup.
+//! Any other member is assumed to run ZooKeeper unless the ensemble has an agreed ID, which
+//! requires all voters to run zk-agent.
 
 use std::collections::BTreeMap;
 
@@ -15,22 +15,22 @@ use crate::members::{Known, Sid};
 use crate::replica::cx::Cx;
 use crate::replica::rate_limit::LogRateLimit;
 
-/// The largest request that Apache's servers accept, in bytes. `jute.maxbuffer` in `zoo.cfg` does
-/// not change it; only a system property on each of them does.
+/// The size of the largest request that ZooKeeper accepts. Setting `jute.maxbuffer` in `zoo.cfg`
+/// does not change this limit, because ZooKeeper only reads it from a system property.
 const REQUEST_BYTES_MAX: usize = crate::config::APACHE_REQUEST_BYTES_MAX;
-/// Bytes of a request's header.
+/// The size of a request header.
 const HEADER_BYTES: usize = 8;
-/// Pause between two warnings, in ms.
+/// The minimum interval between warnings about oversized writes.
 const WARNING_PAUSE_MS: i64 = 60_000;
 
-/// A member that is Apache's or may be, and words for which of the two.
+/// A member that runs or may run ZooKeeper, with a phrase that describes it in log messages.
 pub type Suspect = (Sid, &'static str);
 
 #[derive(Debug, Default)]
 pub struct Kinds {
-    /// Whether each server that was met is ours.
+    /// For each server seen so far, whether it runs zk-agent.
     runs_agent: BTreeMap<Sid, bool>,
-    /// `met` holds a `false`.
+    /// Whether any server seen so far runs ZooKeeper.
     any_zookeeper: bool,
     size_warnings: LogRateLimit,
 }
@@ -60,8 +60,9 @@ impl Kinds {
         })
     }
 
-    /// Refuses a write that is too large for Apache's servers, with the error that their clients
-    /// see. A member that cannot read a txn leaves the ensemble and cannot return.
+    /// Rejects a write that is too large for ZooKeeper, with the error that a ZooKeeper client
+    /// would see. A member that cannot read a transaction would leave the ensemble and be unable to
+    /// rejoin.
     pub fn refuse(&mut self, cx: &mut Cx, (sid, description): Suspect, body_bytes: usize) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(

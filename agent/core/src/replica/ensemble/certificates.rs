@@ -1,10 +1,11 @@
-//! With TLS between servers, a certificate must name the host of the server that presents it.
+//! Checks that a peer's TLS certificate names the host of the member that the peer claims to be.
 //!
-//! The shell has verified the issuer. That alone makes no member, because the same CA may issue
-//! certificates to clients. The names are compared as text with the hosts of the server list, in
-//! force or proposed; nothing is looked up. An accepted connection must at first name any member,
-//! and then the one whose id it claims. For a server that has no line in the list, any member's
-//! certificate is accepted.
+//! The shell has already verified the issuer, but that does not prove membership, because the same
+//! CA may issue client certificates. Names are compared as text with the hosts in the active and
+//! proposed memberships, without DNS lookups.
+//!
+//! The certificate of an incoming connection must first match any member, and then the member whose
+//! ID the peer sends. A server that is not in the membership may use any member's certificate.
 
 use std::collections::BTreeMap;
 
@@ -18,29 +19,29 @@ use crate::replica::cx::Cx;
 use crate::replica::rate_limit::LogRateLimit;
 use crate::zab::links;
 
-/// Pause between two log lines about one certificate, in ms: a server connects several times a
+/// The minimum interval between identical warnings. A rejected server reconnects several times per
 /// second.
 const WARNING_INTERVAL_MS: i64 = 60_000;
-/// Different lines that are logged within that time.
+/// The maximum number of distinct warnings within that interval. Further warnings are dropped.
 const WARNINGS_MAX: usize = 64;
-/// Names of the certificate, and hosts of the list, in one line.
+/// The maximum number of certificate names or member hosts that one warning lists.
 const NAMES_MAX: usize = 8;
-/// Characters of a certificate's text in one line.
+/// The length to which text from a certificate is truncated in warnings.
 const TEXT_CHARS_MAX: usize = 200;
 
 #[derive(Debug)]
 struct UncheckedCertificate {
     subject: String,
     names: Vec<String>,
-    /// Bytes that arrived at the election port before the server's id was known.
+    /// The bytes that arrived on the election port before the peer's server ID was known.
     buffered: Vec<u8>,
 }
 
-/// The certificates of the connections whose server is not known yet.
+/// The certificates of the connections whose server ID is not known yet.
 #[derive(Debug, Default)]
 pub struct Certificates {
     unchecked: BTreeMap<PeerId, UncheckedCertificate>,
-    /// When each fault may be logged again.
+    /// The rate limit of each recently logged warning.
     logged: BTreeMap<String, LogRateLimit>,
 }
 
@@ -58,14 +59,17 @@ impl Certificates {
         self.unchecked.contains_key(&peer)
     }
 
-    /// Forgets a connection's certificate, and returns the bytes that [`Self::hold`] has kept.
+    /// Forgets a connection's certificate, and returns the bytes that were buffered for the
+    /// connection.
     pub fn forget(&mut self, peer: PeerId) -> Vec<u8> {
         self.unchecked.remove(&peer).map(|certificate| certificate.buffered).unwrap_or_default()
     }
 
-    /// Keeps bytes of the election port until their initial message is complete, and then returns
-    /// the id that it claims, or `Some(None)` if it is malformed. The claim must be checked before
-    /// the message is used, because a server's newer connection replaces its older one.
+    /// Buffers bytes from the election port until the initial message is complete. Then returns the
+    /// server ID in that message, or `Some(None)` if the message is malformed.
+    ///
+    /// The ID must be checked before the message is processed, because a server's new connection
+    /// replaces its old one.
     pub fn hold(&mut self, peer: PeerId, bytes: &[u8]) -> Option<Option<Sid>> {
         let buffered = &mut self.unchecked.get_mut(&peer)?.buffered;
         buffered.extend_from_slice(bytes);
@@ -73,8 +77,8 @@ impl Certificates {
         Some(hello.ok().map(|(sid, _)| sid))
     }
 
-    /// Whether a connection must be closed because its certificate does not name server `sid`;
-    /// without `sid`, because it names no member. Logs the reason.
+    /// Returns whether a connection must be closed because its certificate does not match server
+    /// `sid`, and logs any mismatch. If `sid` is `None`, the certificate may match any member.
     pub fn rejects(&mut self, cx: &mut Cx, known: &Known, peer: PeerId, sid: Option<Sid>) -> bool {
         let Some(mismatch) =
             self.unchecked.get(&peer).and_then(|certificate| certificate.mismatch(sid, known))
@@ -103,7 +107,8 @@ impl Certificates {
 }
 
 impl UncheckedCertificate {
-    /// Why this is not the certificate of server `sid`; without `sid`, of any member.
+    /// Explains why this certificate does not match server `sid` (or any member, if `sid` is
+    /// `None`). Returns `None` if it matches.
     fn mismatch(&self, sid: Option<Sid>, known: &Known) -> Option<String> {
         let member_hosts = sid.map(|sid| known.hosts(Some(sid))).filter(|hosts| !hosts.is_empty());
         let is_member = member_hosts.is_some();
@@ -127,7 +132,7 @@ impl UncheckedCertificate {
     }
 }
 
-/// Escapes a certificate's text for the log: it may hold anything.
+/// Truncates and escapes untrusted text from a certificate so that it is safe to log.
 fn printable(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).flat_map(char::escape_debug).collect()
 }

@@ -1,8 +1,8 @@
-//! Keeps copies of a member away from the ensemble, and stops the members that a recovery has
+//! Keeps cloned servers out of the ensemble, and stops the members that disaster recovery has
 //! replaced.
 //!
-//! Both rules trust a server only after a [probe](super::probes) has reached it at its stored
-//! address.
+//! In both cases, a server is trusted only after a [probe](super::probes) has reached it at its
+//! stored address.
 
 use zk_wire::Zxid;
 
@@ -22,7 +22,8 @@ impl Host<'_> {
         voting.probe(&mut self.cx, members.known(), sid);
     }
 
-    /// Whether a process is known to run at the address of member `sid`. If not, a probe finds out.
+    /// Returns whether a process is known to run at the address of member `sid`. If not, starts a
+    /// probe to find out.
     pub fn confirm_address(&mut self, sid: Sid, process: ServerProcess) -> bool {
         let is_confirmed = self.peers.voting.probes.confirms(sid, process.id, self.now_ms());
         if !is_confirmed {
@@ -31,14 +32,15 @@ impl Host<'_> {
         is_confirmed
     }
 
-    /// Whether a process that claims a member's id must be turned away for now.
+    /// Returns whether a process that claims a member's ID may be a copy and must be rejected for
+    /// now.
     pub fn suspects_copy(&mut self, sid: Sid, process: ServerProcess) -> bool {
         process.may_be_copy
             && self.peers.known().has_member(sid)
             && !self.confirm_address(sid, process)
     }
 
-    /// Takes note of a process that uses a member's id, and returns whether it duplicates that
+    /// Records that a process uses a member's ID, and returns whether it is a duplicate of that
     /// member.
     pub fn check_for_duplicate(&mut self, sid: Sid, process: ServerProcess) -> bool {
         if sid == self.peers.me || !self.peers.known().has_member(sid) {
@@ -68,7 +70,8 @@ impl Host<'_> {
         self.peers.custody.is_before(self.history_end(), recovery)
     }
 
-    /// Whether a notification may have any effect. A sender that is turned away repeats it.
+    /// Returns whether a notification should be processed. Dropping one is safe, because the sender
+    /// repeats it.
     pub fn admits_notification(&mut self, from: Sid, payload: &[u8], is_looking: bool) -> bool {
         let Trailer { process, recovery, .. } = Trailer::of(payload).unwrap_or_default();
         let reports_recovery = self.predates(recovery);
@@ -88,7 +91,7 @@ impl Host<'_> {
             || (reports_recovery && !self.confirm_address(from, process))
             || self.suspects_copy(from, process)
         {
-            // The connection has displaced that of the real member.
+            // This connection has replaced the real member's connection, so close it.
             let Peers { voting, members, .. } = self.peers;
             voting.with_links(&mut self.cx, members.known(), |links, out| links.forget(from, out));
             return false;
@@ -110,10 +113,9 @@ impl Host<'_> {
         true
     }
 
-    /// Ends the role when a recovered ensemble runs at a member's address, or when it no longer
-    /// does.
+    /// Ends the role when a recovered ensemble appears at a member's address, or disappears again.
     ///
-    /// A recovered server without a quorum stops nobody: the operator may still discard that
+    /// A recovered server without a quorum is ignored, because the operator may still discard that
     /// recovery.
     pub fn check_for_recovery(&mut self) -> RoleResult {
         let before = self.peers.custody.replaced_by();

@@ -1,4 +1,4 @@
-//! Keeps a member's provenance up to date, and holds what an operator must know about its data.
+//! Maintains a member's provenance record, and reports problems with its data to operators.
 
 use zk_wire::Zxid;
 
@@ -11,22 +11,24 @@ use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::time::Now;
 
-/// Pause between two writes of the commit floor, in ms.
+/// The minimum interval between writes of the commit floor.
 const FLOOR_PAUSE_MS: i64 = 5_000;
-/// How long a warning about the data is shown, in ms.
+/// How long a warning about the data remains visible.
 const WARNING_MS: i64 = REPAIR_PAUSE_MS;
 
 #[derive(Debug)]
 pub struct Custody {
-    /// As on disk, but for a floor that has risen since `saved_floor`.
+    /// The record as it is on disk, except that its commit floor may be ahead of `saved_floor`.
     provenance: Provenance,
     saved_floor: Zxid,
     floor_due_ms: i64,
-    /// Why the last leader's history is not this server's. `None` while it serves.
+    /// The reason why this server's history prevents it from joining, or `None` while it is
+    /// serving.
     diverged: Option<String>,
-    /// The member at whose address a recovered ensemble runs. Meanwhile this server takes no role.
+    /// The member at whose address a recovered ensemble is running. While this is set, the server
+    /// neither leads nor follows.
     replaced_by: Option<Sid>,
-    /// The newest warning, and until when it is shown.
+    /// The latest warning and its expiry time.
     warning: Option<(String, i64)>,
 }
 
@@ -51,7 +53,8 @@ impl Custody {
         self.provenance.floor
     }
 
-    /// `epoch`: the current one.
+    /// Builds the description of this server's history that is sent to a leader. `epoch` is the
+    /// server's current epoch.
     pub fn claim(&self, pipeline: &Pipeline, epoch: i64) -> Claim {
         let lineage = self.lineage();
         let end = pipeline.logged();
@@ -72,7 +75,7 @@ impl Custody {
         cx.push(Effect::SaveProvenance { provenance: Box::new(self.provenance.clone()), lazily });
     }
 
-    /// The log is a part of this lineage's history.
+    /// Stores a new lineage. The log must be a prefix of the history that the lineage describes.
     pub fn set_lineage(&mut self, cx: &mut Cx, lineage: Lineage) {
         if lineage != self.provenance.lineage {
             self.provenance.set_lineage(lineage);
@@ -80,14 +83,15 @@ impl Custody {
         }
     }
 
-    /// Keeps only those branches that every later leader has too.
+    /// Drops the branches beyond `last` and the commit floor, because a later leader may not have
+    /// them.
     pub fn keep_lineage_through(&mut self, cx: &mut Cx, last: Zxid) {
         let mut lineage = self.lineage().clone();
         lineage.keep_through(last.max(self.floor()));
         self.set_lineage(cx, lineage);
     }
 
-    /// Clients are served the state at this zxid.
+    /// Raises the commit floor after the state at `applied` has become visible to clients.
     pub fn on_served(&mut self, applied: Zxid) {
         if self.replaced_by.is_none() {
             self.diverged = None;
@@ -106,7 +110,7 @@ impl Custody {
         }
     }
 
-    /// A leader lacks txns that this server must not discard.
+    /// Reports that a leader lacks transactions that this server must not discard.
     pub fn on_diverged(&mut self, cx: &mut Cx, leader: i64, last: Zxid) {
         let floor = self.floor();
         let last = last.max(self.floor());
@@ -127,8 +131,11 @@ impl Custody {
         self.set_diverged(cx, reason);
     }
 
-    /// Whether this server's history is from before a recovery. That is reported. `last`: its last
-    /// txn, or the beginning of its current epoch if that is later.
+    /// Returns whether this server's history predates a recovery, and reports the problem if it
+    /// does.
+    ///
+    /// `last` is the server's last transaction, or the first zxid of its current epoch if that is
+    /// later.
     pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
         let predates = self.is_before(last, recovery);
@@ -144,7 +151,8 @@ impl Custody {
         predates
     }
 
-    /// As [`Custody::predates`], without a report.
+    /// Returns whether a history that ends at `last` predates a recovery, without reporting
+    /// anything.
     pub fn is_before(&self, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
         Zxid::ZERO < last && last < recovery
@@ -169,7 +177,7 @@ impl Custody {
         }
     }
 
-    /// This server was elected under a membership whose reconfig is not in its history.
+    /// Reports that this server was elected but lacks the reconfig that created its membership.
     pub fn on_reconfig_missing(&mut self, cx: &mut Cx, reconfig: Zxid) {
         let reason = format!(
             "the membership was changed by transaction {reconfig}, which this server lacks, so it \
@@ -190,7 +198,8 @@ impl Custody {
         self.diverged.as_deref()
     }
 
-    /// A leader's database has replaced files that may hold another history.
+    /// Resets the provenance after a leader's snapshot has replaced files that may contain a
+    /// different history.
     pub fn on_set_aside(&mut self, cx: &mut Cx) {
         self.provenance.set_lineage(Lineage::default());
         self.provenance.floor = Zxid::ZERO;
@@ -226,7 +235,8 @@ impl Custody {
         self.provenance.repair
     }
 
-    /// Whether this server may lack txns that it has acknowledged. Then it neither votes nor leads.
+    /// Returns whether this server must neither vote nor lead, because it may have lost
+    /// transactions that it acknowledged.
     pub fn abstains(&self) -> bool {
         self.repair().is_some() && !bugs::on(Bug::VoteInRepair)
     }
@@ -248,9 +258,9 @@ impl Custody {
         self.save(cx, false);
     }
 
-    /// A leader's database is about to replace the data, which ends at `last`.
+    /// Prepares for a leader's snapshot to replace the local data, which ends at `last`.
     pub fn on_database_received(&mut self, cx: &mut Cx, last: Zxid, sets_aside: bool) {
-        // A crash may leave the database with the lineage before it.
+        // A crash may leave the new snapshot on disk together with the old lineage.
         self.keep_lineage_through(cx, last);
         if self.repair() == Some(Repair::Waiting) {
             self.provenance.repair = Some(Repair::Fetching);
@@ -262,7 +272,7 @@ impl Custody {
         }
     }
 
-    /// A leader's database is on disk.
+    /// Advances a repair once the leader's snapshot is on disk.
     pub fn on_database_written(&mut self, cx: &mut Cx) {
         if self.repair() == Some(Repair::Fetching) {
             self.provenance.repair = Some(Repair::CatchingUp);
@@ -270,7 +280,7 @@ impl Custody {
         }
     }
 
-    /// This server has every txn that it may have acknowledged before the repair.
+    /// Ends a repair. The server must have every transaction that it may have acknowledged before.
     pub fn end_repair(&mut self, cx: &mut Cx) {
         self.provenance.repair = None;
         self.save(cx, false);

@@ -1,4 +1,4 @@
-//! What a leader or a learner works with, and how it gives up its role or a connection.
+//! Defines the context in which a role runs, and the errors that end a role or a connection.
 
 use zk_wire::{DecodeError, Zxid};
 
@@ -23,7 +23,8 @@ impl Host<'_> {
         self.cx.now.mono_ms
     }
 
-    /// The end of this server's history, which includes the start of an epoch without transactions.
+    /// Returns the zxid at which this server's history ends. If the current epoch has no
+    /// transactions yet, this is the epoch's first zxid.
     pub fn history_end(&self) -> Zxid {
         self.pipeline.logged().max(first_zxid(self.peers.epochs.saved.current))
     }
@@ -32,19 +33,19 @@ impl Host<'_> {
         self.peers.epochs.save(&mut self.cx, accepted, current);
     }
 
-    /// See [`Membership::activate`](super::membership::Membership::activate).
+    /// Activates a membership, and returns whether this server's role or its leader changes.
     pub fn activate(&mut self, members: Members, leader: Option<Sid>) -> bool {
         self.peers.members.activate(&mut self.cx, &mut self.peers.voting, members, leader)
     }
 
-    /// This server takes part in an epoch, so its list belongs to its data from now on.
+    /// Stores the membership with the data, which a server must do when it takes part in an epoch.
     pub fn store_list(&mut self) {
         if self.peers.members.store(&mut self.cx, &mut self.peers.voting) {
             self.show_members();
         }
     }
 
-    /// A leader's database has replaced the data on disk.
+    /// Updates the provenance after a leader's snapshot has replaced the data on disk.
     pub fn on_database_written(&mut self) {
         let Peers { attempts, custody, .. } = self.peers;
         attempts.sender = None;
@@ -57,11 +58,12 @@ impl Host<'_> {
         custody.on_database_written(&mut self.cx);
     }
 
+    /// Writes the active membership to the `/zookeeper/config` znode.
     pub fn show_members(&mut self) {
         self.pipeline.show_members(&self.peers.known().committed, self.cx.now);
     }
 
-    /// Replaces the state with one from the disk or from a leader.
+    /// Replaces the in-memory state with state that was loaded from disk or received from a leader.
     pub fn install(&mut self, Recovered { tree, sessions, history, .. }: Recovered) {
         let last = tree.last_zxid();
         self.peers.history = if history.last() == last { history } else { history.emptied(last) };
@@ -71,27 +73,28 @@ impl Host<'_> {
     }
 }
 
-/// The server leaves its role and looks for a leader.
+/// A request to end the current role and look for a new leader.
 #[derive(Debug)]
 pub struct Leave {
     pub reason: String,
-    /// This also happens in a healthy ensemble, so it is logged without a warning.
+    /// Whether the cause also occurs in a healthy ensemble, in which case no warning is logged.
     pub is_routine: bool,
 }
 
-/// The result of anything that may end the role.
+/// The result of an operation that may end the role.
 pub type RoleResult = Result<(), Leave>;
 
 pub fn leave(reason: impl Into<String>) -> RoleResult {
     Err(Leave { reason: reason.into(), is_routine: false })
 }
 
-/// As [`leave`], for what a start, a planned stop or an operator's order causes.
+/// Ends the role without a warning, for expected causes such as startup, a planned shutdown or an
+/// operator's command.
 pub fn leave_routinely(reason: &str) -> RoleResult {
     Err(Leave { reason: reason.to_owned(), is_routine: true })
 }
 
-/// Why no further packet of a connection is handled.
+/// The reason to stop handling the packets of a connection.
 #[derive(Debug)]
 pub enum Stop {
     /// The peer is at fault, and its connection is closed.
@@ -129,7 +132,7 @@ impl From<DecodeError> for Stop {
     }
 }
 
-/// The remedy that a leader and a learner log when two servers have one id.
+/// Returns the message that both the leader and the learner log when two servers share an ID.
 pub fn duplicate_id(sid: Sid) -> String {
     format!(
         "two servers have the id {sid}: give the newcomer its own number in the file myid, and a \

@@ -1,9 +1,8 @@
-//! The ensemble: the election, leading and following. `agent/core/README.md` describes the
-//! protocol.
+//! Runs a server as a member of an ensemble, in which it elects a leader and then leads or follows.
 //!
-//! [`Peers`] holds what lasts from one role to the next. A leader or a learner owns the state of
-//! its role, and borrows everything else as a [`Host`]. It ends its role by returning
-//! [`host::Leave`].
+//! [`PeerState`] contains the state that outlives a role. A leader or a learner owns the state of
+//! its role and borrows everything else through a [`RoleContext`]. It ends its role by returning a
+//! [`host::RoleExit`]. See `agent/core/README.md` for the design.
 
 mod report;
 mod apache;
@@ -40,25 +39,25 @@ use peers::Peers;
 pub use report::{LearnerStatus, Overview, PeerPorts, Trouble, ZabPhase};
 use role::Role;
 
-/// A server's role, for operators.
+/// A server's role as it is shown to operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ServerRole {
-    /// It is not in an ensemble.
+    /// The server is not a member of an ensemble.
     #[default]
     Standalone,
-    /// It serves no clients: it looks for a leader, or has not finished becoming a leader or a
-    /// learner.
+    /// The server is not serving clients, because it is in an election or is still synchronizing.
     Looking,
-    /// It looks for a leader, and serves read-only clients meanwhile.
+    /// The server is serving read-only clients while it looks for a leader.
     ReadOnly,
-    /// It leads and serves.
+    /// The server is serving as the leader.
     Leading(LeadingStatus),
-    /// It follows and serves.
+    /// The server is serving as a follower.
     Following,
-    /// It observes and serves.
+    /// The server is serving as an observer.
     Observing,
 }
 
+/// The component of a replica that takes part in the quorum protocol.
 #[derive(Debug)]
 pub struct Ensemble {
     role: Role,
@@ -79,8 +78,8 @@ impl Ensemble {
         Ensemble { role: Role::Flushing, peers }
     }
 
-    /// Takes an event of the peers, the disk or the clock. A snapshot's result arrives here only if
-    /// the snapshot was a received database.
+    /// Handles an event from a peer, the disk or the clock. The result of writing a snapshot only
+    /// arrives here if the snapshot was received from a leader.
     pub fn step(
         &mut self,
         cx: &mut Cx,
@@ -94,7 +93,8 @@ impl Ensemble {
         let result = self.role.on_event(host, event);
 
         if host.clients.are_served() {
-            // A floor above the log would look like lost data after a power loss.
+            // A commit floor beyond the durable log would look like data loss after a power
+            // failure.
             let mut served = host.peers.history.last();
             if !bugs::on(Bug::FloorAheadOfLog) {
                 served = served.min(host.pipeline.durable());
@@ -110,7 +110,8 @@ impl Ensemble {
         }
     }
 
-    /// Passes the role to the clients or the pipeline.
+    /// Calls `action` with a handle to the current role, for use by the client layer or the
+    /// pipeline.
     pub fn with_role<T>(&mut self, action: impl FnOnce(&mut dyn Upstream) -> T) -> T {
         let peers = &mut self.peers;
         match &mut self.role {
@@ -139,7 +140,7 @@ impl Ensemble {
         }
     }
 
-    /// The epoch that this server leads, once it is established.
+    /// Returns the epoch if this server is an established leader.
     pub fn leads(&self) -> Option<i64> {
         match &self.role {
             Role::Leading(leader) => leader.established(),
@@ -147,12 +148,12 @@ impl Ensemble {
         }
     }
 
-    /// Whether this server is receiving the transactions that it has missed.
+    /// Returns whether this server is receiving the transactions that it has missed.
     pub fn is_catching_up(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.is_catching_up())
     }
 
-    /// The epoch whose history this server has.
+    /// Returns the latest epoch that this server has entered.
     pub fn current_epoch(&self) -> i64 {
         self.peers.epochs.saved.current
     }
@@ -206,6 +207,8 @@ impl Ensemble {
         }
     }
 
+    /// Returns the problem with this server's data, if there is one, and an explanation for
+    /// operators.
     pub fn trouble(&self, pipeline: &Pipeline) -> Option<(Trouble, String)> {
         let custody = &self.peers.custody;
         let comparison = pipeline.comparison();
@@ -251,7 +254,7 @@ impl Ensemble {
         &self.peers.history
     }
 
-    /// Whether the clients would be held if the role ended now.
+    /// Returns whether the clients would be held if the role ended now.
     pub fn would_hold(&self, now: Now) -> bool {
         self.role.contact(&self.peers, now.mono_ms).is_some()
     }

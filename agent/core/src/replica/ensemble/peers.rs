@@ -1,4 +1,4 @@
-//! What a member knows of the ensemble in every role, and the connections of its quorum port.
+//! The ensemble state that a member keeps across roles, including its quorum port connections.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +22,14 @@ use crate::time::Now;
 use crate::zab::epoch;
 use crate::zab::notification::Trailer;
 
-/// How long the votes of a server with another ensemble's data, or an impossible epoch, are
-/// ignored, in ms. It could win every election and then have no followers.
+/// How long to ignore the votes of a server that has another ensemble's data or an implausible
+/// epoch. Such a server could win every election and then find no followers.
 const IGNORED_MS: i64 = 10_000;
-/// Answers to orders that are kept; more than the admin port has connections.
+/// The maximum number of stored answers to operator commands, beyond which the oldest is dropped.
+/// It exceeds the admin port's connection limit.
 const ANSWERS_MAX: usize = 128;
 
-/// `tickTime`, `initLimit` and `syncLimit`, in ms.
+/// The `tickTime`, `initLimit` and `syncLimit` settings, converted to milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub tick_ms: i64,
@@ -36,13 +37,13 @@ pub struct Limits {
     pub sync_ms: i64,
 }
 
-/// The stored epochs. Neither ever falls, and `current` ≤ `accepted`.
+/// The stored epochs. Neither epoch ever decreases, and `current` never exceeds `accepted`.
 #[derive(Debug)]
 pub struct EpochFile {
     pub saved: Epochs,
-    /// A write has not been reported yet.
+    /// Whether a write of the epochs is in progress.
     pub saving: bool,
-    /// The newest epoch that a voter had promised when it connected to this server as its leader.
+    /// The newest accepted epoch that a voter has reported while this server was the leader.
     pub heard: i64,
 }
 
@@ -55,32 +56,34 @@ impl EpochFile {
     }
 }
 
-/// What a server remembers of its failed attempts to lead, or to follow a leader.
+/// The state that a server carries from one attempt to lead or follow to the next.
 #[derive(Debug, Default)]
 pub struct Attempts {
-    /// The last pause before a new attempt, in ms; 0 once the server has served.
+    /// The latest backoff delay, which is reset when the server starts serving as a learner.
     pub pause_ms: i64,
-    /// Leaders in a row that closed the connection before they sent anything.
+    /// The number of consecutive times that a leader closed the connection without sending
+    /// anything.
     pub hangups: u32,
-    /// How often this server has given up leading because a voter left, since it last served.
+    /// The number of times since it last served that this server stepped down because a voter left.
     pub desertions: u32,
-    /// Elections that it has won since it last served, after which no quorum connected to it.
+    /// The number of consecutive elections that this server won without a quorum connecting to it.
     pub unreached: u32,
-    /// When it left its role without a warning, until it serves again or has warned.
+    /// The time at which this server left its role for a routine reason. It is cleared when the
+    /// server serves again or logs a warning.
     pub left_ms: Option<i64>,
-    /// The leader whose database is being written.
+    /// The leader whose snapshot is being written to disk.
     pub sender: Option<Sid>,
-    /// The log could not be cut as a leader asked, so the next leader must send its database.
+    /// Whether the next leader must send a snapshot because the log could not be truncated.
     pub needs_database: bool,
-    /// The lineage of the database that is being written, if its leader has one.
+    /// The lineage of the snapshot that is being written, if the leader sent one.
     pub lineage: Option<Lineage>,
-    /// That database replaces what may be another history.
+    /// Whether the snapshot that is being written may replace a different history.
     pub sets_aside: bool,
 }
 
 impl Attempts {
-    /// Whether this server withdraws from elections. One failure may only mean that the others have
-    /// elected another server.
+    /// Returns whether the other members appear unable to connect to this server. A single failure
+    /// is not enough, because they may simply have elected another server.
     pub fn seems_unreachable(&self) -> bool {
         self.unreached > 1 && !bugs::on(Bug::UnreachableWins)
     }
@@ -97,19 +100,20 @@ pub struct Peers {
     pub attempts: Attempts,
     pub kinds: Kinds,
     pub certificates: Certificates,
-    /// The id of the ensemble whose data this server has.
+    /// The ID of the ensemble that this server's data belongs to.
     pub id: Cluster,
-    /// The newest applied txns, for learners.
+    /// A cache of recently applied transactions, from which learners are synchronized.
     pub history: History,
-    /// The shell is loading the state from disk again.
+    /// Whether the shell is reloading the state from disk.
     pub reloading: bool,
-    /// The server is stopping, and begins nothing new.
+    /// Whether the server is shutting down and must not start new work.
     pub stopping: bool,
-    /// The connections of the quorum port, with the bytes that are not handled yet.
+    /// The unprocessed bytes of each quorum port connection.
     pub inbox: BTreeMap<PeerId, Vec<u8>>,
-    /// The answers to the newest orders, by their numbers.
+    /// The answers to recent operator commands, keyed by command number.
     pub answers: BTreeMap<i64, Answer>,
-    /// Odd; the election port has the even numbers.
+    /// The ID of the latest outgoing quorum connection. These IDs are odd, because the election
+    /// port uses the even ones.
     last_dialed: u64,
     clash_warnings: LogRateLimit,
 }
@@ -183,18 +187,19 @@ impl Peers {
         self.answers.insert(number, answer);
     }
 
-    /// A number for a connection to a leader.
+    /// Allocates an ID for a new connection to a leader.
     pub fn fresh_peer(&mut self) -> PeerId {
         self.last_dialed += 2;
         PeerId(self.last_dialed)
     }
 
-    /// Whether a connection's certificate forbids it to be server `sid`; without `sid`, any member.
+    /// Returns whether a connection must be rejected because its certificate does not match server
+    /// `sid`. If `sid` is `None`, the certificate may match any member.
     pub fn is_impostor(&mut self, cx: &mut Cx, peer: PeerId, sid: Option<Sid>) -> bool {
         self.certificates.rejects(cx, self.members.known(), peer, sid)
     }
 
-    /// Closes a connection of either port, and logs the reason if there is one.
+    /// Closes a connection on either port, and logs the reason if there is one.
     pub fn close(&mut self, cx: &mut Cx, peer: PeerId, reason: Option<&str>) {
         if let Some(reason) = reason {
             cx.log(Level::Warn, format!("ensemble: closed peer={peer} reason={reason:?}"));
@@ -215,7 +220,7 @@ impl Peers {
         }
     }
 
-    /// Puts back the bytes that were taken from the inbox, without the `used` ones.
+    /// Returns a buffer to the inbox after removing its first `used` bytes.
     pub fn keep_rest(&mut self, peer: PeerId, mut bytes: Vec<u8>, used: usize) {
         if let Some(rest) = self.inbox.get_mut(&peer) {
             bytes.drain(..used);
@@ -223,14 +228,15 @@ impl Peers {
         }
     }
 
-    /// Avoids a leader for twice as long as the last time, within these bounds. Returns the pause.
+    /// Ignores a leader for twice as long as the previous time, within the given bounds, and
+    /// returns that delay.
     pub fn back_off(&mut self, now: Now, leader: Sid, min_ms: i64, max_ms: i64) -> i64 {
         self.attempts.pause_ms = (self.attempts.pause_ms * 2).clamp(min_ms, max_ms);
         self.voting.ignore(leader, now.mono_ms + self.attempts.pause_ms);
         self.attempts.pause_ms
     }
 
-    /// Refuses a server that names an epoch which no elections can have reached.
+    /// Rejects a server that reports an implausibly high epoch.
     pub fn check_epoch(&mut self, now: Now, sid: Sid, reported: i64) -> Result<(), String> {
         let known = self.epochs.saved.accepted.max(self.epochs.heard);
         if epoch::is_credible(known, reported) {
@@ -240,7 +246,7 @@ impl Peers {
         Err(epoch::refusal(sid, reported, known))
     }
 
-    /// Refuses a server that has the data of another ensemble.
+    /// Rejects a server whose data belongs to another ensemble.
     pub fn check_id(&mut self, now: Now, sid: Sid, theirs: Cluster) -> Result<(), String> {
         if !self.id.clashes(theirs) {
             return Ok(());
@@ -249,13 +255,14 @@ impl Peers {
         Err(self.describe_clash(sid, theirs))
     }
 
-    /// Whether a notification comes from another ensemble. That is logged.
+    /// Returns whether a notification comes from another ensemble, and logs a warning if it does.
     pub fn is_foreign(&mut self, cx: &mut Cx, sid: Sid, theirs: &Trailer) -> bool {
         if !self.id.clashes(theirs.cluster) || bugs::on(Bug::ForeignListAdopted) {
             return false;
         }
         let until_ms = cx.now.mono_ms + IGNORED_MS;
-        // A member from before a recovery wins no election, and a new member may have its id.
+        // Do not ignore the ID of a member that predates a recovery. It cannot win an election, and
+        // a new member may be using the same ID.
         if theirs.version >= self.voting.trailer.recovery.0 {
             self.voting.ignore(sid, until_ms);
         } else if self.clash_warnings.is_suppressed(cx.now) {

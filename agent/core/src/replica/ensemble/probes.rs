@@ -1,7 +1,8 @@
-//! Remembers which process has answered at each member's stored address.
+//! Tracks which process runs at each member's stored address.
 //!
-//! A copy of a member's disk has the id and the data of that member, but not its address. A probe
-//! dials the address and asks for a notification, whose trailer identifies the process.
+//! A server that runs on a copy of a member's disk has that member's ID and data, but not its
+//! address. A probe connects to the address and asks for a notification, whose trailer identifies
+//! the process.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +12,26 @@ use crate::members::Sid;
 use crate::zab::election::State;
 use crate::zab::notification::{self, Trailer};
 
-/// The shortest time between two probes of one member, in ms.
+/// The minimum interval between probes of the same member.
 const PAUSE_MS: i64 = 1_000;
-/// How long a probe may stay unanswered before another one replaces it, in ms.
+/// How long a probe can remain unanswered before a new probe replaces it.
 const TIMEOUT_MS: i64 = 6_000;
-/// How long the votes of a new process wait for the result of its probe, in ms.
+/// How long the votes of a new process are deferred while its probe is pending.
 const FIRST_WAIT_MS: i64 = 500;
-/// How many processes are remembered for each member.
+/// The maximum number of processes tracked for each member. The oldest is forgotten first.
 const CLAIMANTS_MAX: usize = 8;
-/// How long the real member must leave probes unanswered before a duplicate may take its place, in
-/// ms. This outlasts a restart.
+/// How long the real member must fail to answer probes before a duplicate can take its place. This
+/// is longer than a restart takes.
 pub const TAKEOVER_MS: i64 = 20_000;
 
-/// A process that has used a member's id.
+/// A process that has used a member's ID.
 #[derive(Debug, Default)]
 struct ClaimingProcess {
     process_id: u64,
     first_seen_ms: i64,
-    /// Another process has answered as that member, at the member's address.
+    /// Whether a different process has answered as that member at the member's address.
     has_rival: bool,
-    /// When the first probe since the member's last answer began.
+    /// The start time of the first probe since the member last answered.
     unanswered_since_ms: Option<i64>,
     is_reported: bool,
 }
@@ -38,7 +39,7 @@ struct ClaimingProcess {
 #[derive(Clone, Copy, Debug)]
 pub struct ProbeAnswer {
     pub state: State,
-    /// The default for a server that sends none.
+    /// The trailer of the answer, or the default value if the server sent none.
     pub trailer: Trailer,
     at_ms: i64,
 }
@@ -47,7 +48,7 @@ pub struct ProbeAnswer {
 pub struct AddressProbes {
     begun_ms: BTreeMap<Sid, i64>,
     answers: BTreeMap<Sid, ProbeAnswer>,
-    /// Oldest first.
+    /// The processes that have used each member's ID, oldest first.
     claimants: BTreeMap<Sid, Vec<ClaimingProcess>>,
     /// The sender of each member's latest accepted notification. It is never a known duplicate, but
     /// a probe may not have reached it.
@@ -55,8 +56,8 @@ pub struct AddressProbes {
 }
 
 impl AddressProbes {
-    /// Records that a process uses a member's id. Returns true if the caller must probe that
-    /// member, because the last probe has not found this process there.
+    /// Records that a process uses a member's ID. Returns true if the caller must probe the member
+    /// because the latest probe has not found this process at the member's address.
     pub fn on_claim(&mut self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         if process_id == 0 {
             return false;
@@ -92,20 +93,20 @@ impl AddressProbes {
         self.claimants.get(&sid)?.iter().find(|claimant| claimant.process_id == process_id)
     }
 
-    /// Whether this process has appeared so recently that its probe may still be answered.
+    /// Returns whether a process appeared so recently that its probe may still be answered.
     pub fn is_newcomer(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         self.claimant(sid, process_id)
             .is_some_and(|claimant| now_ms - claimant.first_seen_ms < FIRST_WAIT_MS)
     }
 
-    /// Returns true only once for each process, so that a duplicate is logged once.
+    /// Marks a duplicate as logged, and returns true if it had not been logged before.
     pub fn begin_report(&mut self, sid: Sid, process_id: u64) -> bool {
         let mut claimants = self.claimants.get_mut(&sid).into_iter().flatten();
         let claimant = claimants.find(|claimant| claimant.process_id == process_id);
         claimant.is_some_and(|claimant| !std::mem::replace(&mut claimant.is_reported, true))
     }
 
-    /// Whether this process has recently run at the same time as the real member.
+    /// Returns whether a process has recently run at the same time as the real member.
     pub fn is_duplicate(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         let Some(claimant) = self.claimant(sid, process_id) else { return false };
         let is_rival_gone =
@@ -113,7 +114,7 @@ impl AddressProbes {
         claimant.has_rival && !is_rival_gone && !bugs::on(Bug::CopyTrusted)
     }
 
-    /// Returns whether a probe is due, and if so records its beginning.
+    /// Returns whether a probe is due, and records its start time if so.
     pub fn begin(&mut self, sid: Sid, is_pending: bool, now_ms: i64) -> bool {
         let wait_ms = if is_pending { TIMEOUT_MS } else { PAUSE_MS };
         let is_due = self.begun_ms.get(&sid).is_none_or(|begun_ms| now_ms - begun_ms >= wait_ms);
@@ -140,15 +141,15 @@ impl AddressProbes {
         }
     }
 
-    /// The last answer from each address.
+    /// Returns the latest answer from each member's address.
     pub fn answers(&self) -> &BTreeMap<Sid, ProbeAnswer> {
         &self.answers
     }
 
-    /// Whether this process has answered at the address of member `sid`.
+    /// Returns whether a process has answered at the address of member `sid`.
     ///
-    /// Earlier releases send no process id. For them it is enough that such a server has just
-    /// answered there and has a leader: a leader admits only one server with each id.
+    /// Earlier releases send no process ID. For them, it is enough that a server with a leader has
+    /// just answered at that address, because a leader admits only one server with each ID.
     pub fn confirms(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
         let is_match = |answer: &ProbeAnswer| {
             let has_leader = answer.state != State::Looking && now_ms - answer.at_ms < PAUSE_MS;

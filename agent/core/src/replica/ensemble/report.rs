@@ -1,97 +1,97 @@
-//! The ensemble as this server sees it, for operators.
+//! The types that describe this server's view of the ensemble to operators.
 
 use zk_wire::Zxid;
 
 use crate::ids::{Cluster, PeerId};
 use crate::members::{Members, Sid};
 
-/// How far this server has come with its leader, in the terms of Apache's `zabstate`.
+/// This server's phase in the quorum protocol, which ZooKeeper calls `zabstate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZabPhase {
-    /// It looks for a leader.
+    /// The server is looking for a leader.
     Election,
-    /// The epoch is being agreed.
+    /// The leader and its learners are agreeing on an epoch.
     Discovery,
-    /// Histories are being made equal.
+    /// The leader is sending its history to the learners.
     Synchronization,
-    /// It serves.
+    /// The server is serving clients.
     Broadcast,
 }
 
-/// Why a member's data must not be served.
+/// A problem that makes a member's data unfit to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// It has committed txns that the leader lacks.
+    /// The member has committed transactions that the leader lacks.
     Diverged,
-    /// It repairs itself.
+    /// The member is replacing its damaged data with a copy from the leader.
     Repairing,
-    /// Its tree is not the leader's.
+    /// The member's tree digest differs from the leader's.
     WrongTree,
 }
 
-/// A learner as its leader sees it.
+/// The status of a learner, as seen by its leader.
 #[derive(Clone, Debug)]
 pub struct LearnerStatus {
-    /// Its id; negative if it has none.
+    /// The learner's server ID, or a negative number if it has none.
     pub sid: Sid,
-    /// Its connection.
+    /// The learner's connection to the leader.
     pub peer: PeerId,
-    /// Whether it is an observer.
     pub observer: bool,
-    /// Whether it has caught up.
+    /// Whether the learner has caught up with the leader.
     pub serves: bool,
-    /// The newest txn that it is known to have. Observers acknowledge none.
+    /// The newest transaction that the learner is known to have. Observers send no acknowledgments,
+    /// so their value stops advancing after synchronization.
     pub has: Zxid,
-    /// When the oldest proposal was sent that it has not acknowledged, on the monotonic clock.
+    /// The monotonic time at which the oldest unacknowledged proposal was sent.
     pub owes_since_ms: Option<i64>,
-    /// When it sent its first packet, on the wall clock.
+    /// The wall-clock time at which the learner's first packet arrived.
     pub since_ms: i64,
-    /// Packets that it has sent.
+    /// The number of packets received from the learner.
     pub packets: u64,
-    /// Requests that it has forwarded.
+    /// The number of client requests that the learner has forwarded.
     pub requests: u64,
 }
 
-/// Where this server would dial another voter. Only voters that run this release or a later one
-/// have such a record: they listen on both ports in every role, and ignore a connection without
-/// bytes.
+/// The addresses at which this server would connect to another voter.
+///
+/// This record only exists for voters that send a process ID. Such voters listen on both ports in
+/// every role, and ignore connections that send no data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPorts {
-    /// The voter's id.
     pub sid: Sid,
-    /// Changes when the voter restarts.
+    /// A random ID that changes whenever the voter restarts.
     pub process_id: u64,
-    /// The addresses of its election port.
+    /// The addresses of the voter's election port.
     pub election: Vec<(String, u16)>,
-    /// The addresses of its quorum port.
+    /// The addresses of the voter's quorum port.
     pub quorum: Vec<(String, u16)>,
 }
 
-/// What a member knows of the others.
+/// One member's view of the ensemble.
 #[derive(Clone, Debug)]
 pub struct Overview {
-    /// This server.
+    /// This server's ID.
     pub me: Sid,
-    /// The id of the ensemble whose data it has.
+    /// The ID of the ensemble that this server's data belongs to.
     pub id: Cluster,
-    /// The configuration in force.
+    /// The active membership.
     pub members: Members,
-    /// One that a leader has proposed.
+    /// A membership that a leader has proposed but not yet committed.
     pub proposed: Option<Members>,
-    /// The list of this server's file, if that was edited and is not in force yet.
+    /// The membership in the configuration file, if an edit has not taken effect yet.
     pub edited: Option<Members>,
     /// The newest epoch that this server has accepted.
     pub accepted_epoch: i64,
-    /// The newest txn in its log. Unlike its last zxid, this does not rise with an election.
+    /// The newest transaction in the log. Unlike the last zxid, it does not advance with an
+    /// election.
     pub last_txn: Zxid,
-    /// This server's phase.
     pub phase: ZabPhase,
-    /// The leader that was elected.
+    /// The elected leader, or `None` during an election.
     pub leader: Option<Sid>,
     /// The members that are connected on the election port.
     pub linked: Vec<Sid>,
     /// The ports of the other voters, if this server is a voter.
     pub peer_ports: Vec<PeerPorts>,
-    /// On the leader: its learners.
+    /// The connected learners, if this server is the leader.
     pub learners: Vec<LearnerStatus>,
 }

@@ -1,7 +1,7 @@
-//! The roles of a member, and the changes between them.
+//! Dispatches events to a member's current role and handles the transitions between roles.
 //!
 //! ```text
-//! Flushing --all on disk--> Looking --elected--> Leading or Learning --Leave--> Flushing
+//! Flushing --all on disk--> Looking --elected--> Leading or Learning --RoleExit--> Flushing
 //! ```
 
 use zk_wire::Zxid;
@@ -25,23 +25,23 @@ use crate::zab::election::{Candidate, State};
 use crate::zab::message::Message;
 use crate::zab::notification::{self, Trailer};
 
-/// Connections of the quorum port that may wait for this server to lead.
+/// The maximum number of quorum port connections that can wait for this server to become the
+/// leader. Further connections are closed.
 const WAITING_PEERS_MAX: usize = 64;
-/// Bytes that one of them may send meanwhile.
+/// The maximum number of bytes that a waiting connection can send before it is closed.
 const WAITING_BYTES_MAX: usize = 64 << 10;
-/// How long a server may be without a role after a routine change before it warns, in ms.
+/// How long a server can go without serving after a routine role change before it logs a warning.
 const ROLE_CHANGE_MS_MAX: i64 = 5_000;
-/// The first and the longest pause, in ms, before a database that could not be written is requested
-/// again.
+/// The initial and maximum delay before requesting a snapshot again after failing to write one.
 const SNAPSHOT_BACKOFF_MS: (i64, i64) = (1_000, 60_000);
 
 #[derive(Debug)]
 pub enum Role {
-    /// The server waits until everything that its vote will claim is on disk.
+    /// The server is waiting for pending disk writes, because its vote may only claim durable data.
     Flushing,
     Looking,
     Leading(Box<Leader>),
-    /// The server follows or observes.
+    /// The server is a follower or an observer.
     Learning(Box<Learner>),
 }
 
@@ -51,7 +51,8 @@ pub fn is_flushed(peers: &Peers, pipeline: &Pipeline) -> bool {
 }
 
 impl Role {
-    /// What the clients' hold would begin with, if the role ended now.
+    /// Returns the latest confirmed contact with a quorum, which limits how long clients can be
+    /// held if the role ends now.
     pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
         match self {
             Role::Leading(leader) => leader.contact(peers, now_ms),
@@ -124,7 +125,7 @@ impl Role {
         Ok(())
     }
 
-    /// Time has passed, or the disk or the network has finished something.
+    /// Handles a timer tick or the completion of a disk or network operation.
     fn on_progress(&mut self, host: &mut Host, mut event: Event<'_>) -> RoleResult {
         match &mut event {
             Event::EpochsSaved { epochs } => {
@@ -158,10 +159,12 @@ impl Role {
         }
     }
 
-    /// A received database could not be written. The state on disk is valid, and is loaded again.
+    /// Reloads the previous state, which is still valid on disk, after a received snapshot could
+    /// not be written.
     fn on_snapshot_write_failed(host: &mut Host) -> RoleResult {
-        // Each attempt costs the leader the whole database. A slow disk may refuse it after the
-        // connection has ended, so the sender is remembered outside the role.
+        // Back off, because each attempt costs the leader a full snapshot transfer. A slow disk may
+        // report the failure after the connection has closed, so the sender is tracked outside the
+        // role.
         if let Some(leader) = host.peers.attempts.sender.take() {
             host.peers.back_off(host.cx.now, leader, SNAPSHOT_BACKOFF_MS.0, SNAPSHOT_BACKOFF_MS.1);
         }
@@ -170,7 +173,7 @@ impl Role {
         leave("the database could not be written")
     }
 
-    /// Leaves the role if `result` asks for it, and looks for a leader as soon as all is on disk.
+    /// Leaves the role if `result` is an error, and starts an election once all writes are on disk.
     pub fn leave_if_asked(&mut self, host: &mut Host, mut result: RoleResult) {
         while let Err(Leave { reason, is_routine }) = result {
             let level = if is_routine || host.peers.stopping { Level::Info } else { Level::Warn };
@@ -235,8 +238,8 @@ impl Role {
         }
     }
 
-    /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an
-    /// election.
+    /// Starts leading or following. `designated` means that the previous leader named `leader`
+    /// without an election.
     fn enter(&mut self, host: &mut Host, leader: Sid, designated: bool) -> RoleResult {
         if leader == host.peers.me && host.peers.custody.abstains() {
             return leave("it cannot lead while it repairs itself");
@@ -296,8 +299,8 @@ impl Role {
         let origin = trailer.unwrap_or_default();
         let logged = host.pipeline.logged();
         let is_foreign = peers.is_foreign(cx, from, &origin);
-        // No vote or list of another history counts. A settled server answers, so that the other
-        // knows why.
+        // A looking server ignores votes and memberships from a different history. A server that
+        // has a leader still replies, so that the sender learns why it cannot join.
         if matches!(self, Role::Looking) {
             if peers.custody.predates(cx, history_end, origin.recovery) {
                 return Ok(());
@@ -322,7 +325,7 @@ impl Role {
                     return Ok(());
                 }
                 if members.adopt(cx, voting, host.pipeline, payload) {
-                    // The election begins again, with the new voters.
+                    // Restart the election with the new voters.
                     *self = Role::Flushing;
                     return self.elect_if_flushed(host);
                 }
@@ -341,7 +344,7 @@ impl Role {
         self.enter_if_elected(host, elected)
     }
 
-    /// A connection that this server has dialed is established.
+    /// Handles a newly established outgoing connection.
     fn on_connected(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
         if let Role::Learning(learner) = self
             && learner.peer() == peer
@@ -377,7 +380,7 @@ impl Role {
 
         match self {
             Role::Leading(leader) => leader.add_learner(peers.limits, peer, cx.now.mono_ms),
-            // A learner may connect before this server knows that it leads.
+            // A learner may connect before this server knows that it has won the election.
             Role::Flushing | Role::Looking if peers.inbox.len() < WAITING_PEERS_MAX => {}
             _ => {
                 peers.close(cx, peer, None);
@@ -444,8 +447,10 @@ impl Role {
     }
 }
 
-/// A learner cannot see whether its leader has stopped or crashed. So the warning comes only if no
-/// other leader follows soon: once, with the first event after that time.
+/// Logs one warning if the server is still not serving some time after a routine role change.
+///
+/// A learner cannot tell whether its leader shut down or crashed, so losing the leader only causes
+/// a warning if no new leader takes over soon.
 pub fn warn_if_change_lasts(host: &mut Host) {
     let Some(left_ms) = host.peers.attempts.left_ms else { return };
     let elapsed_ms = host.now_ms() - left_ms;
@@ -459,8 +464,10 @@ pub fn warn_if_change_lasts(host: &mut Host) {
     }
 }
 
-/// Lets the election end with the next tick if no better vote can come. Not among Apache's servers:
-/// they wait all the same, and as leaders refuse a learner that comes early.
+/// Ends the election at the next tick if no better vote can arrive.
+///
+/// This is skipped in a mixed ensemble, because ZooKeeper always waits for the full time, and a
+/// ZooKeeper leader rejects learners that connect early.
 pub fn hasten_election(host: &mut Host) {
     if host.peers.apache_member().is_none() {
         let now_ms = host.now_ms();
@@ -470,14 +477,15 @@ pub fn hasten_election(host: &mut Host) {
     }
 }
 
-/// What this server claims in an election.
+/// Returns the state that this server claims to have in an election.
 fn candidate(host: &Host) -> Candidate {
     let epochs = host.peers.epochs.saved;
     let pipeline = &host.pipeline;
     let zxid = if bugs::on(Bug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
     let epoch = if bugs::on(Bug::Zk1549) { epochs.accepted } else { epochs.current };
 
-    // If the first epoch was accepted and never entered, the log may hold only a part of a history.
+    // If the first epoch was accepted but never entered, the log may contain only part of the
+    // history.
     let is_empty = epoch == 0 && (zxid == Zxid::ZERO || epochs.accepted > 0);
     let disk = if host.peers.custody.abstains() {
         EmptyDisk::Abstains

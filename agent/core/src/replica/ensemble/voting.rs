@@ -16,7 +16,7 @@ use crate::zab::election::{Election, ElectionAction, State, Vote};
 use crate::zab::links::{LinkAction, Links};
 use crate::zab::notification::{self, Trailer};
 
-/// The members of a new ensemble may start this far apart without a warning, in ms.
+/// How far apart the members of a new ensemble can start before a warning is logged.
 const STARTUP_GRACE_MS: i64 = 5_000;
 
 #[derive(Debug)]
@@ -25,20 +25,20 @@ pub struct Voting {
     pub election: Election,
     pub links: Links,
     pub probes: AddressProbes,
-    /// The newest notification of each new process, while the probe of its member is pending.
+    /// The latest notification from each new process whose address probe is still pending.
     pub deferred: BTreeMap<Sid, Vec<u8>>,
-    /// The next leader, if a reconfig has named one. Then no election is held.
+    /// The next leader, if a reconfig or a handover has named one. The election is then skipped.
     pub designated: Option<Sid>,
-    /// The list that notifications show, and what follows it.
+    /// The membership text that this server includes in its notifications.
     pub list: String,
     pub trailer: Trailer,
-    /// Servers whose votes are ignored and that get no vote, and until when.
+    /// The servers that this server neither listens to nor votes for, each with an expiry time.
     ignored: BTreeMap<Sid, i64>,
-    /// When this server first waited for all voters with an empty disk.
+    /// The time at which this server began to wait for all voters because its disk is empty.
     waits_since_ms: Option<i64>,
 }
 
-/// A server's election address, as the initial message of that port names it.
+/// Returns this server's election address in the format of the election port's initial message.
 pub fn own_address(me: Sid, members: &Members) -> Option<String> {
     let (host, port) = members.servers.get(&me)?.election.first()?;
     Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
@@ -76,7 +76,8 @@ impl Voting {
         self.ignored.contains_key(&sid)
     }
 
-    /// Lets the election act. Returns the leader if it has ended.
+    /// Calls `update` on the election and carries out the resulting actions. Returns the leader if
+    /// the election has ended.
     pub fn with_election(
         &mut self,
         cx: &mut Cx,
@@ -133,7 +134,7 @@ impl Voting {
         });
     }
 
-    /// Probes the address of a member, unless that was done just now.
+    /// Probes the address of a member, unless it was probed very recently.
     pub fn probe(&mut self, cx: &mut Cx, known: &Known, sid: Sid) {
         let is_pending = self.links.pending_probe(sid).is_some();
         if known.has_member(sid) && self.probes.begin(sid, is_pending, cx.now.mono_ms) {
@@ -141,7 +142,8 @@ impl Voting {
         }
     }
 
-    /// Lets the election port act. Returns the notifications that have arrived, with their senders.
+    /// Calls `update` on the election connections and carries out the resulting actions. Returns
+    /// the received notifications with their senders.
     pub fn with_links(
         &mut self,
         cx: &mut Cx,

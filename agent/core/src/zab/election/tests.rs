@@ -16,7 +16,7 @@ fn members(voters: Sid, observers: Sid) -> Members {
     Members::parse(&lines.join("\n")).unwrap()
 }
 
-/// Elections that hear each other at once.
+/// A group of servers whose notifications are delivered without delay.
 struct TestNetwork {
     members: Members,
     elections: BTreeMap<Sid, Election>,
@@ -103,7 +103,8 @@ fn the_longest_history_leads_and_the_largest_id_among_equals() {
     network.join(0, 2, candidate(2, 9));
     network.join(0, 3, candidate(1, 99));
     network.advance_to(SETTLE_MS);
-    // The others' earlier notifications are lost; they answer when it sends its own.
+    // The last server has missed the earlier notifications. The others answer when it sends its
+    // own.
     network.advance_to(RESEND_MS_MIN);
     assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
     let leader = &network.elections[&2];
@@ -136,15 +137,15 @@ fn who_comes_late_joins_the_leader_that_there_is() {
     for sid in [1, 2] {
         network.elections.get_mut(&sid).unwrap().established(2);
     }
-    // It has more, and still does not disturb.
+    // Server 3 has a longer log, but must not disrupt the established leader.
     network.join(1000, 3, candidate(1, 50));
     network.join(1000, 4, None);
     assert_eq!((network.settled[&3], network.settled[&4]), (2, 2));
     assert_eq!(network.elections[&3].current().epoch, 2);
 }
 
-/// Goal: a txn of two servers survives when one gets a new disk and the other is down: the server
-/// with the new disk does not elect the third one.
+/// Goal: a transaction that is on two of three servers survives when one of them gets a new disk
+/// and the other is down. The server with the new disk must not elect the third server.
 #[test]
 fn who_lost_its_disk_elects_nobody_who_may_have_less() {
     let mut network = TestNetwork::new(members(3, 0));
@@ -166,8 +167,8 @@ fn who_lost_its_disk_elects_nobody_who_may_have_less() {
     assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
 }
 
-/// Goal: once it has heard of the best history it helps to elect no lesser one, even when the
-/// best is away again.
+/// Goal: once an empty server has heard of the longest history, it does not help to elect a server
+/// with a shorter one, even if the best candidate goes down again.
 #[test]
 fn who_lost_its_disk_remembers_the_best_that_it_heard() {
     let mut network = TestNetwork::new(members(3, 0));
@@ -181,9 +182,8 @@ fn who_lost_its_disk_remembers_the_best_that_it_heard() {
     assert!(network.settled.is_empty(), "{:?}", network.settled);
 }
 
-/// Goal: a server with an empty disk never votes for a server that is no voter in its
-/// configuration. It would ignore all votes for that server, and never follow it: no leader would
-/// get its quorum.
+/// Goal: a server with an empty disk never votes for a server that is not a voter in its own
+/// membership. It would never follow that server, so no leader would get a quorum.
 #[test]
 fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
     let three = members(3, 0);
@@ -193,7 +193,7 @@ fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
         let notification = Heard { from, state: State::Looking, vote, version: 2 };
         election.on_heard(0, notification, &members.electorate(), &mut Vec::new());
     };
-    // Server 4 was never a voter here, or it was one until the configuration changed.
+    // Server 4 either was never a voter, or was a voter until the membership changed.
     for first in [&three, &four] {
         let mut election = Election::new(3, SETTLE_MS);
         election.start(0, empty_candidate(), &first.electorate(), &mut Vec::new());
@@ -245,8 +245,8 @@ fn one_voter_is_a_quorum_by_itself() {
     assert_eq!(network.settled, BTreeMap::from([(1, 1)]));
 }
 
-/// Goal: others may remember a vote for this server from before its log was cut. It never votes for
-/// itself with txns that it does not have, and leads nobody who expects them.
+/// Goal: a server never claims transactions that it has truncated, even if others remember its
+/// older vote. It also does not lead servers that expect those transactions.
 #[test]
 fn nobody_votes_for_itself_with_what_it_lost() {
     let members = members(3, 0);
@@ -295,15 +295,16 @@ fn an_empty_server_counts_when_its_leader_settles_first() {
     }
 }
 
-/// Goal: the wait for a better vote ends early only when none can come, and never for a candidate
-/// that is down or without a quorum that is up. Method: servers 1, 4 and 5 of five vote for server
-/// 5.
+/// Goal: the wait for a better vote ends early only if no better vote can arrive, and only if the
+/// candidate and a quorum are running.
+///
+/// Method: servers 1, 4 and 5 of five vote for server 5.
 #[test]
 fn the_wait_ends_when_no_better_vote_can_come() {
     let members = members(5, 0);
     let electorate = members.electorate();
     let best = Vote { leader: 5, zxid: Zxid::new(1, 1), round: 1, epoch: 1 };
-    // Further voters with their candidates, the servers that are down, and whether the wait ends.
+    // Each case lists the additional votes, the servers that are down, and whether the wait ends.
     type Case = (&'static [(Sid, Sid)], &'static [Sid], bool);
     let cases: [Case; 7] = [
         (&[(2, 5), (3, 5)], &[], true),

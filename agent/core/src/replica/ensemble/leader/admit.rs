@@ -1,17 +1,17 @@
-//! Which learners a leader admits: not one with another ensemble's data, and not two with one id.
+//! Rejects learners that have another ensemble's data or a duplicate server ID.
 //!
-//! **The ensemble's id.** At first no server has one. A serving leader that is connected to all
-//! voters, all of them ours, hands one out: one that any of them has, or else a new one. Each
-//! server stores it and answers. When every voter has it, it is agreed, and each stores that too.
-//! So once one server has an agreed id, every server that could hand out another has it too.
-//! Servers with different agreed ids refuse each other; servers without one, and Apache's, are
-//! accepted.
+//! **The ensemble ID.** Initially, no server has an ensemble ID. A serving leader assigns one when
+//! all voters are connected and run zk-agent. It reuses an ID that one of them already has, or
+//! generates a new one. Once every voter has stored the ID, the leader marks it as agreed, and the
+//! servers store that mark too. So if any server has an agreed ID, every possible leader has the
+//! same ID. Servers with different agreed IDs reject each other. Servers without an agreed ID,
+//! including ZooKeeper servers, are accepted.
 //!
-//! **Duplicate server ids.** Two processes with one id would make the leader count a false quorum.
-//! A new connection replaces the old one unless that one was active just now. A process that has
-//! exited has closed its connection, and a host that lost power was silent for long enough. At
-//! worst a legitimate server is refused once. Probes also detect two processes that connect to
-//! different leaders.
+//! **Duplicate server IDs.** Two processes with the same ID could make the leader count a false
+//! quorum. A new connection therefore replaces an old one only if the old one has been silent for a
+//! while. This rarely delays a restart: a process closes its connection when it exits, and a host
+//! that lost power has been silent for long enough. At worst, a legitimate server is rejected once.
+//! Address probes also detect duplicates that connect to different leaders.
 
 use zk_wire::Zxid;
 
@@ -23,7 +23,7 @@ use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
 use crate::zab::packet::{PROTOCOL, kind};
 
-/// A learner that has sent something this recently is active, in ms; see [`extension::PING_MS`].
+/// How long a learner counts as active after its last packet. This spans several ping intervals.
 const ACTIVE_MS: i64 = 1_000;
 
 /// The progress of distributing the ensemble ID to one learner.
@@ -49,7 +49,7 @@ impl EnsembleIdState {
     }
 }
 
-/// Whether a learner has sent something just now. Apache's are pinged only every half tick.
+/// Returns whether a learner has sent a packet recently.
 pub(super) fn is_active(host: &Host, learner: &Follower) -> bool {
     let window_ms = if learner.supports(extension::PINGS) {
         ACTIVE_MS
@@ -61,7 +61,8 @@ pub(super) fn is_active(host: &Host, learner: &Follower) -> bool {
 }
 
 impl Leader {
-    /// Refuses a learner of another ensemble, and sends it our id so that it can log the reason.
+    /// Rejects a learner from another ensemble, after sending it this ensemble's ID so that it can
+    /// log the reason.
     pub(super) fn check_ensemble(
         &self,
         host: &mut Host,
@@ -78,7 +79,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Closes a learner's older connections. If one of them is active, refuses the learner instead.
+    /// Rejects a learner whose server ID is in use, and otherwise closes its older connections.
     pub(super) fn check_duplicate(
         &mut self,
         host: &mut Host,
@@ -105,7 +106,8 @@ impl Leader {
             return refuse(format!("{}; {holder} has it already", duplicate_id(sid)));
         }
 
-        // What the server acknowledged on an older connection may be truncated on this one.
+        // Acknowledgments from an older connection must no longer count, because the learner may
+        // truncate those transactions while it synchronizes again.
         for other in older {
             self.drop_learner(host, other, "the server has connected again");
         }
@@ -123,13 +125,13 @@ impl Leader {
         }
     }
 
-    /// A voter that does not follow may have been recovered, and would then never call this
-    /// ensemble.
+    /// Probes the voters that are not connected. Such a voter may have gone through disaster
+    /// recovery, in which case it would never contact this ensemble.
     pub(super) fn probe_missing_voters(&self, host: &mut Host) {
         let is_missing = |sid: &Sid| {
             *sid != self.me && self.learners.values().all(|learner| learner.sid != *sid)
         };
-        // ZooKeeper would log each probe as a fault.
+        // ZooKeeper would log an error for each probe.
         if !host.peers.kinds.has_met_apache() || host.peers.apache_member().is_none() {
             for sid in Vec::from_iter(host.peers.known().committed.voters().filter(is_missing)) {
                 host.probe(sid);
@@ -137,7 +139,7 @@ impl Leader {
         }
     }
 
-    /// Takes the next step towards an agreed id, and sends the id to the learners that lack it.
+    /// Advances the agreement on the ensemble ID, and sends the ID to the learners that lack it.
     pub(super) fn agree_on_id(&mut self, host: &mut Host) {
         if let Some(next) = self.next_id(host) {
             host.peers.save_id(&mut host.cx, next);
@@ -156,6 +158,7 @@ impl Leader {
         }
     }
 
+    /// Returns the ensemble ID that this server should store next, or `None` if nothing changes.
     fn next_id(&self, host: &Host) -> Option<Cluster> {
         let ours = host.peers.id;
         if ours.agreed {

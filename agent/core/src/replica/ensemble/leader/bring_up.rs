@@ -1,4 +1,4 @@
-//! Brings a learner to the leader's history, by DIFF, TRUNC or SNAP.
+//! Synchronizes a learner with the leader's history, using DIFF, TRUNC or SNAP.
 //!
 //! ```text
 //! Connected --its id--> Introduced --LEADERINFO--> EpochSent --ACKEPOCH--> Promised
@@ -33,11 +33,11 @@ use crate::zab::extension;
 use crate::zab::packet::{self, kind};
 
 enum SyncMethod {
-    /// The learner is sent the txns after its last one.
+    /// The learner receives the transactions that follow its last one.
     Diff,
-    /// It truncates its log to this zxid, and is sent the txns after that.
+    /// The learner truncates its log to this zxid and receives the later transactions.
     Trunc(Zxid),
-    /// The log on disk decides.
+    /// The leader must read its log from disk to choose a method.
     Log,
     Snap,
 }
@@ -46,7 +46,8 @@ fn truncate_to(zxid: Zxid) -> SyncMethod {
     if bugs::on(Bug::TailKept) { SyncMethod::Diff } else { SyncMethod::Trunc(zxid) }
 }
 
-/// The zxid after which txns follow a database that ends at `last`.
+/// Returns the zxid from which synchronization continues after a snapshot that ends at `last`. This
+/// is `last` itself unless a planted bug is enabled.
 fn after_database(last: Zxid, target: Zxid) -> Zxid {
     if bugs::on(Bug::Zk3104) {
         target
@@ -58,8 +59,10 @@ fn after_database(last: Zxid, target: Zxid) -> Zxid {
 }
 
 impl Leader {
-    /// The zxid to which a learner is brought now. A committed txn is history even while this
-    /// server's own disk lags: no learner may truncate it.
+    /// Returns the zxid to which learners are currently synchronized.
+    ///
+    /// This includes committed transactions that have not reached the leader's own disk, because no
+    /// learner may truncate them.
     pub(super) fn top(&self, pipeline: &Pipeline) -> Zxid {
         if !self.serves() {
             pipeline.logged()
@@ -103,7 +106,8 @@ impl Leader {
         let mut later = history.after(position).map(|(zxid, _)| zxid).chain(unapplied);
         let next = later.find(|zxid| *zxid > position);
         match before {
-            // Without a later txn, the learner's only surplus is the end of its last epoch.
+            // If there is no later transaction, the learner's extra transactions are all at the end
+            // of its last epoch.
             Some(before) if next.unwrap_or(before).epoch() == position.epoch() => {
                 truncate_to(before)
             }
@@ -150,7 +154,7 @@ impl Leader {
         self.offer(host, peer, from);
     }
 
-    /// Sends the txns after `from`, which must all be in memory, and NEWLEADER.
+    /// Sends the transactions after `from`, followed by NEWLEADER. They must all be in memory.
     fn offer(&mut self, host: &mut Host, peer: PeerId, from: Zxid) {
         let target = self.top(host.pipeline);
         let cache_start = host.peers.history.before();
@@ -161,7 +165,7 @@ impl Leader {
         let was_database = self.learners[&peer].stage == Stage::SendingDatabase;
         let from = if was_database { after_database(from, target) } else { from };
 
-        // A serving leader sends a proposed configuration with its txn, after UPTODATE.
+        // A serving leader sends a proposed membership later, with its transaction after UPTODATE.
         let known = host.peers.known();
         let members = if self.serves() { &known.committed } else { known.newest() };
         let members = if self.learners[&peer].supports(extension::PROVENANCE) {
@@ -186,16 +190,19 @@ impl Leader {
         self.move_to(host.peers, peer, Stage::Offered, target);
     }
 
-    /// Begins to send the database, unless the snapshot cursor is in use or committed txns are not
-    /// applied yet. The database replaces the learner's log, and the txns after it may never
-    /// arrive, so it must hold everything that the learner has acknowledged.
+    /// Starts sending a snapshot, unless the snapshot cursor is in use or some committed
+    /// transactions have not been applied yet.
+    ///
+    /// The snapshot replaces the learner's log, and the transactions after it may never arrive. It
+    /// must therefore contain everything that the learner has acknowledged.
     fn send_database(&mut self, host: &mut Host, peer: PeerId) {
         host.pipeline.end_export();
         if host.pipeline.tree().snapshot_runs() {
             return;
         }
         if !self.serves() && host.pipeline.is_all_durable() {
-            // This is the history that the server leads with. A start also applies the whole log.
+            // The complete log is the history that this server will lead with, so it can be applied
+            // now, just as it would be at startup.
             host.pipeline.commit(host.pipeline.logged());
             self.apply(host);
         }
@@ -211,7 +218,7 @@ impl Leader {
         }
     }
 
-    /// The network has taken everything that was sent to a learner.
+    /// Continues synchronization once all queued bytes have been written to a learner's socket.
     pub(super) fn on_drained(&mut self, host: &mut Host, peer: PeerId) {
         let Some(learner) = self.learners.get_mut(&peer) else { return };
         let stage = learner.stage;
@@ -224,13 +231,14 @@ impl Leader {
         if stage == Stage::SendingPiece {
             self.send_rest(host, peer);
         } else if stage == Stage::SendingDatabase && host.pipeline.send_slice(&mut host.cx, peer) {
-            // More may have been written meanwhile than memory keeps.
+            // Transactions that were committed during the transfer may no longer be in memory.
             self.send_rest(host, peer);
             self.bring_up_waiting(host);
         }
     }
 
-    /// Continues from memory if that has all further txns, or else from the log.
+    /// Sends the remaining transactions from memory if they are all cached, and otherwise from the
+    /// log.
     fn send_rest(&mut self, host: &mut Host, peer: PeerId) {
         let position = self.learners[&peer].position;
         if position >= host.peers.history.before() {
@@ -253,14 +261,14 @@ impl Leader {
         self.pin_history(peers);
     }
 
-    /// Keeps the txns in memory that learners which are being brought up will need next.
+    /// Prevents the cache from evicting the transactions that synchronizing learners still need.
     pub(super) fn pin_history(&self, peers: &mut Peers) {
         let stages = Stage::ReadingFirst..Stage::Serving;
         let catching_up = self.learners.values().filter(|learner| stages.contains(&learner.stage));
         peers.history.pin(catching_up.map(|learner| learner.position).min());
     }
 
-    /// Sends UPTODATE, and the txns that were made since NEWLEADER.
+    /// Sends UPTODATE, followed by the transactions that the learner has missed since NEWLEADER.
     pub(super) fn let_serve(&mut self, host: &mut Host, peer: PeerId) {
         let learner = &self.learners[&peer];
         let sid = learner.sid;
@@ -292,7 +300,7 @@ impl Leader {
     }
 }
 
-/// The applied and the pending txns after `from`.
+/// Returns the applied and pending transactions after `from`.
 fn txns_after<'a>(
     peers: &'a Peers,
     pipeline: &'a Pipeline,

@@ -1,4 +1,4 @@
-//! An established leader proposes txns, counts acknowledgements and commits.
+//! The leader's broadcast phase: proposing transactions, counting acknowledgments and committing.
 
 use std::ops::Range;
 
@@ -39,7 +39,7 @@ impl CommitState {
 }
 
 impl Leader {
-    /// Sends a new txn to the followers. `txn` is a range of the effects' bytes.
+    /// Sends a new transaction to the followers. `txn` is its range in the effect buffer.
     pub fn propose(&mut self, cx: &mut Cx, zxid: Zxid, txn: Range<usize>) {
         let bytes = cx.encode(|out| packet::put_within(kind::PROPOSAL, zxid, txn, out));
         for (peer, learner) in
@@ -51,7 +51,7 @@ impl Leader {
         }
     }
 
-    /// A follower has all txns through this one on disk.
+    /// Records that a follower has all transactions through `zxid` on disk.
     pub(super) fn on_ack(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> PacketResult {
         let last = self.last_proposed(host.pipeline);
         let learner = self.follower(peer);
@@ -70,7 +70,8 @@ impl Leader {
         Ok(())
     }
 
-    /// The largest value that a quorum has reached: the leader `own`, each follower `of` it.
+    /// Returns the largest value that a quorum has reached. `own` is the leader's value, and
+    /// `value_of` returns a follower's.
     pub(super) fn reached_by_quorum<T: Ord + Copy>(
         &self,
         electorate: &Electorate<'_>,
@@ -89,7 +90,7 @@ impl Leader {
         })
     }
 
-    /// The newest txn on the disks of a quorum.
+    /// Returns the newest transaction that a quorum has on disk.
     fn durable_on_quorum(&self, electorate: &Electorate<'_>, durable: Zxid) -> Option<Zxid> {
         if bugs::on(Bug::CommitAlone) {
             return Some(durable);
@@ -97,8 +98,10 @@ impl Leader {
         self.reached_by_quorum(electorate, durable, |learner| learner.acked)
     }
 
-    /// How far to commit next. The old configuration commits the txns before a reconfig, both
-    /// together commit the reconfig by itself, and the new one commits the txns after it.
+    /// Returns the zxid through which the leader can commit next.
+    ///
+    /// Transactions before a reconfig need a quorum of the old membership, and those after it need
+    /// a quorum of the new one. The reconfig is committed on its own and needs both quorums.
     fn committable(&self, known: &Known, durable: Zxid, committed: Zxid) -> Option<Zxid> {
         let is_due = |zxid: &Zxid| *zxid > committed && *zxid >= self.commits.barrier;
         let acked_by = |electorate| self.durable_on_quorum(&electorate, durable).filter(is_due);
@@ -114,7 +117,7 @@ impl Leader {
         }
     }
 
-    /// Commits and applies what a quorum has on disk.
+    /// Commits and applies the transactions that a quorum has on disk.
     pub(super) fn commit(&mut self, host: &mut Host) -> RoleResult {
         if !self.serves() {
             return self.advance(host);
@@ -143,8 +146,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Sends the commits after `before` through `last`. For a reconfig, `leader` is the next
-    /// leader.
+    /// Sends the commits that follow `before`, up to and including `last`. If one of them is a
+    /// reconfig, `leader` names the next leader.
     pub(super) fn send_commits(&mut self, host: &mut Host, before: Zxid, last: Zxid, leader: Sid) {
         let txns = host.pipeline.pending().txns_after(before).take_while(|(zxid, _)| *zxid <= last);
         // The zxids of an epoch have no gaps.
@@ -179,7 +182,7 @@ impl Leader {
         }
     }
 
-    /// Continues what has waited for txns to be applied.
+    /// Resumes the work that was waiting for transactions to be applied.
     pub(super) fn on_applied(&mut self, host: &mut Host) {
         self.answer_syncs(host);
         self.answer_revalidations(host);

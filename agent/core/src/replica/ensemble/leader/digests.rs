@@ -1,6 +1,8 @@
-//! When trees differ, a quorum decides which one is right, and the others are repaired.
+//! Resolves tree digest mismatches between the members.
 //!
-//! Only servers count that have compared a digest of this leader. Apache's report none.
+//! The tree that a quorum has is considered correct, and the other servers repair theirs. Only
+//! servers that have compared a digest from this leader count toward the quorum. ZooKeeper servers
+//! do not report their comparisons.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +15,7 @@ use crate::replica::ensemble::host::{Host, RoleResult};
 use crate::zab::extension;
 use crate::zab::message::{Comparison, Message};
 
-/// Time for a learner that was ordered to repair itself to connect again, in ms.
+/// How long a learner has to reconnect after it is told to repair itself.
 const RECONNECT_MS: i64 = 2_000;
 
 /// The results of one learner's digest comparisons.
@@ -63,7 +65,7 @@ impl Leader {
         }
     }
 
-    /// Does nothing unless a tree is in doubt.
+    /// Polls the learners' digests while any server has a mismatch, and acts once a quorum agrees.
     pub(super) fn compare_trees(&mut self, host: &mut Host) -> RoleResult {
         let differing = self.peers_where(|learner| learner.digest.has_mismatch());
         if differing.is_empty() && host.pipeline.comparison().difference == 0 {
@@ -85,7 +87,8 @@ impl Leader {
         Ok(())
     }
 
-    /// If a quorum has the tree of this learner, the leader's own is wrong.
+    /// Hands leadership over to a learner if a quorum has that learner's tree rather than the
+    /// leader's.
     fn step_down_if_outvoted(&self, host: &mut Host, peer: PeerId) -> RoleResult {
         let learner = &self.learners[&peer];
         let electorate = host.peers.electorate();
@@ -112,7 +115,8 @@ impl Leader {
         self.hand_over(host, learner.sid, has_same_tree)
     }
 
-    /// One learner repairs itself at a time.
+    /// Tells a learner to repair itself if a quorum has the leader's tree. Only one learner is
+    /// repaired at a time.
     fn order_repair_if_outvoted(&mut self, host: &mut Host, peer: PeerId) {
         let DigestCheck { differs_since, may_repair, .. } = self.learners[&peer].digest;
         let agrees = |comparison: Comparison| {

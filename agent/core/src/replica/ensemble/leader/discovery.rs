@@ -1,4 +1,7 @@
-//! From the election to an established leader: three quorums report, promise and synchronise.
+//! Establishes a newly elected leader.
+//!
+//! The leader needs a quorum for each of three steps: learners report their epochs, promise to
+//! follow the new epoch, and synchronize with the leader.
 
 use std::collections::BTreeSet;
 
@@ -19,14 +22,16 @@ use crate::zab::extension;
 use crate::zab::message::read_claim;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
-/// How long a new leader waits for the next voter to connect, in ms. The others may have elected
-/// another server. The wait doubles with each failure in a row, up to `initLimit`, so slow
-/// connections succeed.
+/// How long a new leader waits for the next voter to connect.
+///
+/// The wait is short because the others may have elected a different server. It doubles after each
+/// consecutive failure, up to `initLimit`, so that slow connections eventually succeed.
 const CONNECT_MS: i64 = 2_000;
-/// How long a leader that does not serve yet waits for another voter after one that it needs has
-/// left, in ms. A server that is looking follows no leader without a quorum, so this one may block
-/// the election. The wait doubles each time, or a voter that always leaves could keep a slow one
-/// from ever joining.
+/// How long a leader that is not serving yet waits for another voter after losing its quorum.
+///
+/// The wait is short because looking servers do not join a leader without a quorum, so this leader
+/// may be blocking the election. It doubles each time. Otherwise, a voter that keeps disconnecting
+/// could prevent a slow voter from ever joining.
 const DESERTED_MS: i64 = 500;
 
 /// The times at which a leader steps down if it is not serving yet.
@@ -56,14 +61,14 @@ impl PhaseDeadlines {
 /// The servers that have completed each step. The leader itself must be among them.
 #[derive(Debug, Default)]
 pub(super) struct Quorums {
-    /// The leader's current epoch and last zxid at its election.
+    /// The leader's current epoch and last zxid when it was elected.
     own: (i64, Zxid),
     elected_ms: i64,
     reported: BTreeSet<Sid>,
     promised: BTreeSet<Sid>,
-    /// Those of them that have entered no epoch. They may have lost a disk.
+    /// The servers in `promised` that have never entered an epoch. They may have lost their disks.
     without_epoch: BTreeSet<Sid>,
-    /// The servers that have no txn which the leader lacks.
+    /// The servers whose history is not ahead of the leader's.
     covered: BTreeSet<Sid>,
     synced: BTreeSet<Sid>,
 }
@@ -79,9 +84,11 @@ impl Quorums {
         }
     }
 
-    /// Whether a learner has txns that the leader lacks and that a quorum may have. If no quorum
-    /// can have them they were never committed, and the learner truncates them. `version` is that
-    /// of its list.
+    /// Returns whether a learner may have committed transactions that the leader lacks.
+    ///
+    /// If no quorum can have the learner's extra transactions, they were never committed and the
+    /// learner truncates them. `history` is the learner's current epoch and last zxid, and
+    /// `version` is the version of its membership.
     fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid), version: i64) -> bool {
         if history <= self.own {
             // A learner that reports no zxid does not know what it has acknowledged.
@@ -90,15 +97,18 @@ impl Quorums {
             }
             return false;
         }
-        // The proposed list has come into force, and may have committed txns without the old one.
+        // If the proposed membership is already active on the learner, its voters may have
+        // committed transactions without the old voters.
         let has_newer_membership =
             version > known.committed.version && !bugs::on(Bug::NewListTruncated);
         has_newer_membership || known.electorate().is_quorum(&(&known.voters() - &self.covered))
     }
 
-    /// The voters of a proposed list that must still promise, because they are a quorum of it with
-    /// servers that may have lost a disk. Those do not know that list, so they cannot wait for its
-    /// voters themselves.
+    /// Returns the voters of a proposed membership whose promises the leader must still wait for.
+    ///
+    /// The missing voters may have newer transactions if they form a quorum together with servers
+    /// that may have lost their disks. Those servers have forgotten the proposed membership, so
+    /// they cannot wait for its voters themselves.
     fn awaited(&self, known: &Known) -> Vec<Sid> {
         let changed =
             known.proposed.as_ref().filter(|proposed| !proposed.same_quorums(&known.committed));
@@ -143,7 +153,8 @@ pub(super) fn initial_epoch(host: &Host) -> i64 {
     epoch_after(newest)
 }
 
-/// The planted bug needs snapshots that hold uncommitted txns.
+/// Starts a snapshot if the planted bug `Zk4837` is enabled. That bug only appears when a snapshot
+/// contains uncommitted transactions.
 fn provoke_bug_4837(host: &mut Host) {
     if bugs::on(Bug::Zk4837) {
         host.pipeline.begin_snapshot_if_idle(&mut host.cx);
@@ -151,7 +162,7 @@ fn provoke_bug_4837(host: &mut Host) {
 }
 
 impl Leader {
-    /// Takes the learners that connected during the election.
+    /// Starts discovery with the learners that connected during the election.
     pub fn begin(&mut self, host: &mut Host) -> RoleResult {
         provoke_bug_4837(host);
         for peer in host.peers.inbox.keys().copied().collect::<Vec<_>>() {
@@ -168,14 +179,15 @@ impl Leader {
         self.deadlines.phase_ms = if self.serves() { i64::MAX } else { due_ms };
     }
 
-    /// Whether the learners that have introduced themselves make a quorum with the leader.
+    /// Returns whether the leader and the learners that have introduced themselves form a quorum.
     pub(super) fn has_quorum_connected(&self, host: &Host) -> bool {
         host.peers
             .electorate()
             .is_quorum(&self.with_leader(|learner| learner.stage > Stage::Connected))
     }
 
-    /// Server `sid` has begun another election. A voter will not connect then unless a quorum has.
+    /// Shortens the discovery deadline when voter `sid` starts another election. That voter will
+    /// only connect to this leader if a quorum already follows it.
     pub fn on_later_election(&mut self, now_ms: i64, known: &Known, sid: Sid) {
         if self.phase == Phase::Discovery && known.electorate().counts(sid) {
             self.deadlines.phase_ms = self.deadlines.phase_ms.min(now_ms + CONNECT_MS);
@@ -218,7 +230,7 @@ impl Leader {
         ))
     }
 
-    /// The reason for giving up when the time of a phase is over.
+    /// Returns the reason to log when a phase times out.
     fn describe_missing_quorum(&self, host: &Host) -> String {
         let reason = format!("no quorum within initLimit, in phase {:?}", self.phase);
         let awaited = self.quorums.awaited(host.peers.known());
@@ -234,7 +246,7 @@ impl Leader {
         )
     }
 
-    /// Enters the next phase if this one has its quorum.
+    /// Enters the next phase if a quorum has completed the current one.
     pub(super) fn advance(&mut self, host: &mut Host) -> RoleResult {
         let electorate = host.peers.electorate();
         let epoch = self.epoch;
@@ -306,8 +318,10 @@ impl Leader {
         host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
 
-    /// FOLLOWERINFO or OBSERVERINFO. A server outside the configuration may follow without a vote,
-    /// so that it is up to date when it joins.
+    /// Handles FOLLOWERINFO or OBSERVERINFO.
+    ///
+    /// A server that is not a member may follow without a vote, so that it is up to date when it
+    /// joins.
     pub(super) fn on_introduction(
         &mut self,
         host: &mut Host,
@@ -363,15 +377,15 @@ impl Leader {
             self.deadlines.deserted_ms = None;
         }
         self.on_report(host, sid, accepted)?;
-        // During a rollover a new learner waits for the next epoch.
+        // During a rollover, a new learner waits for the next epoch.
         if self.phase >= Phase::EpochAck && self.rollover.is_none() {
             self.send_epoch(host, peer);
         }
         Ok(self.advance(host)?)
     }
 
-    /// A learner reports the epoch that it has accepted. The leader's must be above it, also if the
-    /// learner has no vote.
+    /// Handles a learner's report of its accepted epoch. The leader's epoch must be higher, even if
+    /// the learner has no vote.
     fn on_report(&mut self, host: &mut Host, sid: Sid, accepted: i64) -> RoleResult {
         let is_voter = host.peers.electorate().counts(sid);
         if self.phase == Phase::Discovery {
@@ -385,8 +399,8 @@ impl Leader {
             }
         }
 
-        // This learner cannot follow the present epoch. If no rollover is possible, a voter causes
-        // an election, and any other learner waits for one.
+        // A learner that has accepted a newer epoch cannot follow the current one. If a rollover is
+        // not possible, a voter forces an election, while any other learner has to wait for one.
         let has_newer_epoch = self.serves() && self.rollover.is_none() && accepted > self.epoch;
         if has_newer_epoch && !self.begin_rollover(host, accepted + 1) && is_voter {
             host.peers.epochs.heard = host.peers.epochs.heard.max(accepted);
@@ -395,8 +409,10 @@ impl Leader {
         Ok(())
     }
 
-    /// ACKEPOCH. Its epoch is -1 if the learner has made this promise before, perhaps to another
-    /// leader.
+    /// Handles ACKEPOCH, in which a learner promises to follow the new epoch.
+    ///
+    /// The packet contains the learner's current epoch, or -1 if the learner has already made this
+    /// promise, possibly to another leader.
     pub(super) fn on_promise(
         &mut self,
         host: &mut Host,
@@ -432,11 +448,12 @@ impl Leader {
         Ok(self.advance(host)?)
     }
 
-    /// The acknowledgement of NEWLEADER: a learner has the history on disk.
+    /// Handles the acknowledgment of NEWLEADER, which means that the learner has the history on
+    /// disk.
     pub(super) fn on_synced(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> RoleResult {
         let epoch = self.epoch;
         if zxid != first_zxid(epoch) {
-            // Some versions acknowledge a proposal first (ZOOKEEPER-4685).
+            // Some ZooKeeper versions acknowledge a proposal first (ZOOKEEPER-4685).
             return Ok(());
         }
 
@@ -454,7 +471,7 @@ impl Leader {
         self.advance(host)
     }
 
-    /// A quorum has the history: it is committed, and the epoch begins.
+    /// Commits the leader's history and starts serving. A quorum must have that history on disk.
     fn establish(&mut self, host: &mut Host) -> RoleResult {
         let epoch = self.epoch;
         let history_end = host.pipeline.logged();

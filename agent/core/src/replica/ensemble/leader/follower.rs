@@ -1,4 +1,4 @@
-//! A learner's connection as its leader sees it.
+//! Tracks the stage and the traffic of a learner that is connected to this leader.
 
 use zk_wire::Zxid;
 
@@ -9,28 +9,29 @@ use crate::members::Members;
 use crate::replica::ensemble::report::LearnerStatus;
 use crate::zab::extension;
 
-/// How far a learner has come. `bring_up.rs` has the diagram.
+/// A learner's progress in joining the leader. See `synchronize.rs` for the state diagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     Connected,
-    /// It has sent its id, and waits for the epoch.
+    /// The learner has sent its ID and is waiting for the new epoch.
     Introduced,
     EpochSent,
-    /// It has promised the epoch, and waits to be brought up.
+    /// The learner has promised to follow the epoch and is waiting to be synchronized.
     Promised,
-    /// The same, but the log on disk is of no use for it.
+    /// The learner is waiting to be synchronized, and the log on disk cannot be used for that.
     LogUseless,
-    /// The first piece of the log is being read. It decides how the learner is brought up.
+    /// The first chunk of the log is being read. Its contents determine the synchronization method.
     ReadingFirst,
     ReadingNext,
-    /// The network has not taken the last piece of the log, or the end of the database.
+    /// The leader is waiting for the latest chunk of the log to be written to the socket.
     SendingPiece,
     SendingDatabase,
-    /// It was sent the whole history and NEWLEADER.
+    /// The leader has sent its complete history and NEWLEADER.
     Offered,
-    /// It has the history on disk.
+    /// The learner has the leader's history on disk.
     Synced,
-    /// It was sent UPTODATE, and gets every proposal; an observer gets every committed txn.
+    /// The leader has sent UPTODATE. From now on, a follower receives every proposal and an
+    /// observer receives every committed transaction.
     Serving,
 }
 
@@ -86,33 +87,38 @@ impl Follower {
         self.serves() && self.supports(extension::PROVENANCE)
     }
 
-    /// Whether it serves, does not repair itself, and keeps its role.
+    /// Returns whether the learner is serving, is not repairing itself and has not been demoted.
     pub fn is_settled(&self) -> bool {
         let is_repairing = self.takes_messages() && self.file.members().is_none();
         self.serves() && !self.is_demoted && !is_repairing
     }
 
-    /// A list with other roles has come into force. `file_counts`: a server outside of the list has
-    /// the role that its own file gives it.
+    /// Marks a follower as demoted if the new membership `next` makes it an observer.
+    ///
+    /// If `file_applies` is set, a server that is not in `next` takes its role from its own
+    /// configuration file.
     pub fn on_roles_changed(&mut self, next: &Members, file_applies: bool) {
         let in_file = if file_applies { self.file.members() } else { None };
         self.is_demoted |= !self.observer && next.makes_observer(self.sid, in_file);
     }
 
-    /// Whether it gets proposals, now or once it is up to date. That depends on how it has
-    /// introduced itself, not on the list: a voter that has connected as an observer commits
-    /// nothing.
+    /// Returns whether the learner receives proposals, or will receive them once it is up to date.
+    ///
+    /// This depends on how the learner introduced itself rather than on the membership, because a
+    /// voter that has connected as an observer cannot help to commit anything.
     pub fn follows(&self) -> bool {
         self.stage > Stage::Connected && (!self.observer || bugs::on(Bug::ObserverKeepsLeader))
     }
 
-    /// Whether it gets proposals and acknowledges them.
+    /// Returns whether the learner currently receives and acknowledges proposals.
     pub fn acknowledges(&self) -> bool {
         self.serves() && !self.observer
     }
 
-    /// Whether it has all txns through `last` on disk. An epoch's first zxid has no txn: a server
-    /// that has entered the epoch has everything before it.
+    /// Returns whether the learner has all transactions through `last` on disk.
+    ///
+    /// The first zxid of an epoch has no transaction, so a learner reaches it by entering the
+    /// epoch.
     pub fn has(&self, last: Zxid) -> bool {
         self.acked >= last || (last.counter() == 0 && self.entered == last.epoch())
     }

@@ -1,8 +1,8 @@
-//! Sends a learner txns from the log on disk, when it lacks more than memory holds.
+//! Synchronizes a learner from the log on disk when it is too far behind for the in-memory cache.
 //!
-//! The shell reads one piece, and the next one when the network has taken that. The first piece
-//! shows whether the learner's log is a part of the leader's. If the log is gone or unreadable, the
-//! learner is sent the database.
+//! The shell reads the log in chunks, each after the previous chunk has been written to the socket.
+//! The first chunk shows whether the learner's log is a prefix of the leader's. If the log is
+//! missing or unreadable, the learner receives a snapshot instead.
 
 use zk_wire::Zxid;
 
@@ -14,16 +14,16 @@ use crate::ids::PeerId;
 use crate::replica::ensemble::host::Host;
 use crate::zab::packet::{self, kind};
 
-/// Bytes of txns in one piece.
+/// The number of transaction bytes to read in one chunk.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Bytes of a znode in a database that is sent, without its path and its data.
+/// The size of a znode in a transferred snapshot, excluding its path and data.
 const ZNODE_BYTES: u64 = 76;
-/// A log of this many times the txns in memory is sent however small the database is, because a
-/// learner that gets the database cannot keep its clients.
+/// The log size, as a multiple of the cache size, below which the log is always preferred to a
+/// snapshot. A learner that receives a snapshot has to disconnect its clients.
 const SHORT_LOG_FACTOR: u64 = 5;
 
 impl Leader {
-    /// Asks for the piece after a learner's position.
+    /// Asks the shell to read the chunk of the log that follows a learner's position.
     pub(super) fn read_log(&mut self, host: &mut Host, peer: PeerId, stage: Stage) {
         let after = self.learners[&peer].position;
         let through = host.pipeline.applied().min(host.pipeline.durable());
@@ -56,7 +56,8 @@ impl Leader {
         }
     }
 
-    /// `piece` comes with the zxid of its first txn.
+    /// Chooses the synchronization method. `chunk` is paired with the zxid of its first
+    /// transaction.
     fn on_first_chunk(
         &mut self,
         host: &mut Host,
@@ -68,7 +69,7 @@ impl Leader {
         let sid = self.learners[&peer].sid;
         let chunk = chunk.filter(|(chunk, _)| is_worth_sending(host, chunk));
         let method = chunk.and_then(|(chunk, first)| match chunk.before? {
-            // An epoch's first zxid is in no log.
+            // The first zxid of an epoch never appears in a log.
             before if before == after || after.counter() == 0 => {
                 Some((chunk, "DIFF", kind::DIFF, target))
             }
@@ -101,8 +102,8 @@ impl Leader {
     }
 }
 
-/// Whether the rest of the log is short, or short enough beside the database
-/// (`snapshotSizeFactor`).
+/// Returns whether the rest of the log is small enough to send, either in absolute terms or
+/// relative to a snapshot (`snapshotSizeFactor`).
 fn is_worth_sending(host: &Host, chunk: &LogPiece) -> bool {
     let tree = host.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
@@ -113,7 +114,7 @@ fn is_worth_sending(host: &Host, chunk: &LogPiece) -> bool {
     })
 }
 
-/// Whether a piece that begins with the txn `first` directly follows `after`.
+/// Returns whether a chunk that begins with the transaction `first` directly follows `after`.
 fn follows_directly(chunk: &LogPiece, first: Zxid, after: Zxid) -> bool {
     chunk.before == Some(after) || (after.counter() == 0 && first.0 == after.0 + 1)
 }

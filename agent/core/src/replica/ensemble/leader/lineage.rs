@@ -1,4 +1,4 @@
-//! A leader compares each learner's history with its own, before that learner has any effect.
+//! Checks that a learner's history is compatible with the leader's before admitting the learner.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ impl EmptyDiskTracker {
     }
 }
 
-/// This server's lineage once it has entered `epoch` with the history through `after`.
+/// Returns this server's lineage with a new branch for `epoch`, which follows the zxid `after`.
 pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     let mut lineage = host.peers.custody.lineage().clone();
     let random = host.cx.config.ensemble.as_ref().map_or(0, |ensemble| ensemble.fresh_cluster);
@@ -49,8 +49,10 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     lineage
 }
 
-/// Whether this server's history ends before the reconfig that created its membership. A quorum of
-/// that membership has the reconfig unless disks were replaced, so this is reported.
+/// Returns whether this server's history ends before the reconfig that created its membership.
+///
+/// A quorum of that membership has the reconfig unless disks were replaced, so the problem is also
+/// reported to the operator.
 pub(super) fn lacks_reconfig(host: &mut Host) -> bool {
     let required = host.peers.members.required();
     let is_missing = host.history_end() < required && !bugs::on(Bug::ReconfigUnchecked);
@@ -60,7 +62,7 @@ pub(super) fn lacks_reconfig(host: &mut Host) -> bool {
     is_missing
 }
 
-/// A txn that is in memory.
+/// Returns the transaction `zxid` if it is still in memory.
 fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
     let applied = host.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
     let (_, txn) =
@@ -68,7 +70,8 @@ fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
     Txn::decode(txn).ok()
 }
 
-/// Verifies a learner whose last txn has no branch here or there.
+/// Compares tree digests to verify a learner whose last transaction is not covered by both
+/// lineages.
 fn verify_by_digest(host: &Host, claim: &Claim) -> Verdict {
     let (zxid, digest) = claim.tree;
     let own = if zxid == host.peers.history.last() {
@@ -96,7 +99,7 @@ impl Leader {
         (host.peers.epochs.saved.current, self.last_proposed(host.pipeline))
     }
 
-    /// The data of LEADERINFO for a learner.
+    /// Encodes the payload of the LEADERINFO packet for a learner.
     pub(super) fn leader_info(&self, host: &Host, learner: &Follower, lineage: Lineage) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         if learner.supports(extension::PINGS) {
@@ -109,7 +112,7 @@ impl Leader {
         data
     }
 
-    /// The lineage that a learner has once it follows.
+    /// Returns the lineage that a learner stores when it follows this leader.
     pub(super) fn offered_lineage(&self, host: &Host) -> Lineage {
         if self.phase >= Phase::Entering {
             host.peers.custody.lineage().clone()
@@ -118,8 +121,8 @@ impl Leader {
         }
     }
 
-    /// Verifies a learner by its claim. One that is refused is sent the verdict, so that it can
-    /// report it.
+    /// Verifies the history that a learner claims to have. A diverged learner is sent the verdict
+    /// before it is disconnected, so that it can report the problem.
     pub(super) fn check_claim(
         &mut self,
         host: &mut Host,
@@ -146,7 +149,8 @@ impl Leader {
             return Ok(());
         }
 
-        // A candidate that lacks txns has only won an election too early.
+        // A learner that is ahead of a leader that is not serving yet has not diverged. The
+        // election merely ended too early.
         if self.serves() || claim.last.zxid <= end.1 {
             let data = self.leader_info(host, &self.learners[&peer], Lineage::default());
             host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
@@ -155,7 +159,7 @@ impl Leader {
         refuse(format!("server {sid} has more: {}", claim.last.zxid))
     }
 
-    /// Verifies a learner that makes no claim by the last zxid that it reports.
+    /// Verifies a learner that has sent no claim, using only the last zxid that it has reported.
     pub(super) fn check_position(&mut self, host: &Host, peer: PeerId) -> PacketResult {
         let end = self.end_of_history(host);
         let learner = self.follower(peer);
@@ -180,8 +184,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Warns once if this leader was elected with empty voters that are a quorum: they alone may
-    /// have had txns.
+    /// Warns once if this leader was elected with the help of empty voters that form a quorum. Such
+    /// a quorum may have held the only copies of committed transactions.
     pub(super) fn warn_of_empty_quorum(&mut self, host: &mut Host) {
         let Some(last) = self.empty_disks.last_txn else { return };
         if !host.peers.known().committed.is_quorum(&self.empty_disks.learners) {

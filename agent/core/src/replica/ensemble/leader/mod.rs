@@ -1,5 +1,10 @@
-//! The leader. Discovery chooses an epoch that a quorum promises to follow, synchronisation brings
-//! a quorum to the leader's history, and broadcast commits what a quorum has on disk.
+//! The leader's side of the quorum protocol.
+//!
+//! A leader goes through three phases. In discovery, it chooses an epoch that a quorum promises to
+//! follow. In synchronization, it sends its history to a quorum. In broadcast, it commits each
+//! transaction once a quorum has it on disk.
+//!
+//! Each submodule implements one feature and owns that feature's state.
 
 mod follower;
 mod pings;
@@ -46,7 +51,7 @@ enum Phase {
     EpochAck,
     /// The epoch is being stored as the current one.
     Entering,
-    /// Learners are brought to the leader's history.
+    /// The leader is sending its history to the learners.
     Synchronizing,
     Serving,
 }
@@ -54,20 +59,22 @@ enum Phase {
 #[derive(Debug)]
 pub struct Leader {
     me: Sid,
-    /// It only moves forward.
+    /// The current phase, which only moves forward.
     phase: Phase,
     deadlines: discovery::PhaseDeadlines,
-    /// During discovery: the smallest epoch above all that were reported.
+    /// The epoch that this server leads. During discovery, it rises to stay above every epoch that
+    /// a learner reports.
     epoch: i64,
     quorums: discovery::Quorums,
-    /// One entry for each connection in [`Peers::inbox`].
+    /// The state of each connection on the quorum port.
     learners: BTreeMap<PeerId, Follower>,
     clock: pings::Clock,
     syncs: requests::PendingSyncs,
     commits: broadcast::CommitState,
-    /// The log on disk could not be read after this txn.
+    /// The newest zxid at which a read of the transaction log has failed. Learners at or before
+    /// this zxid receive a snapshot instead.
     unreadable: Zxid,
-    /// The change to the next epoch, while it runs. Only in `Serving`.
+    /// The change to the next epoch, if one is in progress. Only a serving leader has one.
     rollover: Option<rollover::Rollover>,
     empty_disks: lineage::EmptyDiskTracker,
     repairs: digests::RepairPacing,
@@ -135,26 +142,26 @@ impl Follower {
     }
 }
 
-/// The leader, borrowed by the pipeline and the clients.
+/// The handle through which the pipeline and the client layer call the leader.
 pub struct Leading<'a> {
     pub leader: &'a mut Leader,
     pub peers: &'a mut Peers,
 }
 
-/// A leader's figures, for operators.
+/// The statistics that a leader reports to operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeadingStatus {
-    /// Its epoch.
+    /// The epoch that this server leads.
     pub epoch: i64,
-    /// Connected learners.
+    /// The number of connected learners.
     pub learners: usize,
-    /// Voters that are up to date.
+    /// The number of voting followers that are up to date.
     pub synced_followers: usize,
-    /// Observers that are up to date.
+    /// The number of observers that are up to date.
     pub synced_observers: usize,
-    /// Followers without a vote that are up to date.
+    /// The number of non-voting followers that are up to date.
     pub synced_non_voting: usize,
-    /// Syncs that wait for a quorum.
+    /// The number of sync requests that are waiting for a quorum.
     pub pending_syncs: usize,
 }
 
@@ -179,7 +186,7 @@ impl Leader {
         }
     }
 
-    /// The epoch, once a quorum has the history.
+    /// Returns the leader's epoch once a quorum has synchronized with it.
     pub fn established(&self) -> Option<i64> {
         self.serves().then_some(self.epoch)
     }
@@ -236,7 +243,7 @@ impl Leader {
         }
     }
 
-    /// The learner of a connection that is known to be open.
+    /// Returns the learner on connection `peer`, which must be open.
     fn follower(&mut self, peer: PeerId) -> &mut Follower {
         self.learners.get_mut(&peer).expect("a learner stays until its connection ends")
     }
@@ -249,7 +256,7 @@ impl Leader {
             .collect()
     }
 
-    /// The ids of these learners and of the leader.
+    /// Returns the IDs of the leader and of the learners that match `predicate`.
     fn with_leader(&self, predicate: impl Fn(&Follower) -> bool) -> BTreeSet<Sid> {
         self.learners
             .values()
@@ -284,7 +291,7 @@ impl Leader {
         self.bring_up_waiting(host);
     }
 
-    /// Time has passed, or the disk or the network has finished something.
+    /// Handles a timer tick or the completion of a disk or network operation.
     pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
         match *event {
             Event::Durable { .. } => {
@@ -301,14 +308,15 @@ impl Leader {
         Ok(())
     }
 
-    /// Bytes of a learner have arrived in its inbox.
+    /// Handles the bytes that have arrived in a learner's inbox.
     pub fn on_bytes(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
-        // On a slow line a forwarded write may take longer than a learner may be silent.
+        // On a slow link, a single forwarded write can take longer to arrive than the learner's
+        // timeout, so a partial packet also extends the timeout.
         if self.learners.get(&peer).is_some_and(Follower::serves) {
             self.extend_time(host.peers.limits, peer);
         }
         self.take_packets(host, peer)?;
-        // Many acknowledgements arrive together, and one commit serves them all.
+        // Acknowledgments often arrive in batches, so commit once for the whole batch.
         if self.commits.take_new_acks() {
             self.commit(host)?;
             self.continue_rollover(host);

@@ -1,4 +1,7 @@
-//! What operators ask of a leader: another list, by an order or by edited files, or another leader.
+//! Carries out membership changes and leadership transfers for operators.
+//!
+//! An operator requests a membership change either with a command or by editing the members'
+//! configuration files.
 
 use zk_wire::ensemble::{Ensemble, Rules};
 
@@ -37,13 +40,14 @@ impl ReportedFile {
     }
 }
 
-/// Whether a learner could take over now.
+/// Returns whether a learner is up to date, responsive and free of digest mismatches.
 fn is_healthy(host: &Host, learner: &Follower) -> bool {
     learner.is_settled() && !learner.digest.has_mismatch() && is_active(host, learner)
 }
 
 impl Leader {
-    /// Carries out an order, and gives the answer to `reply` before this role may end.
+    /// Executes an operator's command. The answer is passed to `reply` rather than returned,
+    /// because it must be sent before a handover ends this role.
     pub fn on_order(
         &mut self,
         host: &mut Host,
@@ -116,8 +120,10 @@ impl Leader {
         Ok(())
     }
 
-    /// The edit of a voter. One that removes voters counts only from the process at the voter's
-    /// stored address, because the removed voters are not asked.
+    /// Returns the membership that a voter's edited configuration file asks for.
+    ///
+    /// Removed voters are not asked for their agreement, so an edit that removes voters is only
+    /// accepted from the process at the voter's stored address.
     fn pending_edit<'a>(host: &mut Host, learner: &'a Follower) -> Option<&'a Members> {
         let active = &host.peers.known().committed;
         if !learner.file.has_edit || !active.is_voter(learner.sid) {
@@ -128,8 +134,8 @@ impl Leader {
         (keeps_voters || host.confirm_address(learner.sid, learner.process)).then_some(edit)
     }
 
-    /// Begins the reconfig that a voter's edited file asks for, once the new voters follow with
-    /// that list.
+    /// Starts the reconfig that a voter's edited file asks for, once the new voters are following
+    /// and their files agree with it.
     pub(super) fn follow_edits(&mut self, host: &mut Host) {
         let edits = Vec::from_iter(
             self.learners.values().filter_map(|learner| Leader::pending_edit(host, learner)),
@@ -137,7 +143,7 @@ impl Leader {
         let members = &host.peers.members;
         let known = members.known();
         let is_agreed = |edit: &&Members| {
-            // A joining server has no file with the current version yet.
+            // A joining server does not have a file with the current version yet.
             let file_agrees = |sid, file: &Members| {
                 file.same_quorums(edit)
                     && !(known.committed.is_voter(sid) && members.supersedes(file))
@@ -153,7 +159,8 @@ impl Leader {
                     .values()
                     .any(|learner| learner.sid == sid && is_healthy(host, learner))
             };
-            // Five voters of which two have never started would survive no failure.
+            // Every added voter must be running. If two of five voters had never started, the
+            // ensemble could not tolerate a failure.
             edit.voters().all(|sid| known.committed.is_voter(sid) || follows(sid))
                 && !edit.same_roles(&known.committed)
                 && leader_agrees
@@ -163,7 +170,7 @@ impl Leader {
         let agreed = known.edited.iter().chain(edits).filter(is_agreed);
         let agreed: Vec<_> =
             agreed.flat_map(|edit| Ensemble::parse(&edit.text, &LENIENT)).collect();
-        // A refused change is tried again. Meanwhile the server with the edited file shows a
+        // A rejected change is retried later. Until then, the server with the edited file shows a
         // warning.
         for next in agreed {
             if self.change_members(host, next).is_ok() {
@@ -172,14 +179,17 @@ impl Leader {
         }
     }
 
-    /// A learner's list has a newer version. If this history has passed that zxid, the list is from
-    /// before a restore. A reconfig to the same members then makes the list in force the newer one.
+    /// Raises the version of the active membership above a learner's stale `version`.
+    ///
+    /// If this leader's history is already past that zxid, the learner's membership dates from
+    /// before a restore. A reconfig to the same members then makes the active membership the newer
+    /// one.
     pub(super) fn supersede_list(&mut self, host: &mut Host, version: i64) {
         if self.serves()
             && version <= host.pipeline.committed().0
             && let Ok(unchanged) = Ensemble::parse(&host.peers.known().committed.text, &LENIENT)
         {
-            // If that is refused, the learner's next attempt repeats it.
+            // If the reconfig is rejected, it is retried when the learner reconnects.
             let _ = self.change_members(host, unchanged);
         }
     }
@@ -200,8 +210,8 @@ impl Leader {
         Err(format!("server {sid} {problem}; choose another leader"))
     }
 
-    /// Names the next leader, which has been sent every proposal. `is_right`: whose tree was found
-    /// right.
+    /// Steps down in favor of `next`, which has been sent every proposal. `has_correct_tree`
+    /// selects the learners whose tree a quorum has confirmed.
     pub(super) fn hand_over(
         &self,
         host: &mut Host,

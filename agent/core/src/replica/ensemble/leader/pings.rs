@@ -1,4 +1,5 @@
-//! The leader's timers: it pings its learners, drops silent ones, and steps down without a quorum.
+//! Runs the leader's timers, which ping the learners, disconnect unresponsive ones and detect the
+//! loss of the quorum.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,17 +17,18 @@ use crate::replica::pipeline::Pipeline;
 use crate::zab::extension;
 use crate::zab::packet::{self, Packet, kind};
 
-/// Times are on the monotonic clock.
+/// The leader's periodic timers. All times are on the monotonic clock.
 #[derive(Debug)]
 pub(super) struct Clock {
-    /// Half ticks since the election. All learners are pinged at each of them.
+    /// The number of half ticks since the election. All learners are pinged every half tick.
     half_ticks: i64,
     next_half_tick_ms: i64,
     /// The number of the latest round of pings.
     round: u64,
-    /// When our own learners are pinged next, and the leader checks its disk.
+    /// The time at which the leader next pings its zk-agent learners and checks its own disk.
     next_check_ms: i64,
-    /// The leader's durable zxid while a quorum of followers has more, and since when.
+    /// The zxid at which the leader's disk is stuck behind a quorum of followers, and the time at
+    /// which that was first noticed.
     lagging: Option<(Zxid, i64)>,
 }
 
@@ -116,14 +118,14 @@ impl Leader {
         }
     }
 
-    /// The leader, and the followers that get proposals and were heard in time.
+    /// Returns the IDs of the leader and of the serving followers that have not timed out.
     pub(super) fn up_to_date(&self) -> BTreeSet<Sid> {
         self.with_leader(|learner| {
             learner.acknowledges() && learner.pings.deadline_tick >= self.clock.tick()
         })
     }
 
-    /// Pings every serving learner, in a new round.
+    /// Starts a new round by pinging every serving learner.
     pub(super) fn begin_round(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
         self.clock.round += 1;
         self.ping(cx, pipeline, |_| true);
@@ -140,7 +142,7 @@ impl Leader {
         }
     }
 
-    /// The reply lists the sessions that were active at the learner.
+    /// Handles a ping reply, which lists the sessions that have been active on the learner.
     pub(super) fn on_ping_reply(
         &mut self,
         host: &mut Host,
@@ -181,7 +183,7 @@ impl Leader {
                 self.probe_missing_voters(host);
                 self.compare_trees(host)?;
             }
-            // A snapshot for the disk may have released the cursor.
+            // A local snapshot may have finished and released the snapshot cursor.
             self.bring_up_waiting(host);
             self.check_counter(host)?;
         }
@@ -226,8 +228,10 @@ impl Leader {
         Ok(())
     }
 
-    /// Only a new proposal starts a follower's timer. Without this, one whose disk stops after the
-    /// first of two proposals would serve its old tree for as long as nobody writes.
+    /// Starts the acknowledgment timer of each follower that is behind and has no timer running.
+    ///
+    /// Normally, only a new proposal starts the timer. If a follower's disk hung after the first of
+    /// two proposals, the follower would then serve stale data until the next write.
     fn start_ack_timers(&mut self, host: &Host) {
         let last = self.last_proposed(host.pipeline);
         let owes_ack = |learner: &Follower| {
@@ -238,8 +242,10 @@ impl Leader {
         }
     }
 
-    /// Steps down if the leader's own disk makes no progress while a quorum of followers has more.
-    /// The followers' writes go on meanwhile, so it hurries only if syncs wait for this disk.
+    /// Steps down if the leader's own disk makes no progress while a quorum of followers is ahead.
+    ///
+    /// Writes through the followers still succeed in the meantime, so the timeout is only shortened
+    /// if sync requests are waiting for this disk.
     fn check_disk(&mut self, host: &Host) -> RoleResult {
         let durable = host.pipeline.durable();
         let now_ms = host.now_ms();

@@ -1,4 +1,4 @@
-//! The leader's part of a reconfig: it checks the request, commits it, and may name its successor.
+//! Validates and commits reconfigs, and chooses a successor if the leader cannot stay in its role.
 
 use std::cmp::Reverse;
 
@@ -14,7 +14,11 @@ use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
 use crate::request::reconfig;
 
 impl Leader {
-    /// During a rollover a new version would belong to an epoch that another leader may yet take.
+    /// Returns whether a reconfig or a rollover is in progress, either of which blocks a new
+    /// reconfig.
+    ///
+    /// During a rollover, the new membership version would belong to an epoch that another leader
+    /// could still claim.
     pub(super) fn is_changing(&self, known: &Known) -> bool {
         known.proposed.is_some() || self.rollover.is_some()
     }
@@ -35,7 +39,7 @@ impl Leader {
         let rules = Rules {
             standalone: config.standalone_enabled,
             several_addresses: config.several_addresses,
-            // Servers before 3.10 refuse a configuration with secure ports, and leave their leader.
+            // ZooKeeper before 3.10 rejects a membership with secure ports and leaves its leader.
             secure_clients: false,
         };
         let next = reconfig::next(&known.committed.text, request, &rules)?;
@@ -44,7 +48,8 @@ impl Leader {
         if has_quorum { Ok(next) } else { Err(Code::NEW_CONFIG_NO_QUORUM) }
     }
 
-    /// The txn of `next` is committed. The learners were sent the commits through `sent`.
+    /// Activates the membership `next`, whose transaction has just been committed. `sent` is the
+    /// last commit that has been sent to the learners.
     pub(super) fn commit_reconfig(
         &mut self,
         host: &mut Host,
@@ -80,16 +85,18 @@ impl Leader {
         leave_routinely("the configuration has another leader")
     }
 
-    /// Txns were proposed between a reconfig and its commit. New voters may have them without
-    /// knowing that they vote, and would then let the old ones elect a leader that lacks them. So
-    /// these txns are committed only with a later one, which each server logs after it has stored
-    /// the list.
+    /// Proposes a no-op that a quorum must acknowledge before anything more is committed.
+    ///
+    /// This is needed if transactions were proposed between a reconfig and its commit. New voters
+    /// may have those transactions without knowing that they are voters, and would then let the old
+    /// voters elect a leader that lacks them. Each server logs the no-op only after it has stored
+    /// the new membership.
     fn propose_barrier(&mut self, host: &mut Host) {
         host.pipeline.log_no_op(&mut host.cx, &mut Leading { leader: self, peers: host.peers });
         self.commits.set_barrier(host.pipeline.logged());
     }
 
-    /// The voter of `next` that has most txns on disk, and at least the reconfig.
+    /// Returns the most up-to-date voter of `next` that has the reconfig on disk.
     fn successor(&self, next: &Members) -> Option<Sid> {
         let followers = self
             .learners
@@ -102,8 +109,10 @@ impl Leader {
             .map(|learner| learner.sid)
     }
 
-    /// A new leader puts a proposed configuration into force: quorums of both have acknowledged it.
-    /// Returns false if this server cannot lead under it.
+    /// Activates a membership that was still proposed when this leader was established. Quorums of
+    /// both the old and the new membership have acknowledged it by then.
+    ///
+    /// Returns false if this server cannot lead the new membership.
     pub(super) fn activate_inherited(&self, host: &mut Host) -> bool {
         let Some(next) = host.peers.known().proposed.clone() else { return true };
         let remains_leader = host.peers.members.may_lead(&next);

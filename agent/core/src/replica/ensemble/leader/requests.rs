@@ -1,7 +1,7 @@
-//! What learners ask of the leader for their clients: writes, syncs, and whether a session is
-//! alive.
+//! Handles the writes, syncs and session revalidations that learners forward for their clients.
 //!
-//! A sync is answered when a quorum has confirmed, after the sync was sent, that this server leads.
+//! The leader answers a sync only when a quorum has confirmed its leadership since the sync was
+//! sent.
 
 use std::collections::VecDeque;
 
@@ -32,9 +32,9 @@ pub enum SyncFrom {
 #[derive(Clone, Copy, Debug)]
 struct PendingSync {
     from: SyncFrom,
-    /// The newest proposal when it arrived.
+    /// The newest proposal at the time when the sync arrived.
     after: Zxid,
-    /// The round of pings that confirms it; 0 if it needs none.
+    /// The round of pings that confirms the sync, or 0 if no round is needed.
     round: u64,
 }
 
@@ -59,7 +59,7 @@ impl PendingSyncs {
 }
 
 impl Leader {
-    /// A write or a sync of a learner's client. Every write becomes exactly one txn.
+    /// Handles a forwarded write or sync. Every write becomes exactly one transaction.
     pub(super) fn on_request(
         &mut self,
         host: &mut Host,
@@ -67,7 +67,7 @@ impl Leader {
         packet: &Packet<'_>,
     ) -> PacketResult {
         if host.peers.stopping {
-            // The client repeats it under the next leader.
+            // The request is retried under the next leader.
             return Ok(());
         }
 
@@ -75,7 +75,7 @@ impl Leader {
         let session = body.long("REQUEST.session")?;
         let xid = body.int("REQUEST.cxid")?;
         let op = Op(body.int("REQUEST.type")?);
-        // A sync without a session is the learner's own, and does not count as a client's request.
+        // A sync without a session comes from the learner itself, so it is not a client request.
         if session != 0 {
             self.follower(peer).traffic.count_request();
         }
@@ -86,7 +86,7 @@ impl Leader {
 
         let Host { cx, peers, pipeline, clients } = host;
         let request = Request::new(None, RequestHeader { xid, op }, cx.now);
-        // An unknown session is local to the learner, and may not own ephemerals.
+        // An unknown session is local to the learner and cannot own ephemeral znodes.
         let may_create = matches!(
             op,
             Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::MULTI
@@ -116,12 +116,15 @@ impl Leader {
         Ok(())
     }
 
-    /// A follower takes the answer only while it still follows, which confirms the leader as its
-    /// reply to a ping would. So if the two are a quorum, no round of pings is needed.
+    /// Queues a learner's sync.
+    ///
+    /// A follower accepts the reply only while it still follows this leader, which confirms the
+    /// leadership just as a ping reply would. So if the two servers form a quorum, no round of
+    /// pings is needed.
     fn on_sync(&mut self, host: &mut Host, peer: PeerId) {
         let from = SyncFrom::Learner(peer);
         let learner = &self.learners[&peer];
-        // One that repairs itself needs a ping to end that.
+        // A follower that is repairing itself needs a ping to finish the repair.
         let can_confirm = learner.acknowledges() && learner.is_settled();
         let confirms = |sid| sid == self.me || (can_confirm && sid == learner.sid);
         if host.peers.electorate().has_quorum(confirms) || bugs::on(Bug::SyncOfMinority) {
@@ -136,7 +139,7 @@ impl Leader {
         self.answer_syncs(host);
     }
 
-    /// A client has returned to its session at a learner.
+    /// Handles REVALIDATE, which a learner sends when a client tries to resume its session.
     pub(super) fn on_revalidate(
         &mut self,
         host: &mut Host,
@@ -167,8 +170,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Reports to the other learners that a session has moved, before they get a txn of its new
-    /// connection.
+    /// Tells the other learners that a session has moved. They must know this before they receive a
+    /// transaction from the session's new connection.
     pub fn announce_move(&self, cx: &mut Cx, session: i64, to: Option<PeerId>) {
         for (peer, learner) in &self.learners {
             if Some(*peer) != to && learner.serves() && learner.supports(extension::MOVES) {
@@ -189,13 +192,14 @@ impl Leader {
     pub fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, from: SyncFrom) {
         let round = self.clock.round() + 1;
         self.syncs.queue.push_back(PendingSync { from, after: pipeline.logged(), round });
-        // While an earlier sync waits for its round, the next round begins when that one has ended.
+        // If an earlier sync is still waiting for its round, the next round starts when that one
+        // ends.
         if self.syncs.queue[0].round == round {
             self.begin_round(cx, pipeline);
         }
     }
 
-    /// Answers the syncs that are confirmed and whose txns are applied.
+    /// Answers the confirmed syncs whose preceding transactions have been applied.
     pub(super) fn answer_syncs(&mut self, host: &mut Host) {
         let upstream = &mut Leading { leader: self, peers: host.peers };
         let server = &mut ServerContext { cx: &mut host.cx, pipeline: host.pipeline, upstream };
@@ -203,7 +207,8 @@ impl Leader {
         host.clients.release_syncs(server);
     }
 
-    /// Answers such syncs of learners, up to the next one of a client, and returns that client.
+    /// Returns the next local client whose sync is complete, after answering the learners' syncs
+    /// that precede it in the queue.
     pub fn next_synced(
         &mut self,
         cx: &mut Cx,
@@ -227,7 +232,7 @@ impl Leader {
         }
     }
 
-    /// The newest round of pings that a quorum has answered.
+    /// Returns the latest round of pings that a quorum has answered.
     pub(super) fn confirmed_round(&self, peers: &Peers) -> u64 {
         let round = self.clock.round();
         if bugs::on(Bug::SyncUnconfirmed) {
@@ -237,10 +242,12 @@ impl Leader {
             .unwrap_or(0)
     }
 
-    /// The txns after `sent` through `last` are committed now. Their quorum also confirms the
-    /// learners' syncs that arrived before `last` was proposed. Apache's learners match replies to
-    /// requests by their order, so each SYNC is sent between the commits of earlier and of later
-    /// proposals. Returns the zxid through which commits were sent.
+    /// Answers the learners' syncs that arrived before the newly committed transaction `last` was
+    /// proposed. The quorum that acknowledged `last` also confirms these syncs.
+    ///
+    /// ZooKeeper learners match replies to requests by their order, so each SYNC must be sent
+    /// between the commits of earlier and later proposals. `sent` is the last commit that has been
+    /// sent so far, and the function returns its new value.
     pub(super) fn answer_syncs_before(
         &mut self,
         host: &mut Host,

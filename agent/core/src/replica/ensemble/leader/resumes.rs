@@ -1,8 +1,8 @@
-//! What a leader does so that members can hold their clients when it is lost.
+//! Provides the information that members need to hold their clients after losing this leader.
 //!
-//! It logs each resume of a session as a txn, so that a held connection learns from the history
-//! that its client has moved. And it reports to each learner until when that one's clients were
-//! safe from expiry.
+//! The leader logs a transaction whenever a client resumes its session, so a server can tell from
+//! the log that a held client has moved. The leader also tells each learner the latest time at
+//! which that learner's sessions were safe from expiry.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -55,8 +55,10 @@ pub(super) struct ResumeState {
     first_peer: Option<PeerId>,
 }
 
-/// A REVALIDATE of a learner that does not sync after it. It is answered when its txn is applied,
-/// and in order: Apache's observer masters match an answer only with their oldest question.
+/// A REVALIDATE request from a learner that does not follow it with a sync.
+///
+/// The leader replies when the resume transaction has been applied. Replies must be in order,
+/// because a ZooKeeper observer master only matches a reply against its oldest request.
 #[derive(Clone, Copy, Debug)]
 struct PendingRevalidation {
     zxid: Zxid,
@@ -66,14 +68,15 @@ struct PendingRevalidation {
 }
 
 impl Leader {
-    /// `None` unless this leader serves and logs resumes.
+    /// Returns the latest contact with a quorum, or `None` unless this leader is serving and logs
+    /// resumes.
     pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
         let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmed_ms(peers, now_ms) };
         (self.serves() && self.resumes.is_logging).then_some(contact)
     }
 
-    /// When the newest ping was sent that a quorum has answered. No other leader has served before
-    /// that.
+    /// Returns the send time of the latest ping that a quorum has answered. No newer leader can
+    /// have served before that time.
     pub(super) fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
         let previous_ms = self.resumes.confirmed_ms;
         let newest = self
@@ -81,11 +84,12 @@ impl Leader {
         newest.unwrap_or(previous_ms).max(previous_ms)
     }
 
-    /// Sends each learner the newest time, on its own clock, at which this leader had both a quorum
-    /// and that learner's report of active sessions.
+    /// Sends each learner the latest time at which this leader had both a quorum and the learner's
+    /// report of active sessions. The time is expressed on the learner's clock.
     pub(super) fn send_confirmations(&mut self, host: &mut Host) {
         let confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
-        // Otherwise a report that merely travels faster would look like a new confirmation.
+        // Without this check, a report that merely arrived faster would look like a new
+        // confirmation.
         let has_advanced = confirmed_ms > self.resumes.confirmed_ms;
         self.resumes.confirmed_ms = confirmed_ms;
         host.clients.on_leader_confirmed(&host.cx, confirmed_ms);
@@ -102,7 +106,7 @@ impl Leader {
         }
     }
 
-    /// A learner reports its active sessions, and the time on its clock.
+    /// Handles a report of active sessions that a learner sent at `learner_ms` on its own clock.
     pub(super) fn on_active(
         &mut self,
         host: &mut Host,
@@ -123,14 +127,18 @@ impl Leader {
         }
     }
 
-    /// The id under which a learner owns sessions. A learner that may hold its clients keeps the id
-    /// of its first connection, so it still owns their sessions after it has connected again.
+    /// Returns the ID under which a learner owns sessions.
+    ///
+    /// A learner that can hold its clients keeps the ID of its first connection, so it still owns
+    /// their sessions after it reconnects.
     pub(super) fn owner(&self, peer: PeerId) -> PeerId {
         self.learners.get(&peer).and_then(|learner| learner.resumes.first_peer).unwrap_or(peer)
     }
 
-    /// Logs that a client has resumed its session at a learner, and answers that learner. One of
-    /// ours syncs before it lets the client in. Any other gets its answer only after the commit.
+    /// Logs that a client has resumed its session on a learner, and replies to that learner.
+    ///
+    /// A zk-agent learner syncs before it accepts the client, so it gets its reply immediately. Any
+    /// other learner has to wait for the commit.
     pub(super) fn on_resumed_at(&mut self, host: &mut Host, peer: PeerId, session: i64) {
         let upstream = &mut Leading { leader: self, peers: host.peers };
         host.pipeline.log_resume(&mut host.cx, upstream, session);
@@ -148,7 +156,8 @@ impl Leader {
         self.answer_revalidations(host);
     }
 
-    /// Answers for a session that has ended, or as soon as its end is applied.
+    /// Tells a learner that a session has ended. If the session is still closing, the reply waits
+    /// until the close has been applied.
     pub(super) fn refuse_resume(&mut self, host: &mut Host, peer: PeerId, session: i64) {
         if !self.follower(peer).supports(extension::MOVES) {
             self.resumes.revalidations.push_back(PendingRevalidation {
@@ -165,7 +174,8 @@ impl Leader {
         }
     }
 
-    /// A client cannot ping while its handshake waits for a commit, so that time does not count.
+    /// Renews the sessions whose handshake is waiting for a commit, because their clients cannot
+    /// ping.
     pub(super) fn renew_revalidating_sessions(&self, host: &mut Host) {
         let sessions = host.pipeline.sessions_mut();
         let waiting =

@@ -1,14 +1,14 @@
-//! Begins the next epoch without an election, before the zxid's counter runs out.
+//! Starts the next epoch without an election before the zxid counter overflows.
 //!
-//! All learners must be ours and up to date. First every follower acknowledges the last txn of the
-//! old epoch, so that the histories are equal. Then the leader repeats the steps of a new leader on
-//! the open connections: it stores the epoch, a quorum promises it (LEADERINFO, ACKEPOCH), it
-//! enters the epoch, and a quorum enters it (NEWLEADER, ACK). Writes meanwhile get zxids of the
-//! next epoch, and are logged and proposed when that is established. If a step fails the leader
-//! steps down, and those writes were never logged.
+//! All learners must run zk-agent and be up to date. First, every follower acknowledges the last
+//! transaction of the old epoch, so that all histories are equal. The leader then repeats the steps
+//! of a new leader over the existing connections: it stores the epoch, a quorum promises to follow
+//! it (LEADERINFO, ACKEPOCH), the leader enters it, and a quorum enters it (NEWLEADER, ACK).
 //!
-//! Apache's learners cannot do this. With one of them the leader steps down before the counter
-//! ends.
+//! Writes that arrive in the meantime get zxids in the next epoch, but are not logged or proposed
+//! until that epoch is established. If a step fails, the leader steps down and discards them.
+//!
+//! ZooKeeper learners do not support rollovers. If one is connected, the leader steps down instead.
 
 use std::collections::BTreeSet;
 
@@ -27,20 +27,20 @@ use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
 use crate::zab::packet::{Packet, kind};
 
-/// How long a follower may take to acknowledge the old epoch's txns, in ms.
+/// How long a follower may take to acknowledge the transactions of the old epoch.
 const DRAIN_MS: i64 = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RolloverStep {
-    /// The old epoch's txns are committed, and acknowledged by every follower.
+    /// The leader is waiting for every follower to acknowledge the old epoch's transactions.
     Draining,
-    /// The epoch is being stored as the accepted one.
+    /// The leader is storing the new epoch as its accepted epoch.
     Promising,
-    /// Learners promise it.
+    /// The leader is waiting for a quorum to promise to follow the new epoch.
     Promised,
-    /// It is being stored as the current one.
+    /// The leader is storing the new epoch as its current epoch.
     Entering,
-    /// Learners enter it.
+    /// The leader is waiting for a quorum to enter the new epoch.
     Offered,
 }
 
@@ -50,10 +50,10 @@ pub(super) struct Rollover {
     /// The last zxid of the old epoch.
     last: Zxid,
     step: RolloverStep,
-    /// When the step must have ended.
+    /// The deadline for the current step.
     due_ms: i64,
     begun_ms: i64,
-    /// The servers that have completed the step, the leader included.
+    /// The servers that have completed the current step, including the leader.
     done: BTreeSet<Sid>,
 }
 
@@ -64,30 +64,34 @@ impl Rollover {
 }
 
 impl Leader {
-    /// The first zxid of the epoch that is about to begin.
+    /// Returns the first zxid of the next epoch if a rollover is in progress.
     pub fn next_epoch(&self) -> Option<Zxid> {
         self.rollover.as_ref().map(|rollover| first_zxid(rollover.epoch))
     }
 
-    /// The end of the history. Writes that wait for the next epoch are not a part of it yet: no
-    /// learner has them, and their epoch has no branch. After a restore a learner may have other
-    /// txns with their zxids.
+    /// Returns the zxid at which the leader's history ends.
+    ///
+    /// This excludes writes that are waiting for the next epoch, because no learner has them and
+    /// their epoch is not in the lineage yet. After a restore, a learner may even have different
+    /// transactions with the same zxids.
     pub(super) fn last_proposed(&self, pipeline: &Pipeline) -> Zxid {
         self.rollover.as_ref().map_or(pipeline.logged(), |rollover| rollover.last)
     }
 
-    /// Whether an ACK is for the next epoch, or for the present one from a learner that came late.
+    /// Returns whether an ACK acknowledges an epoch rather than a proposal. A slow learner may send
+    /// such an ACK after the rollover has finished.
     pub(super) fn is_epoch_ack(&self, zxid: Zxid) -> bool {
         zxid == self.next_epoch().unwrap_or_else(|| first_zxid(self.epoch))
     }
 
-    /// Begins a rollover if one is due. If none is possible, steps down before the counter ends.
+    /// Starts a rollover if one is due. If that is not possible, steps down before the counter
+    /// overflows.
     pub(super) fn check_counter(&mut self, host: &mut Host) -> RoleResult {
         let counter = host.pipeline.logged().counter();
         let limit = host.cx.config.epoch_txns_max;
-        // Until a new leader serves, the counter is that of the epoch before.
+        // Until a new leader is serving, the counter belongs to the previous epoch.
         let is_due = counter > limit && self.serves() && self.rollover.is_none();
-        // Half of the rest is more than any leader proposes between two checks.
+        // Half of the remaining range is more than any leader can propose between two checks.
         if is_due
             && !self.begin_rollover(host, self.epoch + 1)
             && counter > limit + (u32::MAX - limit) / 2
@@ -97,7 +101,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Returns false if no rollover is possible now. The leader must serve, and have none running.
+    /// Starts a rollover to `epoch`, or returns false if that is not possible now. The leader must
+    /// be serving, and no other rollover may be in progress.
     pub(super) fn begin_rollover(&mut self, host: &mut Host, epoch: i64) -> bool {
         let is_ready = |learner: &Follower| {
             let can_follow = learner.supports(extension::EPOCHS)
@@ -123,7 +128,7 @@ impl Leader {
         true
     }
 
-    /// Takes the next step if this one is complete.
+    /// Starts the next step of the rollover if the current step is complete.
     pub(super) fn continue_rollover(&mut self, host: &mut Host) {
         let Some(rollover) = &mut self.rollover else { return };
         let epoch = rollover.epoch;
@@ -175,7 +180,8 @@ impl Leader {
         self.continue_rollover(host);
     }
 
-    /// A learner has promised the next epoch (ACKEPOCH) or has entered it (ACK).
+    /// Records that a learner has promised to follow the next epoch (ACKEPOCH) or has entered it
+    /// (ACK).
     pub(super) fn on_rollover_ack(
         &mut self,
         host: &mut Host,
@@ -194,11 +200,11 @@ impl Leader {
         }
         let sid = learner.sid;
 
-        // If the step is another one by now, a quorum has answered before this learner.
+        // The rollover may be past this step already if a quorum answered before this learner did.
         if let Some(Rollover { last, done, .. }) =
             self.rollover.as_mut().filter(|rollover| rollover.step == step)
         {
-            // In an epoch without a txn a learner's log ends before the epoch's first zxid.
+            // If the old epoch has no transactions, a learner's log ends before its first zxid.
             let has_same_history = zxid == *last || (last.counter() == 0 && zxid < *last);
             if step == RolloverStep::Promised && !has_same_history {
                 return refuse(format!("its log ends at {zxid}, not {last}"));
@@ -209,7 +215,7 @@ impl Leader {
         Ok(())
     }
 
-    /// The next epoch is established: the writes that have waited are logged and proposed.
+    /// Establishes the next epoch, then logs and proposes the writes that were waiting for it.
     fn finish_rollover(&mut self, host: &mut Host) {
         let Some(Rollover { epoch, last, begun_ms, .. }) = self.rollover.take() else { return };
         self.epoch = epoch;
@@ -235,7 +241,7 @@ impl Leader {
         self.on_applied(host);
     }
 
-    /// The leader steps down: the writes that have waited for the next epoch are dropped.
+    /// Discards the writes that were waiting for the next epoch. Called when the leader steps down.
     pub fn abandon_rollover(&self, pipeline: &mut Pipeline) {
         if let Some(rollover) = &self.rollover {
             pipeline.discard_after(rollover.last);

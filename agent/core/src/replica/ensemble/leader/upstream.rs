@@ -1,4 +1,4 @@
-//! The leader as the pipeline and the clients see it.
+//! Implements the traits through which the pipeline and the client layer call the leader.
 
 use std::ops::Range;
 
@@ -41,16 +41,19 @@ impl Sequencer for Leading<'_> {
         self.leader.resumes.is_logging()
     }
 
-    /// Another kind of server would let the session's client return, if it became the leader
-    /// meanwhile.
+    /// Returns whether all servers support closing a session in several transactions. If a server
+    /// without that support became the leader midway, it would let the client resume the session.
     fn all_know_endings(&self) -> bool {
         let mut learners =
             self.leader.learners.values().filter(|learner| learner.stage > Stage::Connected);
         !self.has_apache_member() && learners.all(|learner| learner.supports(extension::OPERATIONS))
     }
 
-    /// Also among our own members: one may return as Apache's, and get the txn by a DIFF. But not
-    /// during an upgrade, because our earlier releases would reply without the stat.
+    /// Returns whether a `create2` in a multi is logged as a plain `create`.
+    ///
+    /// This applies even if all members run zk-agent, because a member may be rolled back to
+    /// ZooKeeper and then receive the transaction in a DIFF. It does not apply during an upgrade,
+    /// because earlier zk-agent releases would reply without the stat.
     fn hides_create2(&self, config: &Config) -> bool {
         let is_earlier_release = |learner: &Follower| {
             learner.supports(extension::PINGS) && !learner.supports(extension::PROVENANCE)

@@ -1,4 +1,4 @@
-//! A serving learner logs proposals, acknowledges them, and applies commits.
+//! The learner's broadcast phase: logging and acknowledging proposals, and applying commits.
 
 use std::collections::VecDeque;
 
@@ -46,7 +46,7 @@ impl Learner {
             kind::INFORM | kind::INFORMANDACTIVATE if self.observer => {
                 self.on_proposal(host, packet)
             }
-            // The catch-up of an observer may end with proposals.
+            // An observer may still receive proposals at the end of its synchronization.
             kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE | kind::UPTODATE => Ok(()),
             kind::COMMIT | kind::COMMITANDACTIVATE => self.on_commit(host, packet),
             kind::PING => self.on_ping(host, packet),
@@ -63,8 +63,11 @@ impl Learner {
         }
     }
 
-    /// Once its own writes are answered, a stopping server takes only pings, and the commits of
-    /// what it has logged. Then the next process loads the state that the clients have seen.
+    /// Returns whether a server that is shutting down should ignore `packet`.
+    ///
+    /// Once its own writes have been answered, the server only handles pings and the commits of
+    /// proposals that it has already logged. The next process then loads exactly the state that the
+    /// clients have seen.
     #[cold]
     fn skip_during_shutdown(&mut self, host: &Host, packet: &Packet<'_>) -> bool {
         let is_txn = matches!(packet.kind, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE);
@@ -103,7 +106,7 @@ impl Learner {
         Ok(Learner::activate(host, zxid, proposal.leader)?)
     }
 
-    /// COMMIT or COMMITANDACTIVATE, also before UPTODATE.
+    /// Handles COMMIT or COMMITANDACTIVATE, both before and after UPTODATE.
     pub(super) fn on_commit(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let leader =
             if packet.kind == kind::COMMITANDACTIVATE { Some(next_leader(packet)?) } else { None };
@@ -126,15 +129,15 @@ impl Learner {
         Ok(Learner::activate(host, zxid, leader)?)
     }
 
-    /// Commits that arrive in a row are applied together, so that their cache misses overlap.
+    /// Applies consecutive commits as one batch, so that their CPU cache misses overlap.
     pub(super) fn apply_new_commits(&mut self, host: &mut Host) {
         if std::mem::take(&mut self.broadcast.has_new_commits) {
             self.apply(host);
         }
     }
 
-    /// Acknowledges the proposals that are on disk now. Apache's leader needs an ACK for each; ours
-    /// takes the last for all.
+    /// Acknowledges the proposals that have become durable. A ZooKeeper leader needs an ACK for
+    /// each proposal, while a zk-agent leader treats ACKs as cumulative.
     pub(super) fn on_durable(&mut self, host: &mut Host) {
         let to_ack = &mut self.broadcast.to_ack;
         let count = to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
@@ -152,7 +155,8 @@ impl Learner {
         self.apply(host);
     }
 
-    /// Replies with the sessions that were active. A leader of ours may send the ensemble's id.
+    /// Replies to a ping with the recently active sessions. A ping from a zk-agent leader may also
+    /// carry the ensemble ID.
     fn on_ping(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         if let Some(id) = packet.data.and_then(extension::read_cluster)
             && host.peers.id.yields_to(id)
@@ -175,12 +179,13 @@ impl Learner {
         self.check_role(host)
     }
 
-    /// Whether the leader's configurations count here.
+    /// Returns whether this server accepts memberships from its leader.
     pub(super) fn takes_lists(&self, host: &Host) -> bool {
         host.cx.config.reconfig_enabled || self.terms.is_some()
     }
 
-    /// Stores the configuration of a reconfig before its txn is logged.
+    /// Stores the membership that a reconfig proposes. This must happen before the transaction is
+    /// logged.
     pub(super) fn note_reconfig(&self, host: &mut Host, proposal: &Proposal<'_>) -> PacketResult {
         if proposal.txn.header.op == Op::RECONFIG
             && self.takes_lists(host)
@@ -194,8 +199,8 @@ impl Learner {
         Ok(())
     }
 
-    /// The txn `zxid` is committed. If it came with the next `leader`, it is a reconfig, and its
-    /// configuration comes into force.
+    /// Activates the proposed membership if the committed transaction `zxid` is its reconfig. Only
+    /// the commit of a reconfig names the next `leader`.
     pub(super) fn activate(host: &mut Host, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
         let proposed = host.peers.known().proposed.as_ref();
         let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();

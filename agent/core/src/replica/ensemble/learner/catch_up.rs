@@ -1,4 +1,4 @@
-//! A learner receives its leader's history: from DIFF, TRUNC or SNAP to UPTODATE.
+//! Synchronizes a learner with its leader, from the DIFF, TRUNC or SNAP packet until UPTODATE.
 
 use std::collections::VecDeque;
 
@@ -17,24 +17,26 @@ use crate::zab::epoch::first_zxid;
 use crate::zab::packet::{Packet, kind};
 use crate::zab::stream::{Progress, Receiver};
 
-/// Bytes of proposals that may wait in memory. It is more than a leader keeps in memory for a
-/// learner, and sends at once.
+/// The maximum size of the buffered proposals, beyond which the learner disconnects. It exceeds the
+/// amount that a leader caches for a learner and sends at once.
 const BUFFERED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug)]
 pub(super) struct CatchUp {
-    /// The zxid of the database that was received, or NONE.
+    /// The zxid of the received snapshot, or `Zxid::NONE` if there is none.
     snapshot: Zxid,
     /// The newest proposal that has arrived.
     newest: Option<Zxid>,
-    /// The history through this zxid is committed.
+    /// The zxid through which the history is known to be committed.
     committed: Zxid,
-    /// Proposals that are not logged yet, oldest first. One is logged when it is committed or the
-    /// epoch is entered, but never before a received database is on disk: until then the log is
-    /// another history's.
+    /// The proposals that have not been logged yet, oldest first.
+    ///
+    /// A proposal is logged when it is committed or when the learner enters the epoch. Nothing is
+    /// logged until a received snapshot is on disk, because the log still belongs to the old
+    /// history.
     buffered: VecDeque<(Zxid, Op, Box<[u8]>)>,
     buffered_bytes: usize,
-    /// The configuration of NEWLEADER, which comes into force with UPTODATE.
+    /// The membership from NEWLEADER, which becomes active with UPTODATE.
     offered: Option<Members>,
 }
 
@@ -52,7 +54,7 @@ impl CatchUp {
 }
 
 impl Learner {
-    /// DIFF, TRUNC or SNAP.
+    /// Handles the DIFF, TRUNC or SNAP packet that starts synchronization.
     pub(super) fn on_method(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let kind = packet.kind;
         let zxid = packet.zxid;
@@ -71,7 +73,7 @@ impl Learner {
                 return refuse(format!("packet {kind}, where only a database is of use"));
             }
             kind::DIFF => {
-                // The whole log is a part of the leader's history.
+                // The entire local log is a prefix of the leader's history.
                 self.catch_up.committed = logged;
                 self.take_lineage(host);
                 Phase::Syncing
@@ -102,8 +104,7 @@ impl Learner {
         Ok(())
     }
 
-    /// The list that is stored with the leader's data is the leader's, whatever this server's file
-    /// has.
+    /// Stores the leader's membership with the data, regardless of the local configuration file.
     fn store_list(&self, host: &mut Host) -> PacketResult {
         if let Some(text) = self.terms.as_ref().and_then(|terms| terms.list.as_ref()) {
             let Peers { members, voting, .. } = host.peers;
@@ -115,8 +116,8 @@ impl Learner {
         self.check_role(host)
     }
 
-    /// The log is a part of the leader's history now, whose lineage is stored before its further
-    /// txns.
+    /// Stores the leader's lineage. This must happen after the log has become a prefix of the
+    /// leader's history, and before any more transactions are logged.
     pub(super) fn take_lineage(&self, host: &mut Host) {
         let Host { cx, peers, pipeline, .. } = host;
         match &self.terms {
@@ -125,17 +126,18 @@ impl Learner {
         }
     }
 
-    /// The state was loaded from the truncated log.
+    /// Continues synchronization after the state has been reloaded from the truncated log.
     pub(super) fn on_truncated(&mut self, host: &mut Host) -> RoleResult {
         let Phase::Truncating(target) = self.phase else { return Ok(()) };
         let last = host.pipeline.logged();
         let entered = host.peers.epochs.saved.current;
-        // An epoch's first zxid has no txn. A server that has entered the epoch has all txns before
-        // it.
+        // The first zxid of an epoch has no transaction. A server that has entered the epoch has
+        // all earlier transactions.
         let has_epoch = target.counter() == 0 && last < target && target.epoch() <= entered;
         if last != target && !has_epoch {
-            // No older snapshot exists. The data stays until a database replaces it on disk,
-            // because it may hold txns that this server has acknowledged.
+            // There is no snapshot old enough for the truncation. Keep the data until the leader's
+            // snapshot replaces it, because it may contain transactions that this server has
+            // acknowledged.
             host.peers.attempts.needs_database = true;
             return leave(format!("the log cannot be cut to {target}, it ends at {last}"));
         }
@@ -146,7 +148,7 @@ impl Learner {
         self.take_packets(host)
     }
 
-    /// Takes bytes of the database, and returns how many of them belong to it.
+    /// Processes the next bytes of a snapshot transfer, and returns how many of them were consumed.
     pub(super) fn on_database(&mut self, host: &mut Host, bytes: &[u8]) -> Result<usize, Stop> {
         let Phase::Receiving(mut receiver, zxid) =
             std::mem::replace(&mut self.phase, Phase::Syncing)
@@ -185,14 +187,15 @@ impl Learner {
         self.enter_if_flushed(host);
     }
 
-    /// A proposal before UPTODATE.
+    /// Handles a proposal that arrives before UPTODATE.
     pub(super) fn on_history(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let proposal = Proposal::read(packet)?;
         let state = &mut self.catch_up;
         let zxid = proposal.zxid;
         let last = state.newest.unwrap_or(host.pipeline.logged());
         if zxid <= state.snapshot {
-            // An Apache leader begins to forward proposals before it reads its database's zxid.
+            // A ZooKeeper leader starts forwarding proposals before it reads the snapshot's zxid,
+            // so the snapshot may already contain this transaction.
             return Ok(());
         }
         if proposal.repeats(last) {
@@ -205,7 +208,7 @@ impl Learner {
         state.buffered.push_back((zxid, proposal.txn.header.op, proposal.bytes.into()));
         state.buffered_bytes += proposal.bytes.len();
         if state.buffered_bytes > BUFFERED_BYTES_MAX {
-            // The next connection continues from the database, once that is on disk.
+            // Once the snapshot is on disk, the next connection continues from there.
             return refuse("too many proposals have arrived while the database is written");
         }
 
@@ -220,7 +223,7 @@ impl Learner {
         Ok(())
     }
 
-    /// A commit before UPTODATE.
+    /// Handles a commit that arrives before UPTODATE.
     pub(super) fn commit_history(&mut self, host: &mut Host, zxid: Zxid) -> PacketResult {
         let state = &mut self.catch_up;
         if zxid <= state.committed {
@@ -267,7 +270,7 @@ impl Learner {
                 self.catch_up.offered = Some(members.clone());
                 host.peers.members.propose(&mut host.cx, &mut host.peers.voting, members);
             }
-            // Apache's servers also go on without it.
+            // ZooKeeper also continues if it cannot parse the membership.
             Some(Err(reason)) => {
                 host.cx.log(Level::Error, format!("ensemble: offer_unreadable {reason}"))
             }
@@ -277,7 +280,8 @@ impl Learner {
         Ok(())
     }
 
-    /// After NEWLEADER: stores the epoch as the current one when the history is on disk.
+    /// Stores the new epoch as the current epoch once NEWLEADER has arrived and the history is on
+    /// disk.
     pub(super) fn enter_if_flushed(&mut self, host: &mut Host) {
         let is_flushed = host.pipeline.is_all_durable() && !host.pipeline.writes_received();
         if matches!(self.phase, Phase::Flushing) && is_flushed {
@@ -292,7 +296,7 @@ impl Learner {
         self.log_buffered(host);
     }
 
-    /// Logs the proposals that are not committed yet.
+    /// Logs the buffered proposals, which have not been committed yet.
     fn log_buffered(&mut self, host: &mut Host) {
         self.catch_up.buffered_bytes = 0;
         for (zxid, op, txn) in std::mem::take(&mut self.catch_up.buffered) {
@@ -322,7 +326,8 @@ impl Learner {
         host.pipeline.compare_from(first_zxid(self.epoch));
         self.send_file(host);
 
-        // A quorum has the history, including what was in this log before.
+        // A quorum now has the history, including the transactions that were already in the local
+        // log.
         host.pipeline.commit(self.catch_up.committed);
         self.apply(host);
         host.pipeline.on_caught_up();

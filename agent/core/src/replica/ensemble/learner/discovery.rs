@@ -1,4 +1,4 @@
-//! A learner connects to its leader, introduces itself, and promises the leader's epoch.
+//! The learner's discovery phase: connecting to the leader and promising to follow its epoch.
 
 use zk_wire::{DecodeError, Writer, Zxid};
 
@@ -16,24 +16,23 @@ use crate::zab::extension;
 use crate::zab::message::{Terms, put_claim};
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
-/// Connections to a leader that are tried before the next election.
+/// The maximum number of attempts to connect to a leader before starting another election.
 const DIALS_MAX: u32 = 5;
-/// Pause between two of them, in ms.
+/// The delay between connection attempts.
 const DIAL_PAUSE_MS: i64 = 100;
-/// The longest pause before the first one, after leaders have hung up without sending anything, in
-/// ms.
+/// The maximum delay before the first attempt, after leaders have repeatedly closed the connection
+/// without sending anything.
 const HANGUP_PAUSE_MS_MAX: i64 = 3_200;
-/// The first and the longest pause after a leader has refused this server's id as a duplicate, in
-/// ms.
+/// The initial and maximum backoff after a leader has rejected this server's ID as a duplicate.
 const DUPLICATE_BACKOFF_MS: (i64, i64) = (250, 4_000);
-/// The same after a leader has turned out to have another history.
+/// The initial and maximum backoff after this server's history has diverged from the leader's.
 const DIVERGED_BACKOFF_MS: (i64, i64) = (1_000, 10_000);
 
 #[derive(Debug)]
 pub(super) struct Dialing {
     count: u32,
     retry_at_ms: Option<i64>,
-    /// A reconfig has named the leader, which may not know that yet.
+    /// Whether the leader was named without an election. If so, it may not know yet that it leads.
     designated: bool,
 }
 
@@ -59,7 +58,7 @@ fn claim(host: &Host) -> Claim {
     Claim { process: host.peers.voting.trailer.process, ..history }
 }
 
-/// The terms in LEADERINFO.
+/// Decodes the leader's terms from a LEADERINFO packet, if the packet contains any.
 pub(super) fn terms_of(packet: &Packet<'_>) -> Result<Option<Terms>, DecodeError> {
     let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
     extension::after_mark(marker).map(Terms::decode).transpose()
@@ -122,8 +121,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Server `sid` has begun another election. If that is the leader, it is useless to wait for
-    /// it.
+    /// Stops waiting for the leader if it is the server `sid` that has started another election.
     pub fn on_later_election(&self, sid: Sid) -> RoleResult {
         let is_connecting = matches!(self.phase, Phase::Dialing | Phase::Introduced);
         if is_connecting && sid == self.leader && !self.dialing.designated {
@@ -142,11 +140,13 @@ impl Learner {
             return Ok(());
         }
 
-        // The leader refuses this server, or a proxy has lost its server. The next election would
-        // find the same leader at once, so the next attempt waits.
+        // After a hangup, either the leader is rejecting this server or a proxy has lost its
+        // backend. The next election would immediately find the same leader, so the next attempt is
+        // delayed.
         let hangups = &mut host.peers.attempts.hangups;
         *hangups = hangups.saturating_add(u32::from(hung_up));
-        // While members start, the elected one may find a better vote and hang up once.
+        // While the members are starting, the elected server may find a better vote and hang up
+        // once.
         let is_routine = self.serves() || (hung_up && *hangups == 1);
         match self.phase {
             _ if is_routine => leave_routinely("the leader has closed the connection"),
@@ -155,7 +155,7 @@ impl Learner {
         }
     }
 
-    /// LEADERINFO.
+    /// Handles LEADERINFO, in which the leader announces its epoch.
     pub(super) fn on_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let peers = &mut *host.peers;
         let now = host.cx.now;
@@ -182,8 +182,8 @@ impl Learner {
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
             Some(Verdict::Diverged) => return self.keep_history(host),
             Some(verdict) => verdict == Verdict::SetsAside,
-            // Such a leader compares only zxids. With equal ones it is taken to have a copy of this
-            // data.
+            // A leader that sends no terms only compares zxids. If its zxid equals this server's,
+            // it is assumed to have a copy of the same data.
             None => {
                 peers.voting.election.current().zxid != host.pipeline.logged()
                     && claim(host).was_standalone
@@ -210,29 +210,29 @@ impl Learner {
             self.phase = Phase::Promising;
             host.save_epochs(epoch, saved.current);
         } else {
-            // It was promised before, perhaps to another leader. With -1 this server is brought up,
-            // but does not count for the quorum.
+            // This server has already promised to follow this epoch, possibly to another leader.
+            // Reporting -1 lets it synchronize without counting toward the quorum.
             self.promise(host, -1);
         }
         Ok(())
     }
 
-    /// The leader lacks txns that must not be discarded. It may only be deposed, so the server
-    /// tries again.
+    /// Leaves a leader that lacks transactions which this server must not discard. The server tries
+    /// again later, because that leader may simply have been deposed.
     pub(super) fn keep_history(&self, host: &mut Host) -> PacketResult {
         host.peers.custody.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
         host.peers.back_off(host.cx.now, self.leader, DIVERGED_BACKOFF_MS.0, DIVERGED_BACKOFF_MS.1);
         Ok(leave("the leader has another history")?)
     }
 
-    /// Whether the log is of no use, whatever the leader would make of its last zxid.
+    /// Returns whether this server needs a full snapshot, regardless of its last zxid.
     pub(super) fn needs_database(&self, host: &Host) -> bool {
         let Peers { attempts, custody, .. } = &*host.peers;
         attempts.needs_database || custody.abstains() || (self.sets_aside && self.terms.is_none())
     }
 
     pub(super) fn promise(&mut self, host: &mut Host, current: i64) {
-        // A server that reports no zxid is sent the database, and does not count for the quorum.
+        // A server that reports no zxid receives a snapshot and does not count toward the quorum.
         let peers = &host.peers;
         let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
         let last =

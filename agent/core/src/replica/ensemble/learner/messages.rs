@@ -1,4 +1,4 @@
-//! A serving learner's side of orders, edited files, comparisons of trees, and the end of a repair.
+//! Exchanges zk-agent's extension messages with the leader, and detects the end of a repair.
 
 use zk_wire::Zxid;
 
@@ -15,7 +15,8 @@ pub(super) struct RepairProgress {
 }
 
 impl Learner {
-    /// Returns false if the leader takes no messages.
+    /// Sends a message to the leader. Returns false if this server is not serving yet or the leader
+    /// does not support messages.
     pub fn send_message(&self, host: &mut Host, message: &Message) -> bool {
         let can_send = self.serves() && self.terms.is_some();
         if can_send {
@@ -24,7 +25,8 @@ impl Learner {
         can_send
     }
 
-    /// By the first of these messages the leader also learns that no repair runs here.
+    /// Sends the membership from the configuration file to the leader. The first such message also
+    /// tells the leader that this server is not repairing itself.
     pub fn send_file(&self, host: &mut Host) {
         if host.peers.custody.repair().is_none() {
             let text = host.peers.members.file().text.clone();
@@ -68,9 +70,11 @@ impl Learner {
         Ok(())
     }
 
-    /// A ping names the leader's newest proposal. An Apache leader still counts what this server
-    /// has acknowledged before its repair, so the repair ends when the first ping's txn is on disk
-    /// here.
+    /// Ends a repair once this server has everything on disk that the leader had proposed at the
+    /// time of its first ping.
+    ///
+    /// The repair cannot end earlier, because a ZooKeeper leader still counts the acknowledgments
+    /// that this server sent before the repair.
     pub(super) fn end_repair_if_caught_up(&mut self, host: &mut Host, proposed: Zxid) {
         if host.peers.custody.repair().is_some() {
             let target = *self.repair.target.get_or_insert(proposed);

@@ -1,8 +1,11 @@
-//! The learner: a follower or an observer. An observer is sent committed txns, and acknowledges
-//! none.
+//! The learner's side of the quorum protocol.
 //!
-//! Safety depends on the order of writes to the disk: the promise before ACKEPOCH; the history,
-//! then the epoch, before the acknowledgement of NEWLEADER; a txn before its ACK.
+//! A learner is a follower or an observer. An observer only receives committed transactions and
+//! does not acknowledge them.
+//!
+//! Safety depends on the order of disk writes. The accepted epoch must be durable before ACKEPOCH
+//! is sent. The history and then the current epoch must be durable before NEWLEADER is
+//! acknowledged. Each transaction must be durable before its ACK is sent.
 
 mod timeout;
 mod proposal;
@@ -32,30 +35,30 @@ use rollover::Rollover;
 #[derive(Debug)]
 enum Phase {
     Dialing,
-    /// It has sent its id.
+    /// The learner has sent its ID and is waiting for the leader's epoch.
     Introduced,
-    /// It stores the new epoch as the accepted one.
+    /// The learner is storing the new epoch as its accepted epoch.
     Promising,
-    /// It has sent ACKEPOCH, and waits for DIFF, TRUNC or SNAP.
+    /// The learner has sent ACKEPOCH and is waiting for DIFF, TRUNC or SNAP.
     Promised,
-    /// It receives the database as of this zxid.
+    /// The learner is receiving a snapshot as of this zxid.
     Receiving(Box<Receiver>, Zxid),
-    /// The shell truncates the log to this zxid, and loads the state again.
+    /// The shell is truncating the log to this zxid and reloading the state.
     Truncating(Zxid),
-    /// It receives the txns that it lacks.
+    /// The learner is receiving the transactions that it lacks.
     Syncing,
-    /// It has NEWLEADER, and waits until the history is on disk.
+    /// The learner has received NEWLEADER and is waiting for the history to reach the disk.
     Flushing,
-    /// It stores the epoch as the current one.
+    /// The learner is storing the new epoch as its current epoch.
     Entering,
-    /// It has acknowledged NEWLEADER.
+    /// The learner has acknowledged NEWLEADER and is waiting for UPTODATE.
     Offered,
-    /// It serves clients, perhaps while the leader begins its next epoch.
+    /// The learner is serving clients, possibly during a rollover to the next epoch.
     Serving(Option<Rollover>),
 }
 
 impl Phase {
-    /// Its name in the log.
+    /// Describes the phase for log messages, in a form that can follow "while this server was".
     fn name(&self) -> &'static str {
         match self {
             Phase::Dialing => "dialing",
@@ -72,7 +75,8 @@ impl Phase {
         }
     }
 
-    /// Whether the leader's next packets build on something that the disk has not finished.
+    /// Returns whether the leader's next packets depend on a disk operation that is still in
+    /// progress.
     fn waits_for_disk(&self) -> bool {
         match self {
             Phase::Promising | Phase::Truncating(_) => true,
@@ -89,14 +93,14 @@ pub struct Learner {
     peer: PeerId,
     observer: bool,
     phase: Phase,
-    /// The leader's epoch; -1 until it is known.
+    /// The leader's epoch, or -1 until it is known.
     epoch: i64,
-    /// The leader's extensions; none if it is Apache's.
+    /// The `zab::extension` flags that the leader supports, or 0 if it runs ZooKeeper.
     extensions: u32,
-    /// The leader's answer to this server's claim; `None` if it is Apache's or of an earlier
-    /// release.
+    /// The leader's reply to this server's claim. ZooKeeper and earlier releases do not send one.
     terms: Option<Terms>,
-    /// A database replaces this server's files, which may hold another history and are set aside.
+    /// Whether the local files may contain a different history, and must be set aside when a
+    /// snapshot replaces them.
     sets_aside: bool,
     dialing: discovery::Dialing,
     timeout: timeout::LeaderTimeout,
@@ -107,7 +111,7 @@ pub struct Learner {
     repair: messages::RepairProgress,
 }
 
-/// The learner, borrowed by the clients.
+/// The handle through which the client layer calls the learner.
 pub struct Following<'a> {
     pub learner: &'a mut Learner,
     pub peers: &'a mut Peers,
@@ -155,7 +159,8 @@ impl Learner {
         self.observer
     }
 
-    /// A leader learns only from the first packet whether a learner observes.
+    /// Ends the role if this server has changed between follower and observer. It has to reconnect,
+    /// because the leader only learns the role from the first packet.
     fn check_role(&self, host: &Host) -> PacketResult {
         if host.peers.members.is_observer() != self.observer {
             leave("the new membership has changed this server's role")?;
@@ -163,7 +168,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Whether this server has a prefix of the leader's history, and receives the rest.
+    /// Returns whether this server has a prefix of the leader's history and is receiving the rest.
     pub fn is_catching_up(&self) -> bool {
         matches!(self.phase, Phase::Syncing | Phase::Flushing | Phase::Entering | Phase::Offered)
     }
@@ -180,7 +185,7 @@ impl Learner {
         self.timeout.deadline_ms().min(self.dialing.deadline_ms())
     }
 
-    /// Restarts the time for which the leader may be silent.
+    /// Restarts the timeout for hearing from the leader.
     fn restart_timeout(&mut self, host: &Host) {
         let Limits { init_ms, sync_ms, .. } = host.peers.limits;
         let pings_often = self.extensions & extension::PINGS != 0;
@@ -195,7 +200,7 @@ impl Learner {
         host.clients.apply_committed(server);
     }
 
-    /// Time has passed, or the disk has finished something.
+    /// Handles a timer tick or the completion of a disk operation.
     pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
         match event {
             Event::Durable { .. } => self.on_durable(host),
@@ -232,7 +237,8 @@ impl Learner {
         self.take_packets(host)
     }
 
-    /// Bytes have arrived. On a slow line a packet may take longer than the leader may be silent.
+    /// Handles bytes from the leader. A partial packet also restarts the timeout, because on a slow
+    /// link a single packet can take longer than the timeout to arrive.
     pub fn on_bytes(&mut self, host: &mut Host) -> RoleResult {
         if !self.phase.waits_for_disk() {
             self.restart_timeout(host);
@@ -240,7 +246,8 @@ impl Learner {
         self.take_packets(host)
     }
 
-    /// Handles the bytes in the leader's inbox, as far as the phase allows.
+    /// Handles the buffered bytes from the leader until they run out or the learner must wait for
+    /// its disk.
     pub fn take_packets(&mut self, host: &mut Host) -> RoleResult {
         let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
             return Ok(());
@@ -268,8 +275,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Takes one packet or a part of the database, and returns its length; `None` if it is
-    /// incomplete.
+    /// Handles one packet or a part of a snapshot. Returns the number of bytes consumed, or `None`
+    /// if the packet is incomplete.
     fn process_next(&mut self, host: &mut Host, bytes: &[u8]) -> Result<Option<usize>, Stop> {
         if matches!(self.phase, Phase::Receiving(..)) {
             self.restart_timeout(host);

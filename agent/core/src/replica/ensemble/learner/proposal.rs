@@ -1,4 +1,4 @@
-//! Reads a proposal, and checks it as far as the packet alone allows.
+//! Decodes and validates the proposals that a learner receives.
 
 use zk_wire::Zxid;
 
@@ -7,16 +7,16 @@ use crate::replica::ensemble::host::{PacketResult, Stop, refuse};
 use crate::txn::{Body, Txn};
 use crate::zab::packet::{Packet, kind};
 
-/// The content of PROPOSAL, INFORM or INFORMANDACTIVATE.
+/// The contents of a PROPOSAL, INFORM or INFORMANDACTIVATE packet.
 pub struct Proposal<'a> {
     pub zxid: Zxid,
     pub bytes: &'a [u8],
     pub txn: Txn<'a>,
-    /// In INFORMANDACTIVATE: the next leader.
+    /// The next leader, which only INFORMANDACTIVATE names.
     pub leader: Option<Sid>,
 }
 
-/// The next leader, as a committed reconfig names it.
+/// Reads the ID of the next leader from the packet that commits a reconfig.
 pub fn next_leader(packet: &Packet<'_>) -> Result<Sid, Stop> {
     let bytes = packet.data.and_then(|data| data.first_chunk());
     Ok(Sid::from_be_bytes(*bytes.ok_or("a configuration in force without a leader")?))
@@ -38,12 +38,14 @@ impl<'a> Proposal<'a> {
         Ok(Proposal { zxid, bytes, txn, leader })
     }
 
-    /// Whether it is an Apache leader's error for a malformed request, which repeats the last zxid.
+    /// Returns whether this is an error transaction that reuses the zxid `last`. A ZooKeeper leader
+    /// proposes one in response to a malformed request.
     pub fn repeats(&self, last: Zxid) -> bool {
         self.zxid == last && matches!(self.txn.body, Body::Error(_))
     }
 
-    /// Proposals have no gaps within an epoch, and none is of a later epoch than the leader's.
+    /// Checks that the proposal leaves no gap after `last` and is not newer than the leader's
+    /// `epoch`.
     pub fn check_follows(&self, last: Zxid, epoch: i64) -> PacketResult {
         let zxid = self.zxid;
         if zxid.epoch() > epoch {

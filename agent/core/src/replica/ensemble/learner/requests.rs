@@ -1,5 +1,4 @@
-//! What a learner asks of its leader for its clients: writes, syncs, and whether a session is
-//! alive.
+//! Forwards the writes, syncs and session revalidations of a learner's clients to the leader.
 
 use std::collections::VecDeque;
 
@@ -34,13 +33,15 @@ impl LeaderConfirmation {
     }
 }
 
-/// The requests that the leader has not answered, each kind oldest first.
+/// The requests that the leader has not answered yet. Each queue has its oldest entry first.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     writes: Forwarded,
-    /// An Apache leader's errors without a zxid of their own, for the clients of all servers.
+    /// The error transactions from a ZooKeeper leader that reuse the previous zxid. They may belong
+    /// to clients of any server.
     refusals: VecDeque<(TxnHeader, Code)>,
-    /// `None` confirms a report of active sessions, and ends a hold.
+    /// The clients that are waiting for a sync. `None` is this server's own sync, which confirms a
+    /// report of active sessions and ends a hold.
     syncs: VecDeque<Option<Client>>,
     revalidations: VecDeque<(i64, Client)>,
 }
@@ -50,7 +51,7 @@ impl Requests {
         self.writes.is_empty() && self.syncs.is_empty()
     }
 
-    /// Frees the memory that many clients have needed.
+    /// Releases the excess capacity that is left after a burst of requests.
     pub fn shrink(&mut self) {
         if self.is_empty() && self.revalidations.is_empty() {
             self.writes.shrink();
@@ -129,8 +130,10 @@ impl Learner {
         self.serves() || !bugs::on(Bug::Zk4925)
     }
 
-    /// An Apache leader has proposed an error with the zxid of the txn before. It changes nothing
-    /// and is not logged, but the leader commits nothing more until it is acknowledged.
+    /// Handles an error transaction that a ZooKeeper leader has proposed with the previous zxid.
+    ///
+    /// The transaction changes nothing and is not logged, but the leader commits nothing more until
+    /// it is acknowledged.
     pub(super) fn on_repeated(&mut self, host: &mut Host, proposal: &Proposal<'_>) {
         if let Body::Error(code) = proposal.txn.body {
             self.requests.refusals.push_back((proposal.txn.header, code));
@@ -147,7 +150,8 @@ impl Learner {
         host.clients.answer_refused(server);
     }
 
-    /// `None` unless this server serves under a leader that logs resumes.
+    /// Returns the latest confirmed contact with the leader, or `None` unless this server is
+    /// serving under a leader that logs resumes.
     pub fn contact(&self) -> Option<Contact> {
         let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmation.at_ms };
         (self.serves() && self.extensions & extension::RESUMES != 0).then_some(contact)
@@ -157,8 +161,8 @@ impl Learner {
         self.requests.writes
     }
 
-    /// After UPTODATE. Held clients are served only when the leader has touched their sessions, and
-    /// has answered a sync.
+    /// Starts serving clients after UPTODATE. Held clients have to wait until the leader has
+    /// renewed their sessions and answered a sync.
     pub(super) fn serve_clients(&mut self, host: &mut Host) {
         self.confirmation.at_ms = host.now_ms();
         let leader_confirms = self.extensions & (extension::RESUMES | extension::CONFIRMS) != 0;

@@ -1,4 +1,4 @@
-//! A serving learner follows its leader into the next epoch; see `leader/rollover.rs`.
+//! Moves a serving learner into its leader's next epoch. See `leader/rollover.rs` for the protocol.
 
 use super::discovery::terms_of;
 use super::{Learner, Phase};
@@ -7,7 +7,7 @@ use crate::log_events::FOLLOWING;
 use crate::replica::ensemble::host::{Host, PacketResult, refuse};
 use crate::zab::packet::{Packet, kind};
 
-/// The step, with the next epoch.
+/// A learner's current step in a rollover. Each variant contains the next epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rollover {
     /// The epoch is being stored as the accepted one.
@@ -20,7 +20,7 @@ pub(super) enum Rollover {
 }
 
 impl Learner {
-    /// LEADERINFO or NEWLEADER while the learner serves.
+    /// Handles a LEADERINFO or NEWLEADER packet that arrives while the learner is serving.
     pub(super) fn on_next_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let epochs = host.peers.epochs.saved;
         let epoch = packet.zxid.epoch();

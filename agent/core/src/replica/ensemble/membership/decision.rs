@@ -1,23 +1,25 @@
 //! The decision table that reconciles the stored membership with the configuration file.
 //!
-//! `agent/core/README.md` shows the table and explains its rows.
+//! The design notes of zk-core show the table and explain its rows.
 
-/// When the configuration file is read.
+/// The occasion on which the configuration file is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadAt {
     Startup,
     Reload,
 }
 
-/// How far the stored membership can be trusted.
+/// The extent to which the stored membership can be trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredState {
     /// The server has neither stored a membership nor received one.
     Absent,
-    /// A release that does not maintain it has since taken part in an epoch with this data.
+    /// An earlier release, which does not update the stored membership, has since entered an epoch
+    /// with this data.
     Outrun,
     /// Another voter stores no membership and follows its own file, so no reconfig is possible.
     Mixed,
+    /// The stored membership takes precedence over the configuration file.
     Binding,
 }
 
@@ -31,19 +33,19 @@ pub enum FileAge {
     Superseded,
 }
 
-/// The voters and observers of the file, compared with the stored ones.
+/// The voters and observers in the file, compared with the stored ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileRoles {
     Same,
-    /// They differ because the operator has changed the file since the last reconfig.
+    /// The roles differ because the operator has edited the file since the last reconfig.
     Edited,
-    /// They differ without an edit, and the file has every stored voter.
+    /// The roles differ although the file was not edited, and the file lists every stored voter.
     Wider,
-    /// They differ without an edit, and the file lacks a stored voter.
+    /// The roles differ although the file was not edited, and the file omits a stored voter.
     Narrower,
 }
 
-/// The hosts of the file, compared with the stored ones.
+/// The hosts in the file, compared with the stored ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileHosts {
     /// The file names another member at its known address, or there is no other member.
@@ -64,19 +66,19 @@ pub struct FileFacts {
     pub hosts: FileHosts,
 }
 
-/// Where the voters and observers come from.
+/// The source from which the voters and observers are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoleSource {
     File,
     Stored,
-    /// The stored roles apply, and the leader is asked for a reconfig to those of the file.
+    /// The stored roles apply until the leader has carried out a reconfig to the roles in the file.
     StoredUntilReconfig,
 }
 
-/// Where the addresses come from.
+/// The source from which the members' addresses are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddressSource {
-    /// The stored addresses are forgotten, also those of members that the file does not name.
+    /// All stored addresses are discarded, even for members that the file does not list.
     FileOnly,
     /// A line that has changed in the file replaces the stored address.
     ChangedLines,
@@ -87,11 +89,13 @@ pub enum AddressSource {
 pub struct FileDecision {
     pub roles: RoleSource,
     pub addresses: AddressSource,
-    /// The other members must reach this process at its stored address before they listen to it.
+    /// Whether the other members must reach this process at its stored address before they trust
+    /// it.
     pub may_be_copy: bool,
 }
 
-/// Decides what a configuration file changes. In each `match`, the first row that fits applies.
+/// Decides which parts of a configuration file take effect. The first matching row of each table
+/// applies.
 pub fn decide(facts: FileFacts) -> FileDecision {
     use {FileAge::*, FileRoles::*, ReadAt::*, StoredState::*};
 

@@ -13,7 +13,8 @@ use crate::bugs::{self, Bug};
 use crate::members::{Member, Members, Sid};
 
 impl Membership {
-    /// Takes note of the file, and returns the membership that is to be active.
+    /// Records the contents of the configuration file, and returns the membership that should be
+    /// active.
     pub(super) fn reconcile(&mut self, file: Members, read_at: ReadAt) -> Members {
         let facts = self.facts(&file, read_at);
         let decision = decide(facts);
@@ -35,7 +36,8 @@ impl Membership {
             && file.version == 0
             && !file.same_servers(&known.committed);
         known.edited = (decision.roles == RoleSource::StoredUntilReconfig).then(|| file.clone());
-        // A superseded file may name a host that a reconfig has replaced, and that still runs.
+        // A superseded file may name a host that is still running although a reconfig has replaced
+        // it.
         known.configured = match facts.age {
             FileAge::Superseded => BTreeMap::new(),
             FileAge::Current | FileAge::Newer => file.servers.clone(),
@@ -45,7 +47,8 @@ impl Membership {
         }
 
         match decision.roles {
-            // The version never falls, or a stale member's membership would count as the newer one.
+            // The version must not decrease, or a stale member's membership would appear to be
+            // newer.
             RoleSource::File => file.with_version(file.version.max(known.committed.version)),
             RoleSource::Stored | RoleSource::StoredUntilReconfig => readdress(&known.committed),
         }
@@ -57,7 +60,8 @@ impl Membership {
         }
     }
 
-    /// Whether a reconfig has replaced the membership in a server's file, under `reconfigEnabled`.
+    /// Returns whether `reconfigEnabled` is set and a reconfig has replaced the membership in
+    /// `file`.
     pub fn supersedes(&self, file: &Members) -> bool {
         let active = &self.known.committed;
         self.is_dynamic
@@ -101,7 +105,7 @@ impl Membership {
     fn hosts_of(&self, file: &Members) -> FileHosts {
         let is_stored =
             |sid: Sid| self.known.both().any(|members| members.shares_address(file, sid));
-        // Behind NAT, the file has always had other addresses than the stored ones.
+        // Behind NAT, the addresses in the file have always differed from the stored ones.
         let is_known = |sid: Sid| is_stored(sid) || self.file.shares_address(file, sid);
         let members = self.known.both().flat_map(|members| members.servers.keys().copied());
         let others = Vec::from_iter(members.filter(|sid| *sid != self.me));
@@ -118,7 +122,7 @@ impl Membership {
         let has_moved = |sid: &Sid| {
             file.servers.contains_key(sid) && !is_known(*sid) && !predates_reconfig(*sid)
         };
-        // A superseded file that names this host may only predate the moves of the others.
+        // If a superseded file names this host, it may simply predate the other members' moves.
         let names_this_host = !file.servers.get(&self.me).is_some_and(Member::has_wildcard);
         if has_moved(&self.me) || (others.iter().any(has_moved) && (is_current || !names_this_host))
         {
@@ -144,8 +148,8 @@ mod tests {
         Members::parse(&String::from_iter(lines)).unwrap()
     }
 
-    /// Starts server 1, which has stored these hosts after a reconfig, with a file that has no
-    /// version.
+    /// Starts server 1 with the hosts `stored` from a reconfig and the hosts `file` in an
+    /// unversioned configuration file.
     fn started(stored: &str, file: &str, is_dynamic: bool) -> Membership {
         let list = StoredList {
             committed: on_hosts(stored).with_version(0x1_0000_0005),

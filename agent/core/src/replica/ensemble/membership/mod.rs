@@ -1,9 +1,9 @@
-//! Which configuration is in force, and how another one takes its place.
+//! Tracks the active membership and the transition to a new one.
 //!
-//! A proposed configuration decides together with the one in force: from its txn on, a commit needs
-//! a quorum of both, and so does a new leader. It is stored when it arrives, before its txn is
-//! logged. It comes into force when that txn is committed or, if its leader is gone, with the next
-//! leader that has it.
+//! While a new membership is proposed, committing its transaction or establishing a leader requires
+//! a quorum of both memberships. A server stores the proposed membership before it logs the
+//! transaction. The membership becomes active when the transaction is committed or, if the leader
+//! fails, when the next leader that has it is established.
 
 mod decision;
 mod file;
@@ -24,51 +24,57 @@ use crate::request::prepare::CONFIG_PATH;
 use crate::time::Now;
 use crate::zab::notification::{self, Trailer};
 
-/// Where the list in force comes from.
+/// The origin of the active membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    /// The settings. The stored list of any other server replaces it.
+    /// The membership comes from the configuration file. Any other server's stored membership
+    /// replaces it.
     File,
-    /// Another server.
+    /// The membership was received from another server and has not been stored yet.
     Peer,
-    /// It is stored with the data.
+    /// The membership is stored with the data.
     Data,
 }
 
 #[derive(Debug)]
 pub struct Membership {
     me: Sid,
-    /// A proposed configuration is always newer than the one in force.
+    /// The active and proposed memberships. A proposed membership is always the newer of the two.
     known: Known,
-    /// The configuration in the data that was loaded. The one in the settings may be older: an
-    /// operator gives such a list to a server that was removed.
+    /// The membership in the loaded tree. The configuration file may have an older one, for example
+    /// when an operator configures a server that was removed.
     loaded: Option<Members>,
-    /// This server was a member of a configuration that was in force.
+    /// Whether this server has been part of an active membership.
     was_member: bool,
     source: Source,
-    /// The list of the settings, as they were last read.
+    /// The membership in the configuration file when it was last read.
     file: Members,
-    /// See [`StoredList::template`](crate::provenance::StoredList::template).
+    /// With `reconfigEnabled`, the latest unversioned membership in the configuration file.
+    /// Configuration management may restore it, which must not look like a move to other hosts.
     template: Option<Members>,
-    /// `reconfigEnabled`: all members have the same text, and Apache's servers take part in a
-    /// reconfig.
+    /// Whether `reconfigEnabled` is set. If so, all members share the same membership text, and
+    /// ZooKeeper servers take part in reconfigs.
     is_dynamic: bool,
-    /// The voters that store no list, as of their last notification.
+    /// The voters that do not store a membership, according to their latest notifications.
     without_list: BTreeSet<Sid>,
-    /// The voters of the file that have sent a notification since the start.
+    /// The voters in the configuration file that have sent a notification since startup.
     heard: BTreeSet<Sid>,
-    /// The start has changed what is stored.
+    /// Whether the stored record was changed at startup and still has to be written.
     is_unsaved: bool,
-    /// The ports were opened by a superseded file, and have yet to move to the stored addresses.
+    /// Whether the ports were opened at addresses from a superseded file, and still have to move to
+    /// the stored addresses.
     must_move_ports: bool,
-    /// See [`StoredList::is_outrun`](crate::provenance::StoredList::is_outrun). False once it has a
-    /// leader.
+    /// Whether an earlier release has entered an epoch with this data without updating the stored
+    /// membership. It is cleared once the server has a leader.
     is_outrun: bool,
-    /// See [`decision::FileDecision::may_be_copy`]. False once it has a leader.
+    /// Whether this server may be running on a copy of a member's data. It is cleared once the
+    /// server has a leader.
     may_be_copy: bool,
-    /// The file has no version, and differs from the membership of a reconfig.
+    /// Whether the file is ignored because it has no version and differs from the result of a
+    /// reconfig.
     is_file_ignored: bool,
-    /// See [`StoredList::required`](crate::provenance::StoredList::required).
+    /// The newest reconfig that another server has reported. This server can only lead if its
+    /// history reaches this zxid.
     required: Zxid,
 }
 
@@ -81,8 +87,10 @@ impl Membership {
         self.required
     }
 
-    /// An observer that is to get a vote follows, because the new list may need its
-    /// acknowledgement.
+    /// Returns whether this server connects to its leader as an observer.
+    ///
+    /// An observer that is about to become a voter connects as a follower, because the new
+    /// membership may need its acknowledgment.
     pub fn is_observer(&self) -> bool {
         if self.known.edited.as_ref().is_some_and(|edited| edited.is_voter(self.me)) {
             return false;
@@ -90,13 +98,14 @@ impl Membership {
         self.known.committed.makes_observer(self.me, (!self.is_dynamic).then_some(&self.file))
     }
 
-    /// Whether this leader can go on under `next`: it has a vote there, and the same address.
+    /// Returns whether this server can remain the leader under `next`, which requires it to stay a
+    /// voter at the same address.
     pub fn may_lead(&self, next: &Members) -> bool {
         let address = next.voter_place(self.me);
         address.is_some() && address == self.known.committed.voter_place(self.me)
     }
 
-    /// A tree was loaded. Notes its configuration, and replaces it with the one in force.
+    /// Records the membership in a newly loaded tree, and overwrites it with the active membership.
     pub fn on_loaded(&mut self, pipeline: &mut Pipeline, now: Now) {
         let text =
             pipeline.tree().find(CONFIG_PATH).and_then(|number| pipeline.tree().data(number));
@@ -110,12 +119,12 @@ impl Membership {
         pipeline.show_members(&self.known.committed, now);
     }
 
-    /// A configuration was proposed. It is stored before all later effects.
+    /// Records a proposed membership. It is stored before any later effect is carried out.
     pub fn propose(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) {
         self.propose_before(cx, voting, members, cx.effects.list.len());
     }
 
-    /// The same, but it is stored before effect number `at`.
+    /// Records a proposed membership, and stores it before the effect at `effect_index`.
     pub fn propose_before(
         &mut self,
         cx: &mut Cx,
@@ -137,8 +146,8 @@ impl Membership {
 
         let sids = members.servers.keys().copied();
         let joining: Vec<Sid> = sids.filter(|sid| !committed.servers.contains_key(sid)).collect();
-        // A leader that offers the configuration in force knows no newer one: the proposal has
-        // failed.
+        // If a leader offers the active membership, it knows of no newer one, so the earlier
+        // proposal has failed.
         self.known.proposed = (members.version > committed.version).then_some(members);
         self.save_before(cx, effect_index);
         if self.known.proposed.is_some() {
@@ -146,7 +155,8 @@ impl Membership {
         }
     }
 
-    /// A configuration from a file has version 0. The first leader proposes it with a version.
+    /// Proposes the active membership again with `version` if it has no version yet. The first
+    /// leader does this for a membership that comes from a configuration file.
     pub fn give_version(&mut self, cx: &mut Cx, voting: &mut Voting, version: Zxid) {
         let Known { committed, proposed, .. } = &self.known;
         if cx.config.reconfig_enabled && committed.version == 0 && proposed.is_none() {
@@ -154,8 +164,8 @@ impl Membership {
         }
     }
 
-    /// Puts a configuration into force. `leader` is the next leader, if the last one has named it.
-    /// Returns whether this server's role or its leader changes.
+    /// Activates a membership, and returns whether this server's role or its leader changes.
+    /// `leader` is the next leader, if the previous leader has named one.
     pub fn activate(
         &mut self,
         cx: &mut Cx,
@@ -172,7 +182,7 @@ impl Membership {
         cx.log(Level::Info, format!("{CONFIGURATION_IN_FORCE} version={:x}", members.version));
         // An older edit must not undo this change.
         if self.is_dynamic && members.reconfig_zxid() != Zxid::ZERO {
-            // The server rewrites its file.
+            // The server is about to rewrite its dynamic configuration file.
             self.known.edited = None;
             self.known.configured.clear();
             self.is_file_ignored = false;
@@ -195,9 +205,11 @@ impl Membership {
         leader_changes || self.is_observer() != was_observer
     }
 
-    /// Takes another server's list in force if it is newer, or has the same version and other
-    /// voters. Such lists come from files, which may also differ in observers. Returns whether it
-    /// was taken.
+    /// Adopts another server's active membership if it is newer, or if it has the same version but
+    /// different voters. Returns whether the membership was adopted.
+    ///
+    /// Memberships with the same version come from configuration files, which are allowed to list
+    /// different observers.
     pub fn take(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         self.require_reconfig_of(&members);
         self.adopt_unproven(cx, voting, members)
@@ -209,8 +221,10 @@ impl Membership {
         }
     }
 
-    /// The same for a membership that may come from a dynamic file which has outlived its data, as
-    /// after a restore. Then no server has its reconfig.
+    /// Adopts a membership without requiring its reconfig to be in the history.
+    ///
+    /// The membership may come from a dynamic configuration file that has outlived its data, for
+    /// example after a restore. In that case, no server has the reconfig.
     fn adopt_unproven(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         let own = &self.known.committed;
         if members.version > own.version {
@@ -225,7 +239,7 @@ impl Membership {
             return false;
         }
 
-        // The file of a server that comes without data is no edit.
+        // If a server starts without data, a differing file does not count as an edit.
         let is_edit = self.source == Source::Data
             && !self.file.same_roles(&members)
             && !self.supersedes(&self.file);
@@ -234,7 +248,7 @@ impl Membership {
         true
     }
 
-    /// Makes a list the one in force, and returns the one before.
+    /// Replaces the active membership and returns the previous one.
     fn replace(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> Members {
         let before = std::mem::replace(&mut self.known.committed, members);
         let members = &self.known.committed;
@@ -266,8 +280,9 @@ impl Membership {
         before
     }
 
-    /// Whether a notification's list would let this server vote without a voter of its file that it
-    /// has not heard yet. That voter may have a newer list, and newer data.
+    /// Returns whether adopting the membership in a notification would let this server vote before
+    /// it has heard from every voter in its file. A skipped voter may have a newer membership and
+    /// newer data.
     pub fn would_skip_voter(&self, payload: &[u8]) -> bool {
         if self.source != Source::File {
             return false;
@@ -279,8 +294,8 @@ impl Membership {
         theirs.is_voter(self.me) && self.file.voters().any(is_skipped)
     }
 
-    /// Takes over the configuration of a notification if it is newer, or if it is stored and this
-    /// server has only its file. Returns whether its servers differ from the known ones.
+    /// Adopts the membership in a notification if it is newer, or if it is binding and this server
+    /// only has its configuration file. Returns whether the set of servers has changed.
     pub fn adopt(
         &mut self,
         cx: &mut Cx,
@@ -319,8 +334,8 @@ impl Membership {
             self.source = Source::Peer;
         }
 
-        // A server that has the txn of an even newer configuration needs a quorum of that one too.
-        // Otherwise it could lead a second ensemble, together with servers that missed the change.
+        // A server that has logged an even newer membership needs a quorum of that membership too.
+        // Otherwise, it could lead a second ensemble of servers that missed the change.
         if self.is_dynamic
             && version > own_version
             && self.known.proposed.is_none()
@@ -336,8 +351,8 @@ impl Membership {
         !before.same_servers(&self.known.committed)
     }
 
-    /// A new host keeps its own address until a reconfig has set one, as the other members take it
-    /// from their files.
+    /// Returns `members` with this server's address taken from its own file, unless a reconfig
+    /// created `members`. The other members also take a moved server's address from their files.
     fn with_own_address(&self, members: Members) -> Members {
         let has_moved = !members.shares_address(&self.file, self.me)
             && self.file.servers.get(&self.me).is_some_and(|own| !own.has_wildcard());
@@ -347,8 +362,8 @@ impl Membership {
         members
     }
 
-    /// Takes forgotten addresses from a notification. A copy hears only other copies, which have
-    /// forgotten them too.
+    /// Fills in discarded addresses from a notification. This is safe on a copy, which only hears
+    /// from other copies that have discarded the same addresses.
     fn learn_addresses(
         &mut self,
         cx: &mut Cx,
@@ -371,12 +386,13 @@ impl Membership {
         }
     }
 
-    /// Forgets a proposed configuration whose txn was lost in a power cut. This server has not
-    /// acknowledged that txn. If it kept the configuration, it might be the only possible leader
-    /// and yet find no quorum: it would need a new voter that has the txn, and so more than its
-    /// leader.
+    /// Forgets a proposed membership whose transaction was lost in a power failure, and which this
+    /// server therefore never acknowledged.
+    ///
+    /// If the server kept the membership, it could be the only possible leader and still find no
+    /// quorum. It would need a new voter that has the transaction and is therefore ahead of it.
     pub fn forget_lost_proposal(&mut self, cx: &mut Cx, logged: Zxid) {
-        // A configuration from a file gets an epoch's first zxid as its version, and has no txn.
+        // A membership from a file has no transaction. Its version is the first zxid of an epoch.
         let is_lost = |version: Zxid| version.counter() != 0 && logged < version;
         let Some(lost) = self.known.proposed.take_if(|next| is_lost(Zxid(next.version))) else {
             return;
@@ -389,7 +405,8 @@ impl Membership {
     }
 }
 
-/// False if the text ends in a version that is not newer. Most texts do, and need not be parsed.
+/// Returns false if the text ends with a version that is not newer than `version`. This quick check
+/// avoids parsing the membership in most notifications.
 fn may_be_newer(text: &str, version: i64) -> bool {
     let Some((_, digits)) = text.rsplit_once("version=") else { return true };
     i64::from_str_radix(digits.trim(), 16).is_ok_and(|theirs| theirs > version)

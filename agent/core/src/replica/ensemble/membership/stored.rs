@@ -1,7 +1,8 @@
-//! The list that is stored with the data, and what the file of settings may change of it.
+//! Loads and saves the membership that is stored with the data.
 //!
-//! Once a server has taken part in an epoch, only a reconfig changes who votes. An edited file
-//! changes addresses at once, and asks the leader for the rest.
+//! Once a server has taken part in an epoch, only a reconfig can change the voters. When the
+//! configuration file is edited, address changes apply immediately, and other changes are requested
+//! from the leader.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,7 @@ use crate::request::reconfig::is_special;
 impl Membership {
     pub fn new(config: &EnsembleConfig, is_dynamic: bool, epochs: Epochs) -> Membership {
         let file = &config.members;
-        // No membership from before a recovery may be newer.
+        // The version must be at least as high as that of any membership from before a recovery.
         let recovery = config.provenance.lineage.recovery().0;
         let version =
             file.version.max(if bugs::on(Bug::ForeignListAdopted) { 0 } else { recovery });
@@ -77,7 +78,7 @@ impl Membership {
         self.required = stored.required;
     }
 
-    /// The file was read again while the server runs.
+    /// Applies the configuration file after a reload.
     pub fn on_file_read(&mut self, cx: &mut Cx, voting: &mut Voting, file: &Members) {
         if *file != self.file {
             let members = self.reconcile(file.clone(), ReadAt::Reload);
@@ -89,7 +90,8 @@ impl Membership {
         &self.file
     }
 
-    /// How the file differs from the list in force, and what to do.
+    /// Returns a warning with a suggested fix if the configuration file differs from the active
+    /// membership.
     pub fn warning(&self) -> Option<String> {
         let Known { committed, edited, .. } = &self.known;
         let listed = Vec::from_iter(self.file.voters());
@@ -171,7 +173,8 @@ impl Membership {
         }
     }
 
-    /// This server takes part in an epoch. Returns whether that has changed the active membership.
+    /// Stores the membership with the data when this server takes part in an epoch. Returns whether
+    /// the active membership has changed as a result.
     pub fn store(&mut self, cx: &mut Cx, voting: &mut Voting) -> bool {
         self.is_outrun = false;
         self.may_be_copy = false;
@@ -181,8 +184,8 @@ impl Membership {
             return false;
         }
 
-        // A new server has learned only now that the ensemble is mixed, and need not wait for a
-        // restart.
+        // A new server may have just learned that the ensemble is mixed. It can then follow its
+        // file without waiting for a restart.
         let follows_file = !self.known.committed.is_voter(self.me)
             && decide(self.facts(&self.file, ReadAt::Startup)).roles == RoleSource::File;
         if follows_file {
@@ -194,18 +197,18 @@ impl Membership {
         follows_file
     }
 
-    /// A voter that can take no part in a reconfig, and goes by its own file.
+    /// Returns a voter that follows its own configuration file and cannot take part in a reconfig.
     pub fn voter_without_list(&self) -> Option<Sid> {
         let mut sids = self.without_list.iter().copied();
         sids.find(|sid| !self.is_dynamic && self.known.committed.is_voter(*sid))
     }
 
-    /// Whether the stored list decides, and not the file.
+    /// Returns whether the stored membership takes precedence over the configuration file.
     pub fn binds(&self) -> bool {
         self.source == Source::Data && self.voter_without_list().is_none()
     }
 
-    /// Notes whether a server stores its list.
+    /// Records that server `sid` has sent a notification, and whether it stores its membership.
     pub fn meet(&mut self, cx: &mut Cx, voting: &mut Voting, sid: Sid, stores_membership: bool) {
         if self.file.is_voter(sid) {
             self.heard.insert(sid);
@@ -223,13 +226,13 @@ impl Membership {
         }
     }
 
-    /// A list as servers see it that store none. Without `reconfigEnabled` they expect the file's
-    /// version.
+    /// Returns `members` in the form expected by servers that do not store a membership. Without
+    /// `reconfigEnabled`, they expect the version from the configuration file.
     pub fn disguised(&self, members: &Members) -> Members {
         if self.is_dynamic { members.clone() } else { members.with_version(self.file.version) }
     }
 
-    /// Sets what notifications show.
+    /// Updates the membership that this server advertises in its notifications.
     pub fn announce(&self, voting: &mut Voting) {
         voting.trailer.process.may_be_copy = self.may_be_copy;
         voting.list = self.disguised(&self.known.committed).text;
@@ -237,8 +240,10 @@ impl Membership {
         voting.trailer.binds = self.binds();
     }
 
-    /// Another server's list with the addresses that hold here. Files may differ in them, most
-    /// often by 0.0.0.0 in a server's own line.
+    /// Returns another server's membership with the addresses that are valid on this host.
+    ///
+    /// Addresses can differ between configuration files, most often because a server has 0.0.0.0 in
+    /// its own line.
     pub(super) fn localized(&self, members: Members) -> Members {
         if self.is_dynamic {
             return members.without_wildcards(self.me, &[&self.known.committed, &self.file]);
@@ -246,7 +251,7 @@ impl Membership {
 
         let file = &self.file;
         let known = &self.known;
-        // After a reconfig an unedited file may have another server's address under the same id.
+        // After a reconfig, an unedited file may have another server's address under the same ID.
         let is_current = members.version == 0 || known.edited.is_some();
         let is_local = |member: &Member| member.quorum.iter().any(|(host, _)| is_special(host));
         let from_file =
