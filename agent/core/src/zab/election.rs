@@ -300,7 +300,10 @@ impl Election {
         // Votes for this server are invalid, because they date from before it lost its disk.
         let others = self.best_votes.values().copied();
         let others = others.filter(|vote| vote.zxid != Zxid::NONE && vote.leader != self.me);
-        others.chain([own]).max_by_key(Vote::rank).expect("there is its own")
+        others
+            .chain([own])
+            .max_by_key(Vote::rank)
+            .expect("the server's own vote is always included")
     }
 
     /// Returns the voters that have not sent a vote since this process started.

@@ -15,7 +15,7 @@ const FIRST_MAX: i64 = 1 << 30;
 
 /// Returns the zxid at which an epoch begins. No transaction has this zxid.
 pub fn first_zxid(epoch: i64) -> Zxid {
-    Zxid::new(i32::try_from(epoch).expect("an epoch has 32 bits"), 0)
+    Zxid::new(i32::try_from(epoch).expect("an epoch fits in 32 bits"), 0)
 }
 
 /// Returns whether an epoch that another server has reported is plausible. `known` is the newest
@@ -27,8 +27,8 @@ pub fn is_credible(known: i64, reported: i64) -> bool {
 /// Returns the message that explains why a server with an implausible epoch is rejected.
 pub fn refusal(sid: i64, reported: i64, known: i64) -> String {
     format!(
-        "server {sid} names epoch {reported}, which no elections have reached: {known} is known \
-         here; its epoch files are damaged, so empty its data directory and start it again"
+        "server {sid} reports epoch {reported}, which is implausibly far ahead of the known epoch \
+         {known}; its epoch files are damaged, so empty its data directory and start it again"
     )
 }
 

@@ -317,7 +317,8 @@ impl Links {
         out: &mut Vec<LinkAction>,
     ) {
         if sid == self.me {
-            let reason = format!("server id {sid} is ours: two servers have the same id");
+            let reason =
+                format!("the peer uses this server's id {sid}: two servers have the same id");
             self.close_with_error(peer, reason, out);
         } else if sid == ANONYMOUS {
             self.last_anonymous_sid -= 1;
@@ -343,7 +344,8 @@ impl Links {
         while let Some(head) = link.bytes[used..].first_chunk::<4>() {
             let length = i32::from_be_bytes(*head);
             if !(1..=FRAME_BYTES_MAX).contains(&length) {
-                let reason = format!("server {sid} sent a notification of {length} bytes");
+                let reason =
+                    format!("server {sid} sent a notification with invalid length {length}");
                 self.close_with_error(peer, reason, out);
                 return;
             }
@@ -373,14 +375,14 @@ pub fn hello(reader: &mut Reader<'_>) -> Hello {
         return Ok(Some((first, Vec::new())));
     }
     if first != VERSION_ONE && first != VERSION_SEVERAL {
-        return Err(format!("an initial message of version {first}"));
+        return Err(format!("the initial message has unsupported version {first}"));
     }
 
     let Ok(sid) = reader.long("sid") else { return Ok(None) };
     let Some(head) = reader.rest().first_chunk::<4>() else { return Ok(None) };
     let length = i32::from_be_bytes(*head);
     if !(1..=ADDRESS_BYTES_MAX).contains(&length) {
-        return Err(format!("an initial message with an address of {length} bytes"));
+        return Err(format!("the initial message has invalid address length {length}"));
     }
 
     let Ok(text) = reader.string("address") else { return Ok(None) };
@@ -391,7 +393,8 @@ pub fn hello(reader: &mut Reader<'_>) -> Hello {
 
 fn parse_address(text: &str) -> Result<(String, u16), String> {
     let parsed = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) = parsed.ok_or_else(|| format!("an initial message from {text:?}"))?;
+    let (host, port) =
+        parsed.ok_or_else(|| format!("the initial message has invalid address {text:?}"))?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     Ok((host.to_owned(), port))
 }

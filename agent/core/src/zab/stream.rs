@@ -85,7 +85,7 @@ impl Receiver {
 
     /// Returns the loaded state. The snapshot must be complete.
     pub fn finish(self) -> Recovered {
-        assert!(self.section == StreamSection::Done, "the database is not complete");
+        assert!(self.section == StreamSection::Done, "the snapshot is not complete");
         self.loader.finish()
     }
 

@@ -54,9 +54,9 @@ impl Kinds {
         let members = known.both().flat_map(|members| members.servers.keys());
         members.filter(|sid| **sid != me).find_map(|sid| match self.runs_agent.get(sid) {
             Some(true) => None,
-            Some(false) => Some((*sid, "is Apache's")),
+            Some(false) => Some((*sid, "runs ZooKeeper")),
             None if id_agreed => None,
-            None => Some((*sid, "was not met yet and may be Apache's")),
+            None => Some((*sid, "was not met yet and may run ZooKeeper")),
         })
     }
 
@@ -66,9 +66,9 @@ impl Kinds {
     pub fn refuse(&mut self, cx: &mut Cx, (sid, description): Suspect, body_bytes: usize) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(
-                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, and Apache's \
-                 servers take {REQUEST_BYTES_MAX} at most; larger writes are possible when all \
-                 members are zk-agent\"",
+                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, which accepts \
+                 requests of at most {REQUEST_BYTES_MAX} bytes; larger writes are possible once \
+                 all members run zk-agent\"",
                 HEADER_BYTES + body_bytes
             );
             cx.log(Level::Warn, line);

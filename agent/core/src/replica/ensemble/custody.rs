@@ -124,9 +124,9 @@ impl Custody {
              stop the other members and run `zkctl cluster recover` here"
         };
         let reason = format!(
-            "this server has txns through {last} (committed: {floor} at least) that are not all \
-             in the history of the leader, server {leader}, so it keeps its files and does not \
-             join; {remedy}"
+            "this server has transactions through {last} (committed through at least {floor}), \
+             some of which are missing on the leader, server {leader}, so it keeps its files and \
+             does not join; {remedy}"
         );
         self.set_diverged(cx, reason);
     }
@@ -142,9 +142,9 @@ impl Custody {
         if predates {
             let reason = format!(
                 "the ensemble was recovered without this server, whose history ends at {last}, so \
-                 it keeps its files and does not join; to set them aside, run `zkctl cluster init` \
-                 here with the new hosts, or `zkctl cluster join --set-aside` if this host is not \
-                 among them"
+                 it keeps its files and does not join; to set the files aside, run `zkctl cluster \
+                 init` here with the new hosts, or `zkctl cluster join --set-aside` if this host \
+                 is not among them"
             );
             self.set_diverged(cx, reason);
         }
@@ -168,7 +168,7 @@ impl Custody {
         if let Some(sid) = recovered {
             let reason = format!(
                 "the ensemble was recovered without this server and now runs at the address of \
-                 server {sid}, so this server keeps its files and does not serve; to set them \
+                 server {sid}, so this server keeps its files and does not serve; to set the files \
                  aside, run `zkctl cluster init` here with the new hosts, or `zkctl cluster join \
                  --set-aside` if this host is not among them; if the recovery was a mistake, stop \
                  the recovered servers and restart this one"
@@ -204,8 +204,8 @@ impl Custody {
         self.provenance.set_lineage(Lineage::default());
         self.provenance.floor = Zxid::ZERO;
         self.save(cx, false);
-        let text = "this server's data may have been of another history than the leader's; it is \
-                    kept in a folder damaged-* of the data directory";
+        let text = "this server's previous data may have diverged from the leader's; it has been \
+                    moved to a damaged-* subdirectory of the data directory";
         self.warn(cx, "history: set_aside", text.to_owned());
     }
 
@@ -252,7 +252,7 @@ impl Custody {
     pub fn repair_tree(&mut self, cx: &mut Cx) {
         cx.log(
             Level::Error,
-            format!("{REPAIR_BEGUN} cause=\"a quorum has another tree than this server\""),
+            format!("{REPAIR_BEGUN} cause=\"this server's tree differs from that of a quorum\""),
         );
         self.provenance.begin_repair(Repair::Fetching, cx.now.wall_ms);
         self.save(cx, false);

@@ -50,7 +50,7 @@ pub struct EpochFile {
 impl EpochFile {
     pub fn save(&mut self, cx: &mut Cx, accepted: i64, current: i64) {
         assert!(accepted >= self.saved.accepted && current >= self.saved.current);
-        assert!(current <= accepted, "an epoch is entered that was not accepted");
+        assert!(current <= accepted, "an epoch must be accepted before it is entered");
         self.saving = true;
         cx.push(Effect::SaveEpochs { epochs: Epochs { accepted, current } });
     }
@@ -275,15 +275,16 @@ impl Peers {
 
     fn describe_clash(&self, sid: Sid, theirs: Cluster) -> String {
         format!(
-            "server {sid} has data of ensemble {:032x}, this server of {:032x}; after a restore \
-             or a recovery run `zkctl cluster init HOST... --set-aside` on the old members, and \
-             otherwise correct the dataDir or the list of the one that is wrong",
+            "server {sid} has data of ensemble {:032x}, but this server belongs to ensemble \
+             {:032x}; after a restore or a recovery, run `zkctl cluster init HOST... --set-aside` \
+             on the old members; otherwise, correct the dataDir or the server lines of the \
+             misconfigured server",
             theirs.id, self.id.id
         )
     }
 
     pub fn save_id(&mut self, cx: &mut Cx, cluster: Cluster) {
-        assert!(cluster.id != 0, "0 means that there is no id");
+        assert!(cluster.id != 0, "an ensemble ID must not be 0");
         self.id = cluster;
         self.voting.trailer.cluster = cluster;
         if cluster.agreed {

@@ -85,9 +85,9 @@ impl Role {
             Event::FileRead { members } => self.on_file_read(host, members),
             Event::Stopped => {
                 host.clients.stop_serving(&mut host.cx, host.pipeline);
-                leave("this server stops")
+                leave("this server is stopping")
             }
-            Event::HandingOver => leave("this server stops"),
+            Event::HandingOver => leave("this server is stopping"),
             Event::SnapshotFailed => Role::on_snapshot_write_failed(host),
             other => self.on_progress(host, other),
         }
@@ -101,7 +101,7 @@ impl Role {
             Role::Learning(learner) if learner.serves() => {
                 if !learner.send_message(host, &Message::Order(number, order.clone())) {
                     let reason =
-                        "the leader runs Apache's server or an earlier release; upgrade it first";
+                        "the leader runs ZooKeeper or an earlier release; upgrade it first";
                     host.peers.keep_answer(number, Err(reason.to_owned()));
                 }
                 Ok(())
@@ -134,7 +134,7 @@ impl Role {
             }
             Event::Reloaded { recovered } => {
                 host.peers.reloading = false;
-                host.install(*recovered.take().expect("a reload brings a state"));
+                host.install(*recovered.take().expect("a reload event contains the loaded state"));
             }
             Event::SnapshotTaken { .. } => host.on_database_written(),
             Event::Tick => self.process_notifications(host, Vec::new()),
@@ -242,7 +242,7 @@ impl Role {
     /// without an election.
     fn enter(&mut self, host: &mut Host, leader: Sid, designated: bool) -> RoleResult {
         if leader == host.peers.me && host.peers.custody.abstains() {
-            return leave("it cannot lead while it repairs itself");
+            return leave("this server cannot lead while it repairs itself");
         }
 
         host.cx.log(Level::Info, format!("{ELECTED} leader={leader}"));
@@ -414,7 +414,11 @@ impl Role {
             Role::Leading(leader) => return leader.on_bytes(host, peer),
             Role::Learning(learner) => return learner.on_bytes(host),
             _ if received.len() <= WAITING_BYTES_MAX => {}
-            _ => host.peers.close(&mut host.cx, peer, Some("it sends before it is asked")),
+            _ => host.peers.close(
+                &mut host.cx,
+                peer,
+                Some("the peer sent too much data before the election ended"),
+            ),
         }
         Ok(())
     }
@@ -458,7 +462,8 @@ pub fn warn_if_change_lasts(host: &mut Host) {
         host.peers.attempts.left_ms = None;
     } else if elapsed_ms >= ROLE_CHANGE_MS_MAX {
         host.peers.attempts.left_ms = None;
-        let reason = "it has not joined a new leader yet; check that a quorum of the members runs";
+        let reason = "this server has not joined a new leader yet; check that a quorum of the \
+                      members is running";
         let line = format!("ensemble: not_serving for_s={} reason={reason:?}", elapsed_ms / 1000);
         host.cx.log(Level::Warn, line);
     }

@@ -110,10 +110,10 @@ impl Voting {
     fn log_missing(&mut self, cx: &mut Cx, known: &Known) {
         let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
         let line = format!(
-            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this disk is empty: it may be a \
-             replaced one, so this server votes only when every voter has answered; start them, \
-             take removed ones out of its settings, or create the file initialize in a new \
-             ensemble\""
+            "{WAITING_FOR_VOTERS} missing={missing:?} reason=\"this server's disk is empty and \
+             may have been replaced, so the server does not vote until every voter has answered; \
+             start the missing voters, delete removed voters from the configuration file, or \
+             create the initialize file if this is a new ensemble\""
         );
         let waited_ms = cx.now.mono_ms - *self.waits_since_ms.get_or_insert(cx.now.mono_ms);
         cx.log(if waited_ms < STARTUP_GRACE_MS { Level::Info } else { Level::Warn }, line);

@@ -77,7 +77,7 @@ impl TestNetwork {
     fn advance_to(&mut self, now_ms: i64) {
         let sids: Vec<Sid> = self.elections.keys().copied().collect();
         for sid in sids {
-            let election = self.elections.get_mut(&sid).expect("just listed");
+            let election = self.elections.get_mut(&sid).expect("the ID is a key of this map");
             let mut actions = Vec::new();
             if election.deadline_ms() <= now_ms {
                 election.on_time(now_ms, &mut actions);
@@ -117,13 +117,13 @@ fn nothing_is_decided_without_a_quorum_and_before_a_better_vote_had_its_time() {
     network.join(0, 1, candidate(1, 1));
     network.join(0, 2, candidate(1, 1));
     network.advance_to(1000);
-    assert!(network.settled.is_empty(), "two of five are no quorum");
+    assert!(network.settled.is_empty(), "two of five voters are not a quorum");
     network.join(2000, 3, candidate(1, 1));
     network.advance_to(2000 + SETTLE_MS - 1);
     assert!(network.settled.is_empty());
     network.join(2000 + SETTLE_MS - 1, 4, candidate(1, 2));
     network.advance_to(2000 + SETTLE_MS);
-    assert!(network.settled.is_empty(), "the better vote begins the wait anew");
+    assert!(network.settled.is_empty(), "a better vote restarts the wait");
     network.advance_to(2000 + 2 * SETTLE_MS);
     assert_eq!(network.settled, BTreeMap::from([(1, 4), (2, 4), (3, 4), (4, 4)]));
 }

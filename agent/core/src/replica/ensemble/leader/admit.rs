@@ -99,17 +99,17 @@ impl Leader {
             let holder = if sid == self.me {
                 "this server"
             } else if is_connected {
-                "a server that follows"
+                "a connected learner"
             } else {
                 "the server at that member's address"
             };
-            return refuse(format!("{}; {holder} has it already", duplicate_id(sid)));
+            return refuse(format!("{}; {holder} already uses this id", duplicate_id(sid)));
         }
 
         // Acknowledgments from an older connection must no longer count, because the learner may
         // truncate those transactions while it synchronizes again.
         for other in older {
-            self.drop_learner(host, other, "the server has connected again");
+            self.drop_learner(host, other, "the server has reconnected");
         }
         Ok(())
     }
@@ -121,7 +121,7 @@ impl Leader {
             probes.is_duplicate(learner.sid, learner.process.id, host.now_ms())
         };
         for peer in self.peers_where(is_duplicate) {
-            self.drop_learner(host, peer, "another process runs at this member's address");
+            self.drop_learner(host, peer, "another process is running at this member's address");
         }
     }
 

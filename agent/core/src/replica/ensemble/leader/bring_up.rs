@@ -160,7 +160,7 @@ impl Leader {
         let cache_start = host.peers.history.before();
         assert!(
             from >= cache_start.min(target),
-            "{peer} lacks txns after {from}; memory begins after {cache_start}"
+            "{peer} needs transactions after {from}, but the cache begins after {cache_start}"
         );
         let was_database = self.learners[&peer].stage == Stage::SendingDatabase;
         let from = if was_database { after_database(from, target) } else { from };

@@ -59,7 +59,9 @@ impl Leader {
             return Ok(());
         }
         if zxid > last {
-            return refuse(format!("it acknowledges {zxid}, and {last} is the last proposal"));
+            return refuse(format!(
+                "the follower acknowledged {zxid}, but {last} is the last proposal"
+            ));
         }
 
         learner.acked = zxid;
@@ -127,7 +129,7 @@ impl Leader {
             && let Some(zxid) =
                 self.committable(host.peers.known(), host.pipeline.durable(), before)
         {
-            assert!(zxid <= host.pipeline.logged(), "{zxid} is acknowledged and was not proposed");
+            assert!(zxid <= host.pipeline.logged(), "{zxid} was acknowledged but never proposed");
             host.pipeline.commit(zxid);
             let sent = self.answer_syncs_before(host, before, zxid);
             match &host.peers.known().proposed {

@@ -173,7 +173,7 @@ impl Leader {
     }
 
     fn enter(&mut self, host: &Host, phase: Phase) {
-        assert!(phase > self.phase, "from {:?} to {phase:?}", self.phase);
+        assert!(phase > self.phase, "cannot go back from phase {:?} to {phase:?}", self.phase);
         self.phase = phase;
         let due_ms = host.now_ms() + host.peers.limits.init_ms;
         self.deadlines.phase_ms = if self.serves() { i64::MAX } else { due_ms };
@@ -239,9 +239,9 @@ impl Leader {
             return reason;
         }
         format!(
-            "{reason}: the list of members is changing and servers {:?} are empty, so servers \
+            "{reason}: the list of members is changing and servers {:?} have no data, so servers \
              {awaited:?} may have newer writes; start them, or run `zkctl cluster recover` if they \
-             are gone for good",
+             are permanently lost",
             Vec::from_iter(empty)
         )
     }
@@ -301,7 +301,7 @@ impl Leader {
                 self.enter(host, Phase::Synchronizing);
                 self.bring_up_waiting(host);
             }
-            phase => unreachable!("epochs were saved in {phase:?}"),
+            phase => unreachable!("no epoch write is pending in phase {phase:?}"),
         }
         self.advance(host)
     }
@@ -359,7 +359,7 @@ impl Leader {
         if membership_version > host.peers.known().newest().version {
             self.supersede_list(host, membership_version);
             return refuse(format!(
-                "server {sid} has a newer configuration, {membership_version:#x}"
+                "server {sid} has a newer membership (version {membership_version:#x})"
             ));
         }
 
@@ -420,7 +420,8 @@ impl Leader {
         packet: &Packet<'_>,
     ) -> PacketResult {
         let data = packet.data.and_then(|data| data.first_chunk());
-        let current = i64::from(i32::from_be_bytes(*data.ok_or("a promise without an epoch")?));
+        let current =
+            i64::from(i32::from_be_bytes(*data.ok_or("received a promise without an epoch")?));
         let learner = self.follower(peer);
         let last = packet.zxid;
         learner.position = last;
@@ -432,7 +433,9 @@ impl Leader {
         if is_new_promise
             && self.quorums.is_ahead(host.peers.known(), sid, (current, last), version)
         {
-            return refuse(format!("server {sid} has more: epoch {current}, {last}"));
+            return refuse(format!(
+                "server {sid} is ahead of this leader, at epoch {current} and zxid {last}"
+            ));
         }
         self.check_position(host, peer)?;
         if is_new_promise && last != Zxid::NONE && host.peers.electorate().counts(sid) {
@@ -483,7 +486,7 @@ impl Leader {
         self.apply(host);
         assert!(
             host.pipeline.pending().is_empty(),
-            "the history is applied before the epoch begins"
+            "the history must be applied before the epoch begins"
         );
         assert!(first_zxid(epoch) > history_end, "epoch {epoch} begins below {history_end}");
 
@@ -497,7 +500,7 @@ impl Leader {
             self.let_serve(host, peer);
         }
         if !remains_leader {
-            return leave("the configuration has another leader");
+            return leave("the new membership requires a different leader");
         }
 
         if !host.cx.config.leader_serves {

@@ -92,7 +92,7 @@ impl Leader {
     }
 
     fn send_chunk(&mut self, host: &mut Host, peer: PeerId, chunk: &LogPiece) {
-        let (last, _) = chunk.txns().last().expect("empty pieces are not sent");
+        let (last, _) = chunk.txns().last().expect("empty chunks are never sent");
         host.cx.send_peer(peer, |out| {
             for (zxid, txn) in chunk.txns() {
                 packet::put_committed(zxid, txn, out);

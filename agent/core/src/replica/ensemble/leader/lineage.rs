@@ -89,8 +89,8 @@ fn verify_by_digest(host: &Host, claim: &Claim) -> Verdict {
 
 fn refuse_diverged(sid: Sid, last: Zxid) -> PacketResult {
     refuse(format!(
-        "server {sid} has txns through {last} that are not all in this leader's history, and \
-         keeps them; to let it join, set its data aside with `zkctl cluster replace`"
+        "server {sid} has transactions through {last}, some of which are not in this leader's \
+         history; to let it join, set its data aside with `zkctl cluster replace`"
     ))
 }
 
@@ -132,8 +132,8 @@ impl Leader {
     ) -> PacketResult {
         if host.suspects_copy(sid, claim.process) {
             return refuse(format!(
-                "server {sid} has not been reached at its stored address, and may run on a copy \
-                 of that member's data"
+                "server {sid} has not been reached at its stored address, and may be running on a \
+                 copy of that member's data"
             ));
         }
 
@@ -156,7 +156,7 @@ impl Leader {
             host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
             return refuse_diverged(sid, claim.last.zxid);
         }
-        refuse(format!("server {sid} has more: {}", claim.last.zxid))
+        refuse(format!("server {sid} is ahead of this leader, at zxid {}", claim.last.zxid))
     }
 
     /// Verifies a learner that has sent no claim, using only the last zxid that it has reported.
@@ -201,8 +201,8 @@ impl Leader {
             None => String::new(),
         };
         let text = format!(
-            "servers {:?}, a quorum, have returned with empty disks and take this server's data; \
-             writes after {last}{time} may be missing",
+            "servers {:?}, which form a quorum, have returned with empty disks and are copying \
+             this server's data; writes after {last}{time} may be missing",
             Vec::from_iter(&self.empty_disks.learners)
         );
         host.peers.custody.warn(&mut host.cx, QUORUM_WAS_EMPTY, text);

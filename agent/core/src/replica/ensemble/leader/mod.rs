@@ -245,7 +245,7 @@ impl Leader {
 
     /// Returns the learner on connection `peer`, which must be open.
     fn follower(&mut self, peer: PeerId) -> &mut Follower {
-        self.learners.get_mut(&peer).expect("a learner stays until its connection ends")
+        self.learners.get_mut(&peer).expect("every open connection has a learner")
     }
 
     fn peers_where(&self, predicate: impl Fn(&Follower) -> bool) -> Vec<PeerId> {
@@ -372,7 +372,9 @@ impl Leader {
             (Stage::Serving, kind::MESSAGE) => {
                 self.on_message(host, peer, Message::decode(packet.data.unwrap_or_default())?)
             }
-            (stage, kind) => refuse(format!("packet {kind} of a learner that is {stage:?}")),
+            (stage, kind) => {
+                refuse(format!("unexpected packet {kind} from a learner in stage {stage:?}"))
+            }
         }
     }
 
@@ -387,7 +389,7 @@ impl Leader {
             })?,
             Message::Compared(compared, may_repair) => self.on_compared(peer, compared, may_repair),
             Message::Active(at_ms, sessions) => self.on_active(host, peer, at_ms, sessions),
-            _ => return refuse("a learner sends a message of leaders"),
+            _ => return refuse("the learner sent a message that only a leader may send"),
         }
         Ok(())
     }

@@ -224,6 +224,6 @@ impl Leader {
         }
         host.cx.log(Level::Info, format!("{HANDING_OVER} to={next}"));
         host.peers.voting.designated = Some(next);
-        leave_routinely("it has handed over")
+        leave_routinely("this server has handed over leadership")
     }
 }

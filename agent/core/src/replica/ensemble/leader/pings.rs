@@ -149,7 +149,8 @@ impl Leader {
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
-        let mut reader = Reader::new(packet.data.ok_or("a ping without a list of sessions")?);
+        let mut reader =
+            Reader::new(packet.data.ok_or("received a ping without a list of sessions")?);
         let mut active_sessions = Vec::new();
         while !reader.is_empty() {
             active_sessions.push((reader.long("PING.session")?, reader.int("PING.timeout")?));
@@ -220,7 +221,7 @@ impl Leader {
         let lags = |learner: &Follower| learner.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
         for peer in self.peers_where(|learner| learner.pings.deadline_tick < tick || lags(learner))
         {
-            self.drop_learner(host, peer, "it lags behind or is silent");
+            self.drop_learner(host, peer, "the learner is lagging or not responding");
         }
 
         self.begin_round(&mut host.cx, host.pipeline);

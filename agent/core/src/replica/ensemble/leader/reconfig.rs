@@ -82,7 +82,7 @@ impl Leader {
             return Ok(());
         }
         host.peers.voting.designated = Some(leader);
-        leave_routinely("the configuration has another leader")
+        leave_routinely("the new membership requires a different leader")
     }
 
     /// Proposes a no-op that a quorum must acknowledge before anything more is committed.

@@ -71,7 +71,7 @@ impl Leader {
             return Ok(());
         }
 
-        let mut body = Reader::new(packet.data.ok_or("a request without a body")?);
+        let mut body = Reader::new(packet.data.ok_or("received a request without a body")?);
         let session = body.long("REQUEST.session")?;
         let xid = body.int("REQUEST.cxid")?;
         let op = Op(body.int("REQUEST.type")?);
@@ -112,7 +112,7 @@ impl Leader {
         };
         pipeline
             .write(cx, upstream, write, body, refused)
-            .expect("a forwarded write becomes a txn");
+            .expect("a forwarded write always becomes a transaction");
         Ok(())
     }
 
@@ -146,7 +146,7 @@ impl Leader {
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
-        let mut body = Reader::new(packet.data.ok_or("a revalidation without a session")?);
+        let mut body = Reader::new(packet.data.ok_or("received a revalidation without a session")?);
         let session = body.long("REVALIDATE.session")?;
         let timeout_ms = body.int("REVALIDATE.timeout")?;
         let is_alive = match host.pipeline.sessions().find(session) {
@@ -161,7 +161,7 @@ impl Leader {
         let sessions = host.pipeline.sessions_mut();
         let slot = sessions.renew(session, timeout_ms);
         sessions.touch(slot, session, timeout_ms);
-        sessions.find_mut(session).expect("it was renewed just now").learner =
+        sessions.find_mut(session).expect("the session was just renewed").learner =
             Some(self.owner(peer));
 
         host.clients.close_owner(&mut host.cx, host.pipeline, session);

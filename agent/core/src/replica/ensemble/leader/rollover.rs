@@ -96,7 +96,7 @@ impl Leader {
             && !self.begin_rollover(host, self.epoch + 1)
             && counter > limit + (u32::MAX - limit) / 2
         {
-            return leave("the counter of the epoch is nearly spent");
+            return leave("the zxid counter of this epoch is nearly spent");
         }
         Ok(())
     }
@@ -162,7 +162,7 @@ impl Leader {
         let (step, kind) = match rollover.step {
             RolloverStep::Promising => (RolloverStep::Promised, kind::LEADERINFO),
             RolloverStep::Entering => (RolloverStep::Offered, kind::NEWLEADER),
-            step => unreachable!("epochs were saved in {step:?}"),
+            step => unreachable!("no epoch write is pending in rollover step {step:?}"),
         };
         rollover.step = step;
         rollover.done = [self.me].into();
@@ -207,7 +207,7 @@ impl Leader {
             // If the old epoch has no transactions, a learner's log ends before its first zxid.
             let has_same_history = zxid == *last || (last.counter() == 0 && zxid < *last);
             if step == RolloverStep::Promised && !has_same_history {
-                return refuse(format!("its log ends at {zxid}, not {last}"));
+                return refuse(format!("the learner's log ends at {zxid} instead of {last}"));
             }
             done.insert(sid);
         }
@@ -256,18 +256,22 @@ impl Leader {
         };
         let Rollover { epoch, last, step, begun_ms, .. } = *rollover;
         if step != RolloverStep::Draining {
-            return leave(format!("epoch {epoch} did not begin in {step:?}"));
+            return leave(format!("the rollover to epoch {epoch} timed out in step {step:?}"));
         }
 
         rollover.due_ms = now_ms + DRAIN_MS;
         for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has(last)) {
-            self.drop_learner(host, peer, "it holds up the next epoch");
+            self.drop_learner(
+                host,
+                peer,
+                "the follower is so slow that it holds up the next epoch",
+            );
         }
 
         // New learners wait for the next epoch, so they cannot restore a lost quorum.
         let has_quorum = host.peers.electorate().is_quorum(&self.up_to_date());
         if !has_quorum || now_ms - begun_ms > host.peers.limits.sync_ms {
-            return leave("the old epoch's last txns are not committed in time");
+            return leave("the last transactions of the old epoch were not committed in time");
         }
         self.continue_rollover(host);
         Ok(())

@@ -59,7 +59,7 @@ impl Learner {
             kind::MESSAGE => {
                 self.on_message(host, Message::decode(packet.data.unwrap_or_default())?)
             }
-            kind => refuse(format!("packet {kind} of the leader while serving")),
+            kind => refuse(format!("unexpected packet {kind} from the leader while serving")),
         }
     }
 
@@ -91,7 +91,7 @@ impl Learner {
             return Ok(());
         }
         if zxid <= logged {
-            return refuse(format!("{zxid} is proposed again"));
+            return refuse(format!("transaction {zxid} is proposed again"));
         }
         proposal.check_follows(logged, self.epoch)?;
 
@@ -118,7 +118,7 @@ impl Learner {
             let expected =
                 host.pipeline.pending().txns_after(committed).next().map(|(next, _)| next);
             if expected != Some(zxid) {
-                return refuse(format!("COMMIT of {zxid}, expected {expected:?}"));
+                return refuse(format!("received a COMMIT of {zxid}, but expected {expected:?}"));
             }
             host.pipeline.commit(zxid);
             self.broadcast.has_new_commits = true;
@@ -206,7 +206,7 @@ impl Learner {
         let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();
         if next.is_some_and(|next| host.activate(next, leader)) {
             host.peers.voting.designated = leader;
-            return leave_routinely("the configuration changed");
+            return leave_routinely("the membership has changed");
         }
         Ok(())
     }

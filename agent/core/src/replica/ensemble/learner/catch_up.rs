@@ -70,7 +70,7 @@ impl Learner {
                 Phase::Receiving(Box::new(Receiver::new(Loader::new(host.cx.config))), zxid)
             }
             _ if self.needs_database(host) => {
-                return refuse(format!("packet {kind}, where only a database is of use"));
+                return refuse(format!("received packet {kind}, but this server needs a snapshot"));
             }
             kind::DIFF => {
                 // The entire local log is a prefix of the leader's history.
@@ -79,7 +79,7 @@ impl Learner {
                 Phase::Syncing
             }
             _ if zxid > logged => {
-                return refuse(format!("TRUNC to {zxid}, the log ends at {logged}"));
+                return refuse(format!("received a TRUNC to {zxid}, but the log ends at {logged}"));
             }
             _ => {
                 host.peers.reloading = true;
@@ -90,7 +90,8 @@ impl Learner {
         };
 
         if kind != kind::DIFF {
-            host.clients.close_held(&mut host.cx, "the state is replaced by the leader's");
+            host.clients
+                .close_held(&mut host.cx, "this server's data is being replaced by the leader's");
         }
 
         let method_name = match kind {
@@ -139,7 +140,9 @@ impl Learner {
             // snapshot replaces it, because it may contain transactions that this server has
             // acknowledged.
             host.peers.attempts.needs_database = true;
-            return leave(format!("the log cannot be cut to {target}, it ends at {last}"));
+            return leave(format!(
+                "the log cannot be cut back to {target} and still ends at {last}"
+            ));
         }
 
         self.phase = Phase::Syncing;
@@ -209,7 +212,7 @@ impl Learner {
         state.buffered_bytes += proposal.bytes.len();
         if state.buffered_bytes > BUFFERED_BYTES_MAX {
             // Once the snapshot is on disk, the next connection continues from there.
-            return refuse("too many proposals have arrived while the database is written");
+            return refuse("too many proposals arrived while the snapshot was being written");
         }
 
         self.note_reconfig(host, &proposal)?;
@@ -239,7 +242,9 @@ impl Learner {
         let index = state.buffered.partition_point(|(zxid, ..)| *zxid <= state.committed);
         let next = state.buffered.get(index).map(|(zxid, ..)| *zxid);
         if next != Some(zxid) {
-            return refuse(format!("COMMIT of {zxid}, the next proposal is {next:?}"));
+            return refuse(format!(
+                "received a COMMIT of {zxid}, but the next proposal is {next:?}"
+            ));
         }
         state.committed = zxid;
         self.log_committed(host);
@@ -261,7 +266,10 @@ impl Learner {
 
     pub(super) fn on_new_leader(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         if packet.zxid != first_zxid(self.epoch) {
-            return refuse(format!("NEWLEADER of {}, not of {}", packet.zxid, self.epoch));
+            return refuse(format!(
+                "received a NEWLEADER of zxid {}, but expected epoch {}",
+                packet.zxid, self.epoch
+            ));
         }
         self.phase = Phase::Flushing;
         let text = packet.data.filter(|data| data.len() > 1 && self.takes_lists(host));
@@ -312,7 +320,7 @@ impl Learner {
             let changes_role = host.activate(members, None);
             host.show_members();
             if changes_role {
-                return refuse("its configuration changes this server's role or leader");
+                return refuse("the leader's membership changes this server's role or its leader");
             }
         }
 

@@ -84,7 +84,7 @@ impl Learner {
 
     fn dial(&self, host: &mut Host) -> RoleResult {
         if !host.peers.known().has_member(self.leader) {
-            return leave("the leader is not in the server list");
+            return leave("the elected leader is not in this server's membership");
         }
         host.cx.push(Effect::Dial {
             peer: self.peer,
@@ -125,7 +125,7 @@ impl Learner {
     pub fn on_later_election(&self, sid: Sid) -> RoleResult {
         let is_connecting = matches!(self.phase, Phase::Dialing | Phase::Introduced);
         if is_connecting && sid == self.leader && !self.dialing.designated {
-            return leave_routinely("the elected leader has begun another election");
+            return leave_routinely("the elected leader has started another election");
         }
         Ok(())
     }
@@ -151,7 +151,10 @@ impl Learner {
         match self.phase {
             _ if is_routine => leave_routinely("the leader has closed the connection"),
             Phase::Dialing => leave("the leader cannot be reached"),
-            _ => leave(format!("the leader has closed the connection in {}", self.phase.name())),
+            _ => leave(format!(
+                "the leader has closed the connection while this server was {}",
+                self.phase.name()
+            )),
         }
     }
 
@@ -167,7 +170,7 @@ impl Learner {
                 peers.back_off(now, leader, DUPLICATE_BACKOFF_MS.0, DUPLICATE_BACKOFF_MS.1);
             let reason = format!("the leader, server {leader}, refuses this server");
             return refuse(format!(
-                "{reason}: {}; tried again in {pause_ms} ms",
+                "{reason}: {}; retrying in {pause_ms} ms",
                 duplicate_id(peers.me)
             ));
         }
@@ -194,7 +197,10 @@ impl Learner {
         let epoch = packet.zxid.epoch();
         let saved = peers.epochs.saved;
         if epoch < saved.accepted {
-            return refuse(format!("the leader's epoch {epoch} is below {}", saved.accepted));
+            return refuse(format!(
+                "the leader's epoch {epoch} is older than the accepted epoch {}",
+                saved.accepted
+            ));
         }
         peers.check_epoch(now, leader, epoch)?;
 
@@ -222,7 +228,7 @@ impl Learner {
     pub(super) fn keep_history(&self, host: &mut Host) -> PacketResult {
         host.peers.custody.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
         host.peers.back_off(host.cx.now, self.leader, DIVERGED_BACKOFF_MS.0, DIVERGED_BACKOFF_MS.1);
-        Ok(leave("the leader has another history")?)
+        Ok(leave("this server's history has diverged from the leader's")?)
     }
 
     /// Returns whether this server needs a full snapshot, regardless of its last zxid.
@@ -242,7 +248,7 @@ impl Learner {
     }
 
     pub(super) fn send_ack_epoch(&self, host: &mut Host, last: Zxid, current: i64) {
-        let current = i32::try_from(current).expect("an epoch has 32 bits").to_be_bytes();
+        let current = i32::try_from(current).expect("an epoch fits in 32 bits").to_be_bytes();
         host.cx.send_packet(self.peer, kind::ACKEPOCH, last, Some(&current));
     }
 

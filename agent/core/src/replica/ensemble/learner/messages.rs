@@ -50,7 +50,7 @@ impl Learner {
             Message::Compare => self.send_comparison(host),
             Message::Repair if host.peers.custody.may_repair(&host.cx) => {
                 host.peers.custody.repair_tree(&mut host.cx);
-                leave("it repairs its tree")?;
+                leave("this server is repairing its tree")?;
             }
             Message::Repair => {}
             Message::HandOver(next, has_correct_tree) => {
@@ -58,13 +58,13 @@ impl Learner {
                     host.pipeline.set_difference(0);
                 }
                 host.peers.voting.designated = Some(next);
-                leave_routinely("the leader has handed over")?;
+                leave_routinely("the leader has handed over leadership")?;
             }
             Message::File(..)
             | Message::Order(..)
             | Message::Compared(..)
             | Message::Active(..) => {
-                return refuse("the leader sends a message of learners");
+                return refuse("the leader sent a message that only a learner may send");
             }
         }
         Ok(())

@@ -61,17 +61,17 @@ impl Phase {
     /// Describes the phase for log messages, in a form that can follow "while this server was".
     fn name(&self) -> &'static str {
         match self {
-            Phase::Dialing => "dialing",
-            Phase::Introduced => "discovery",
-            Phase::Promising => "promising",
-            Phase::Promised => "synchronisation",
-            Phase::Receiving(..) => "receiving the database",
-            Phase::Truncating(_) => "cutting the log",
-            Phase::Syncing => "receiving the history",
-            Phase::Flushing => "writing the history",
+            Phase::Dialing => "connecting",
+            Phase::Introduced => "waiting for the new epoch",
+            Phase::Promising => "storing the new epoch",
+            Phase::Promised => "waiting to synchronize",
+            Phase::Receiving(..) => "receiving a snapshot",
+            Phase::Truncating(_) => "truncating its log",
+            Phase::Syncing => "receiving transactions",
+            Phase::Flushing => "writing transactions to disk",
             Phase::Entering => "entering the epoch",
             Phase::Offered => "waiting to serve",
-            Phase::Serving(_) => "broadcast",
+            Phase::Serving(_) => "serving",
         }
     }
 
@@ -219,7 +219,10 @@ impl Learner {
             self.timeout.extend_if_stalled(now_ms);
         }
         if now_ms >= self.timeout.deadline_ms() {
-            return leave(format!("the leader is silent in {}", self.phase.name()));
+            return leave(format!(
+                "the leader stopped responding while this server was {}",
+                self.phase.name()
+            ));
         }
         self.dial_again_if_due(host)
     }
@@ -310,7 +313,10 @@ impl Learner {
             (Phase::Syncing, kind::NEWLEADER) => self.on_new_leader(host, packet),
             (Phase::Offered, kind::UPTODATE) => self.on_up_to_date(host),
             (_, kind::PING) => Ok(()),
-            (phase, kind) => refuse(format!("packet {kind} of the leader in {}", phase.name())),
+            (phase, kind) => refuse(format!(
+                "unexpected packet {kind} from the leader while this server was {}",
+                phase.name()
+            )),
         }
     }
 }

@@ -19,21 +19,23 @@ pub struct Proposal<'a> {
 /// Reads the ID of the next leader from the packet that commits a reconfig.
 pub fn next_leader(packet: &Packet<'_>) -> Result<Sid, Stop> {
     let bytes = packet.data.and_then(|data| data.first_chunk());
-    Ok(Sid::from_be_bytes(*bytes.ok_or("a configuration in force without a leader")?))
+    Ok(Sid::from_be_bytes(*bytes.ok_or("the commit of a reconfig does not name a leader")?))
 }
 
 impl<'a> Proposal<'a> {
     pub fn read(packet: &Packet<'a>) -> Result<Proposal<'a>, Stop> {
         let zxid = packet.zxid;
-        let data = packet.data.ok_or("a proposal without a txn")?;
+        let data = packet.data.ok_or("received a proposal without a transaction")?;
         let (leader, bytes) = match packet.kind {
             kind::INFORMANDACTIVATE => (Some(next_leader(packet)?), &data[8..]),
             _ => (None, data),
         };
-        let txn =
-            Txn::decode(bytes).map_err(|error| format!("a txn that does not decode: {error}"))?;
+        let txn = Txn::decode(bytes)
+            .map_err(|error| format!("the proposed transaction does not decode: {error}"))?;
         if txn.header.zxid != zxid {
-            return Err(format!("proposal {zxid} holds txn {}", txn.header.zxid).into());
+            return Err(
+                format!("mismatched zxids: proposal {zxid} holds txn {}", txn.header.zxid).into()
+            );
         }
         Ok(Proposal { zxid, bytes, txn, leader })
     }
@@ -49,10 +51,10 @@ impl<'a> Proposal<'a> {
     pub fn check_follows(&self, last: Zxid, epoch: i64) -> PacketResult {
         let zxid = self.zxid;
         if zxid.epoch() > epoch {
-            return refuse(format!("proposal {zxid} in epoch {epoch}"));
+            return refuse(format!("proposal {zxid} is newer than the leader's epoch {epoch}"));
         }
         if zxid.epoch() <= last.epoch() && last.0.checked_add(1) != Some(zxid.0) {
-            return refuse(format!("proposal {zxid} comes after {last}"));
+            return refuse(format!("proposal {zxid} is out of sequence: it comes after {last}"));
         }
         Ok(())
     }

@@ -200,7 +200,8 @@ impl Learner {
     }
 
     pub(super) fn on_revalidated(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        let mut answer = Reader::new(packet.data.ok_or("a revalidation without an answer")?);
+        let mut answer =
+            Reader::new(packet.data.ok_or("received a revalidation reply without a body")?);
         let session = answer.long("REVALIDATE.session")?;
         let alive = answer.boolean("REVALIDATE.valid")?;
         let waiting = &mut self.requests.revalidations;

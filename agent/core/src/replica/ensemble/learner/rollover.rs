@@ -35,7 +35,9 @@ impl Learner {
                 self.enter_next_if_flushed(host);
             }
             (kind, phase) => {
-                return refuse(format!("packet {kind} of {epoch} with {epochs:?} and {phase:?}"));
+                return refuse(format!(
+                    "unexpected packet {kind} for epoch {epoch} in phase {phase:?} with {epochs:?}"
+                ));
             }
         }
         Ok(())
@@ -64,7 +66,7 @@ impl Learner {
                 self.ack_leader(host);
                 host.cx.log(Level::Info, format!("{FOLLOWING} epoch={epoch}"));
             }
-            step => unreachable!("epochs were saved with {step:?}"),
+            step => unreachable!("no epoch write is pending in rollover step {step:?}"),
         }
     }
 }

@@ -401,7 +401,7 @@ impl Membership {
         cx.push(Effect::MembersProposed { members: Box::new(self.known.committed.clone()) });
         self.save(cx);
         let line = format!("ensemble: configuration_forgotten version={:x}", lost.version);
-        cx.log(Level::Warn, format!("{line} reason=\"its txn is not in the log\""));
+        cx.log(Level::Warn, format!("{line} reason=\"its transaction is not in the log\""));
     }
 }
 
@@ -413,6 +413,6 @@ fn may_be_newer(text: &str, version: i64) -> bool {
 }
 
 pub fn parse(data: &[u8]) -> Result<Members, String> {
-    let text = std::str::from_utf8(data).map_err(|_| "the configuration is not valid UTF-8")?;
+    let text = std::str::from_utf8(data).map_err(|_| "the membership is not valid UTF-8")?;
     Members::parse(text).map_err(|error| error.to_string())
 }

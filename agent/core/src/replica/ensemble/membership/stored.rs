@@ -103,37 +103,40 @@ impl Membership {
                  data on its own, run `zk-agent recover`"
             }
             _ if self.may_be_copy && !(self.is_file_ignored && self.file.servers.len() > 1) => {
-                "the configuration file names no other member, so they admit this server only \
-                 after they have reached it at its stored address; if they are gone for good, run \
-                 `zkctl cluster recover`; to use a copy of the data on its own, run `zk-agent \
-                 recover`"
+                "the configuration file names no other member, so the other members admit this \
+                 server only after they have reached it at its stored address; if they are \
+                 permanently lost, run `zkctl cluster recover`; to use a copy of the data on its \
+                 own, run `zk-agent recover`"
             }
             _ if self.is_file_ignored => {
                 "with reconfigEnabled, server lines without a version do not override a reconfig; \
                  change members and addresses with `zkctl reconfig` or `zkctl cluster`"
             }
             Some(_) if !self.binds() => {
-                "a voter is Apache's or of an earlier release, so restart this server"
+                "a voter runs ZooKeeper or an earlier release of zk-agent, so restart this server \
+                 to apply the change"
             }
             Some(_) => {
-                "the change waits until the added voters run, all running voters of the new list \
-                 have it in their files, and quorums of both lists follow one leader; to remove \
-                 voters, the leader must also reach this server's election port; if the old quorum \
-                 is gone for good, run `zkctl cluster recover`"
+                "the change waits until the added voters are running, all running voters of the \
+                 new membership have it in their configuration files, and quorums of both \
+                 memberships follow the same leader; to remove voters, the leader must also reach \
+                 this server's election port; if the old quorum is permanently lost, run `zkctl \
+                 cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
             None if !committed.servers.contains_key(&self.me) => {
-                "this server is no member: if it was removed or replaced, stop and disable it; if \
-                 it is new, it waits for the members' edited files, or for `zkctl cluster join` \
-                 here"
+                "this server is not a member: if it was removed or replaced, stop and disable it; \
+                 if it is new, add it to the members' configuration files or run `zkctl cluster \
+                 join` here"
             }
             None => {
-                "run `zkctl cluster save-list` to write the list in force into the file; `zkctl \
-                 cluster join` and `remove` change the members"
+                "run `zkctl cluster save-list` to write the active membership to the file, or use \
+                 `zkctl cluster join` and `remove` to change the members"
             }
         };
         Some(format!(
-            "the settings list the voters {listed:?}, and {voters:?} are in force; {remedy}"
+            "the configuration file lists the voters {listed:?}, but the active voters are \
+             {voters:?}; {remedy}"
         ))
     }
 
