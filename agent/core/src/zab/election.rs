@@ -3,6 +3,8 @@
 //! Its inputs are notifications and the time, and its outputs are [`ElectionAction`]s. Safety does
 //! not depend on the election, but on the discovery and synchronization phases that follow it.
 
+mod vote;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Zxid;
@@ -10,8 +12,9 @@ use zk_wire::Zxid;
 use super::{Electorate, Members, Sid};
 use crate::config::EmptyDisk;
 
-/// The placeholder candidate in the vote of a server that cannot lead.
-pub const NOBODY: Sid = i64::MIN;
+use vote::ReceivedVote;
+pub use vote::{Candidate, Heard, NOBODY, State, Vote};
+
 /// The initial delay before this server sends its vote again.
 const RESEND_MS_MIN: i64 = 200;
 /// The maximum number of non-voters whose latest notification is remembered. All of them are
@@ -23,84 +26,6 @@ const RESEND_MS_MAX: i64 = 2_000;
 /// How long a withdrawn server waits for another candidate. Every voter resends its vote within
 /// this time.
 const WITHDRAWN_MS: i64 = RESEND_MS_MAX + 500;
-
-/// The state that a server reports in its notifications.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    Looking,
-    Following,
-    Leading,
-    Observing,
-}
-
-impl State {
-    /// Returns the number that represents this state on the wire.
-    pub fn number(self) -> i32 {
-        match self {
-            State::Looking => 0,
-            State::Following => 1,
-            State::Leading => 2,
-            State::Observing => 3,
-        }
-    }
-
-    /// Returns the state that `number` represents on the wire, if any.
-    pub fn from_number(number: i32) -> Option<State> {
-        [State::Looking, State::Following, State::Leading, State::Observing]
-            .into_iter()
-            .find(|state| state.number() == number)
-    }
-}
-
-/// A vote for a candidate, with the values by which candidates are ranked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Vote {
-    /// The candidate, or the leader if the election has ended.
-    pub leader: Sid,
-    /// The newest zxid in the candidate's log.
-    pub zxid: Zxid,
-    /// The round of the election (`electionEpoch`).
-    pub round: i64,
-    /// The candidate's current epoch (`peerEpoch`).
-    pub epoch: i64,
-}
-
-impl Vote {
-    const NONE: Vote = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), round: 0, epoch: i64::MIN };
-
-    fn rank(&self) -> (i64, i64, Sid) {
-        (self.epoch, self.zxid.0, self.leader)
-    }
-
-    /// Returns whether the candidate is not a voter in `electorate`, so this server could never
-    /// follow it.
-    fn is_for_non_voter(&self, electorate: &Electorate<'_>) -> bool {
-        self.leader != NOBODY && !electorate.is_voter(self.leader)
-    }
-}
-
-/// A decoded election notification.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heard {
-    pub from: Sid,
-    /// The sender's state.
-    pub state: State,
-    /// The sender's vote, which names its leader if its election has ended.
-    pub vote: Vote,
-    /// The version of the notification format.
-    pub version: i32,
-}
-
-/// The state with which a voter stands for election.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Candidate {
-    /// The newest zxid in the voter's log.
-    pub zxid: Zxid,
-    /// The latest epoch that the voter has entered.
-    pub epoch: i64,
-    /// The restriction on voting that applies if the voter has lost its data.
-    pub disk: EmptyDisk,
-}
 
 /// An action that the election asks its caller to carry out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,28 +44,6 @@ pub enum ElectionAction {
 }
 
 type StateAndVote = (State, Vote);
-
-/// A vote together with its sender's state and notification format.
-#[derive(Clone, Copy, Debug)]
-struct ReceivedVote {
-    state: State,
-    vote: Vote,
-    version: i32,
-}
-
-impl ReceivedVote {
-    /// Returns whether two votes count as the same. If both senders have a leader but only one uses
-    /// a versioned format, only the leaders are compared.
-    fn equals(&self, other: &ReceivedVote) -> bool {
-        if self.state == State::Looking || other.state == State::Looking {
-            self.vote == other.vote
-        } else if (self.version > 0) != (other.version > 0) {
-            self.vote.leader == other.vote.leader
-        } else {
-            self.vote.leader == other.vote.leader && self.vote.epoch == other.vote.epoch
-        }
-    }
-}
 
 /// One server's state in the leader election.
 #[derive(Debug)]
@@ -248,7 +151,7 @@ impl Election {
 
         // A voter that is a quorum by itself does not need to wait.
         let own_ballot = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
-        if candidate.is_some() && Election::quorum_agrees(&self.received, &own_ballot, electorate) {
+        if candidate.is_some() && Self::quorum_agrees(&self.received, &own_ballot, electorate) {
             self.settle_at_ms = Some(now_ms);
         }
     }
@@ -553,10 +456,10 @@ impl Election {
             self.round = notification.vote.round;
             self.received.clear();
             self.settle_at_ms = None;
-            let better = Election::beats(electorate, &notification.vote, &self.own);
+            let better = Self::beats(electorate, &notification.vote, &self.own);
             let vote = if better { notification.vote } else { self.own };
             self.propose(Vote { round: self.round, ..vote }, out);
-        } else if Election::beats(electorate, &notification.vote, &self.proposal) {
+        } else if Self::beats(electorate, &notification.vote, &self.proposal) {
             self.settle_at_ms = None;
             self.propose(notification.vote, out);
         } else if self.settle_at_ms.is_some() && notification.from != self.me {
@@ -564,7 +467,7 @@ impl Election {
             self.settle_at_ms = Some(now_ms + self.settle_ms);
         }
 
-        if Election::beats(electorate, &self.proposal, &notification.vote)
+        if Self::beats(electorate, &self.proposal, &notification.vote)
             && notification.from != self.me
         {
             // The sender may have ignored this server's vote because it was not looking yet.
@@ -574,8 +477,7 @@ impl Election {
         let ballot = ReceivedVote { state: State::Looking, vote: notification.vote, version: 0 };
         self.received.insert(notification.from, ballot);
         let expected = ReceivedVote { state: State::Looking, vote: self.proposal, version: 0 };
-        if self.settle_at_ms.is_none()
-            && Election::quorum_agrees(&self.received, &expected, electorate)
+        if self.settle_at_ms.is_none() && Self::quorum_agrees(&self.received, &expected, electorate)
         {
             self.settle_at_ms = Some(now_ms + self.settle_ms);
         }
@@ -607,7 +509,7 @@ impl Election {
         electorate: &Electorate<'_>,
     ) -> bool {
         let agrees =
-            |members: &Members| Election::quorum_agrees(votes, expected, &members.electorate());
+            |members: &Members| Self::quorum_agrees(votes, expected, &members.electorate());
         agrees(electorate.committed) || electorate.proposed.is_some_and(agrees)
     }
 
@@ -628,7 +530,7 @@ impl Election {
         if vote.round == self.round {
             let ballot = ReceivedVote { state, vote, version: 0 };
             self.received.insert(from, ballot);
-            if Election::quorum_follows(&self.received, &ballot, electorate)
+            if Self::quorum_follows(&self.received, &ballot, electorate)
                 && self.is_leader_confirmed(&self.received, &vote)
             {
                 self.join(vote, out);
@@ -638,7 +540,7 @@ impl Election {
 
         let ballot = ReceivedVote { state, vote, version };
         self.settled_votes.insert(from, ballot);
-        if Election::quorum_follows(&self.settled_votes, &ballot, electorate)
+        if Self::quorum_follows(&self.settled_votes, &ballot, electorate)
             && self.is_leader_confirmed(&self.settled_votes, &vote)
         {
             self.round = vote.round;
