@@ -90,7 +90,7 @@ fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
     ensemble.servers[leader].signal("CONT");
     println!("hung leader: first write after {} ms", took.as_millis());
     assert!(
-        ensemble.output().contains("the leader is silent in broadcast"),
+        ensemble.output().contains("the leader stopped responding while this server was serving"),
         "{}",
         ensemble.output()
     );

@@ -56,7 +56,7 @@ impl Kinds {
             Some(true) => None,
             Some(false) => Some((*sid, "runs ZooKeeper")),
             None if id_agreed => None,
-            None => Some((*sid, "was not met yet and may run ZooKeeper")),
+            None => Some((*sid, "has not been seen yet and may run ZooKeeper")),
         })
     }
 

@@ -275,7 +275,7 @@ impl Peers {
 
     fn describe_clash(&self, sid: Sid, theirs: Cluster) -> String {
         format!(
-            "server {sid} has data of ensemble {:032x}, but this server belongs to ensemble \
+            "server {sid} has data from ensemble {:032x}, but this server belongs to ensemble \
              {:032x}; after a restore or a recovery, run `zkctl cluster init HOST... --set-aside` \
              on the old members; otherwise, correct the dataDir or the server lines of the \
              misconfigured server",

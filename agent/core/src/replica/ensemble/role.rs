@@ -170,7 +170,7 @@ impl Role {
         }
         host.peers.reloading = true;
         host.cx.push(Effect::Reload { cut: None });
-        leave("the database could not be written")
+        leave("the received snapshot could not be written")
     }
 
     /// Leaves the role if `result` is an error, and starts an election once all writes are on disk.

@@ -46,7 +46,7 @@ fn without_room() -> Testbed {
 
 /// How often server 1 could not write a database.
 fn failed(bed: &Testbed) -> usize {
-    lines_with(bed, 1, "the database could not be written")
+    lines_with(bed, 1, "the received snapshot could not be written")
 }
 
 /// Goal: a member whose files name an epoch that no elections have reached is refused, whether the
@@ -277,7 +277,7 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
     assert!(is_hidden(&mut bed, "/c"));
 }
 
-/// Goal: a member that was not met yet counts as Apache's, until all voters have agreed on an id.
+/// Goal: a member that has not been seen yet counts as Apache's, until all voters have agreed on an id.
 #[test]
 fn a_member_that_was_not_met_may_be_apaches() {
     let mut bed = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
@@ -296,7 +296,7 @@ fn a_member_that_was_not_met_may_be_apaches() {
         bed.answer(2, xid)
     };
     assert_eq!(large(&mut bed, "/a"), Some(Code::CONNECTION_LOSS), "{}", bed.story());
-    assert_eq!(lines_with(&bed, 3, "server 1 was not met yet"), 1, "{}", bed.story());
+    assert_eq!(lines_with(&bed, 3, "server 1 has not been seen yet"), 1, "{}", bed.story());
     bed.start(1);
     bed.pass(3_000);
     assert_eq!(large(&mut bed, "/a"), Some(Code::OK), "{}", bed.story());

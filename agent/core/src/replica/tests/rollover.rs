@@ -153,7 +153,7 @@ fn nobody_holds_it_up_for_long() {
     let last = bed.create(3, "/b");
     assert_eq!(bed.answer(3, last), Some(Code::OK));
     bed.pass(2_000);
-    assert_eq!(lines(&bed, "it holds up the next epoch"), 1, "{}", bed.story());
+    assert_eq!(lines(&bed, "the follower is delaying the next epoch"), 1, "{}", bed.story());
     assert_eq!(bed.nodes[&3].epochs.current, 3);
     let xid = bed.create(3, "/c");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
@@ -213,6 +213,6 @@ fn a_leader_is_elected_after_a_spent_counter() {
     bed.pass(300);
     (1..=2).for_each(|sid| bed.release(sid));
     bed.pass(1_000);
-    assert_eq!(lines(&bed, "nearly spent"), 0, "{}", bed.story());
+    assert_eq!(lines(&bed, "nearly exhausted"), 0, "{}", bed.story());
     assert_eq!(bed.leader(), Some(3), "{}", bed.story());
 }

@@ -96,7 +96,7 @@ impl Leader {
             && !self.begin_rollover(host, self.epoch + 1)
             && counter > limit + (u32::MAX - limit) / 2
         {
-            return leave("the zxid counter of this epoch is nearly spent");
+            return leave("the zxid counter of this epoch is nearly exhausted");
         }
         Ok(())
     }
@@ -261,11 +261,7 @@ impl Leader {
 
         rollover.due_ms = now_ms + DRAIN_MS;
         for peer in self.peers_where(|learner| learner.acknowledges() && !learner.has(last)) {
-            self.drop_learner(
-                host,
-                peer,
-                "the follower is so slow that it holds up the next epoch",
-            );
+            self.drop_learner(host, peer, "the follower is delaying the next epoch");
         }
 
         // New learners wait for the next epoch, so they cannot restore a lost quorum.

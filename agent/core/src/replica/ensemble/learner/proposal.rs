@@ -31,11 +31,13 @@ impl<'a> Proposal<'a> {
             _ => (None, data),
         };
         let txn = Txn::decode(bytes)
-            .map_err(|error| format!("the proposed transaction does not decode: {error}"))?;
+            .map_err(|error| format!("the proposed transaction cannot be decoded: {error}"))?;
         if txn.header.zxid != zxid {
-            return Err(
-                format!("mismatched zxids: proposal {zxid} holds txn {}", txn.header.zxid).into()
-            );
+            return Err(format!(
+                "mismatched zxids: proposal {zxid} contains transaction {}",
+                txn.header.zxid
+            )
+            .into());
         }
         Ok(Proposal { zxid, bytes, txn, leader })
     }
