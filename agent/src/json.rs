@@ -132,8 +132,14 @@ impl Json {
     }
 }
 
-/// Writes a text as a JSON string.
-pub fn put_quoted(out: &mut String, text: &str) {
+/// Returns `text` as a quoted and escaped JSON string.
+pub fn quoted(text: &str) -> String {
+    let mut out = String::with_capacity(text.len() + 2);
+    put_quoted(&mut out, text);
+    out
+}
+
+fn put_quoted(out: &mut String, text: &str) {
     out.push('"');
     for c in text.chars() {
         match c {
@@ -151,6 +157,14 @@ pub fn put_quoted(out: &mut String, text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fields_come_in_order_and_texts_are_escaped() {
+        let list = Json::list([Json::Int(1), Json::Null]);
+        let value = object! { "a\"b": "line\nü\u{1}\\", "n": Json::Int(-5), "l": list };
+        assert_eq!(value.compact(), r#"{"a\"b":"line\nü\u0001\\","n":-5,"l":[1,null]}"#);
+        assert_eq!(Json::Object(Vec::new()).compact(), "{}");
+    }
 
     #[test]
     fn the_layout_is_jacksons() {

@@ -12,7 +12,6 @@ use zk_wire::tool_output::ASIDE_DIRECTORY;
 use zk_wire::{Reader, Zxid};
 
 use super::tools::describe::utc;
-use super::tools::json::{Json, quoted};
 use super::tools::stored::{self, Stored};
 use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::log::{LogReader, Next};
@@ -27,22 +26,44 @@ use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
 use crate::disk::recovery::restore;
 use crate::disk::source::MappedFile;
+use crate::json::{Json, object};
 use crate::sys::clock;
 
 /// Elections that the lost members may have held without this server.
 const EPOCH_LEAP: i64 = 1000;
-const FIELDS: [&str; 10] = [
-    "members",
-    "ensemble",
-    "found_znodes",
-    "warning",
-    "zxid",
-    "time_ms",
-    "znodes",
-    "epoch",
-    "new_epoch",
-    "aside",
-];
+
+/// The output of `--json`. Every field is null if `--if-empty` skipped the recovery.
+#[derive(Default)]
+struct RecoverReport {
+    members: Option<String>,
+    ensemble: Option<String>,
+    found_znodes: Option<usize>,
+    warning: Option<String>,
+    zxid: Option<Zxid>,
+    time_ms: Option<i64>,
+    znodes: Option<u64>,
+    epoch: Option<i64>,
+    new_epoch: Option<i64>,
+    aside: Option<String>,
+}
+
+impl RecoverReport {
+    fn into_json_line(self) -> String {
+        let json: Json = object! {
+            "members": self.members,
+            "ensemble": self.ensemble,
+            "found_znodes": self.found_znodes,
+            "warning": self.warning,
+            "zxid": self.zxid.map(|zxid| zxid.to_string()),
+            "time_ms": self.time_ms,
+            "znodes": self.znodes,
+            "epoch": self.epoch,
+            "new_epoch": self.new_epoch,
+            "aside": self.aside,
+        };
+        json.compact() + "\n"
+    }
+}
 
 /// The options of the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,10 +93,10 @@ pub fn run(
         aside::finish(folders)?;
     }
     if options.if_empty && (has_data(folders)? || whole::check_folders(folders).is_err()) {
-        return Ok(match options.json {
-            true => json(FIELDS.map(|_| "null".to_owned())),
-            false => format!("{} has data, which stays\n", folders.data_dir.display()),
-        });
+        if options.json {
+            return Ok(RecoverReport::default().into_json_line());
+        }
+        return Ok(format!("{} has data, which stays\n", folders.data_dir.display()));
     }
     let Stored { mut recovered, txn, lack } = load(folders, config, options)?;
     let warning = lack.map(|lack| lack.cause());
@@ -100,22 +121,19 @@ pub fn run(
     };
     let aside = aside.map(|path| path.display().to_string());
     if options.json {
-        let ensemble = former.agreed.then(|| format!("{:032x}", former.id));
-        let [members, ensemble, warning, aside] = [members, ensemble, warning, aside]
-            .map(|text| text.as_deref().map_or("null".into(), quoted));
-        let [time_ms, epoch, new_epoch] = [time_ms, epoch, new_epoch].map(|n| n.to_string());
-        return Ok(json([
+        let report = RecoverReport {
             members,
-            ensemble,
-            found.to_string(),
+            ensemble: former.agreed.then(|| format!("{:032x}", former.id)),
+            found_znodes: Some(found),
             warning,
-            quoted(&zxid.to_string()),
-            time_ms,
-            znodes.to_string(),
-            epoch,
-            new_epoch,
+            zxid: Some(zxid),
+            time_ms: Some(time_ms),
+            znodes: Some(znodes),
+            epoch: Some(epoch),
+            new_epoch: Some(new_epoch),
             aside,
-        ]));
+        };
+        return Ok(report.into_json_line());
     }
     Ok(format!(
         "{} zxid={zxid} time={} znodes={all_znodes} epoch={epoch} new_epoch={new_epoch} \
@@ -136,14 +154,6 @@ fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
         detail: format!("epoch {new_epoch} cannot follow {epoch}, the highest that is known here"),
         remedy: format!("give --epoch from {least} to {}", EPOCH_MAX - 1),
     })
-}
-
-fn json(values: [String; FIELDS.len()]) -> String {
-    let mut json = Json::object();
-    for (key, value) in FIELDS.into_iter().zip(values) {
-        json.raw(key, value);
-    }
-    json.end_object() + "\n"
 }
 
 /// The list in force and the ensemble's id, if this server has stored them and they can be read.

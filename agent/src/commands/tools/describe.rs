@@ -4,7 +4,7 @@ use zk_core::txn::{Body, CreateTxn, Txn};
 use zk_wire::wording::printable;
 use zk_wire::{Acl, Op, Zxid};
 
-use super::json::{Json, quoted};
+use crate::json::{Json, object, quoted};
 use crate::sys::date::Date;
 
 /// Whether to show what clients stored, which may be secret.
@@ -33,8 +33,9 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     );
     for (key, value) in fields(&txn.body, data) {
         let value = match value {
-            Value::Text(text) if text.contains([' ', '"', '=', '\n']) => quoted(&text),
-            Value::Text(text) | Value::Json(text) => text,
+            // Hex data is always quoted. Other strings are quoted only if they would be ambiguous.
+            Json::Text(text) if key != "data" && !text.contains([' ', '"', '=', '\n']) => text,
+            value => value.compact(),
         };
         line.push_str(&format!(" {key}={value}"));
     }
@@ -49,123 +50,98 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
 
 /// One object, without a line end.
 pub fn json_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
-    let mut json = Json::object();
-    json.text("zxid", &zxid.to_string());
-    match Txn::decode(bytes) {
+    let txn = match Txn::decode(bytes) {
+        Ok(txn) => txn,
         Err(error) => {
-            json.text("error", &error.to_string());
+            let json = object! { "zxid": zxid.to_string(), "error": error.to_string() };
+            return json.compact();
         }
-        Ok(txn) => {
-            let header = &txn.header;
-            json.text("session", &format!("{:#018x}", header.session));
-            json.raw("cxid", header.cxid).raw("time_ms", header.time_ms);
-            json.text("type", name(header.op));
-            put_fields(&mut json, &txn.body, data);
-            if let Some(digest) = txn.digest {
-                json.text("digest", &format!("{digest:#x}"));
-            }
-            if let Some(author) = txn.author() {
-                json.text("by", author);
-            }
-        }
-    }
-    json.end_object()
-}
+    };
 
-enum Value {
-    Text(String),
-    Json(String),
+    let header = object! {
+        "zxid": zxid.to_string(),
+        "session": format!("{:#018x}", txn.header.session),
+        "cxid": txn.header.cxid,
+        "time_ms": txn.header.time_ms,
+    };
+    let mut json = header.and(body_json(txn.header.op, &txn.body, data));
+    if let Some(digest) = txn.digest {
+        json = json.and(object! { "digest": format!("{digest:#x}") });
+    }
+    if let Some(author) = txn.author() {
+        json = json.and(object! { "by": author });
+    }
+    json.compact()
 }
 
 fn name(op: Op) -> &'static str {
     op.name().unwrap_or("unknown")
 }
 
-fn put_fields(json: &mut Json, body: &Body<'_>, data: Data) {
-    for (key, value) in fields(body, data) {
-        match value {
-            Value::Text(text) => json.text(key, &text),
-            Value::Json(raw) => json.raw(key, raw),
-        };
-    }
+fn body_json(op: Op, body: &Body<'_>, data: Data) -> Json {
+    let json = object! { "type": name(op) };
+    json.and(Json::map(fields(body, data)))
 }
 
-fn fields(body: &Body<'_>, data: Data) -> Vec<(&'static str, Value)> {
-    let path = |path: &str| ("path", Value::Text(path.to_owned()));
-    let number = |n: i64| Value::Json(n.to_string());
+fn fields(body: &Body<'_>, data: Data) -> Vec<(&'static str, Json)> {
+    let path_field = |path: &str| ("path", Json::from(path));
     match body {
-        Body::CreateSession(timeout_ms) => vec![("timeout_ms", number((*timeout_ms).into()))],
+        Body::CreateSession(timeout_ms) => vec![("timeout_ms", Json::from(*timeout_ms))],
         Body::CloseSession(None) => vec![],
         Body::CloseSession(Some(paths)) => {
-            let mut list = Json::list();
-            for path in paths {
-                list.element(quoted(path));
-            }
-            vec![("paths", Value::Json(list.end_list()))]
+            vec![("paths", Json::list(paths.iter().map(ToString::to_string)))]
         }
         Body::Error(code) => {
             let text = code.name().map_or_else(|| code.0.to_string(), str::to_owned);
-            vec![("code", Value::Text(text))]
+            vec![("code", Json::Text(text))]
         }
         Body::Create(create) => create_fields(create, data),
-        Body::Delete(of) | Body::Check(of) => vec![path(of)],
-        Body::SetData(of, bytes, version) => {
-            vec![path(of), data_field(*bytes, data), ("version", number((*version).into()))]
+        Body::Delete(path) | Body::Check(path) => vec![path_field(path)],
+        Body::SetData(path, bytes, version) => {
+            vec![path_field(path), data_field(*bytes, data), ("version", Json::from(*version))]
         }
-        Body::SetAcl(of, acl, version) => vec![
-            path(of),
-            ("acl", Value::Json(acl_json(&acl.decode()))),
-            ("version", number((*version).into())),
+        Body::SetAcl(path, acl, version) => vec![
+            path_field(path),
+            ("acl", acl_json(&acl.decode())),
+            ("version", Json::from(*version)),
         ],
-        Body::Multi(list) => {
-            let mut all = Json::list();
-            for (op, body) in list {
-                let mut one = Json::object();
-                one.text("type", name(*op));
-                put_fields(&mut one, body, data);
-                all.element(one.end_object());
-            }
-            vec![("txns", Value::Json(all.end_list()))]
+        Body::Multi(operations) => {
+            let txns = operations.iter().map(|(op, body)| body_json(*op, body, data));
+            vec![("txns", Json::list(txns))]
         }
     }
 }
 
-fn create_fields(create: &CreateTxn<'_>, data: Data) -> Vec<(&'static str, Value)> {
-    let number = |n: i64| Value::Json(n.to_string());
-    let mut list = vec![
-        ("path", Value::Text(create.path.to_string())),
+fn create_fields(create: &CreateTxn<'_>, data: Data) -> Vec<(&'static str, Json)> {
+    let mut fields = vec![
+        ("path", Json::Text(create.path.to_string())),
         data_field(create.data, data),
-        ("acl", Value::Json(acl_json(&create.acl.decode()))),
-        ("ephemeral", Value::Json(create.ephemeral.to_string())),
-        ("parent_cversion", number(create.parent_cversion.into())),
+        ("acl", acl_json(&create.acl.decode())),
+        ("ephemeral", Json::from(create.ephemeral)),
+        ("parent_cversion", Json::from(create.parent_cversion)),
     ];
     if create.op == Op::CREATE_TTL {
-        list.push(("ttl_ms", number(create.ttl_ms)));
+        fields.push(("ttl_ms", Json::from(create.ttl_ms)));
     }
-    list
+    fields
 }
 
-fn data_field(bytes: Option<&[u8]>, data: Data) -> (&'static str, Value) {
-    match (bytes, data) {
-        (None, Data::Length) => ("data_bytes", Value::Json("null".into())),
-        (None, Data::Hex) => ("data", Value::Json("null".into())),
-        (Some(bytes), Data::Length) => ("data_bytes", Value::Json(bytes.len().to_string())),
-        (Some(bytes), Data::Hex) => (
-            "data",
-            Value::Json(quoted(&bytes.iter().map(|b| format!("{b:02x}")).collect::<String>())),
-        ),
+fn data_field(bytes: Option<&[u8]>, data: Data) -> (&'static str, Json) {
+    match data {
+        Data::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
+        Data::Hex => ("data", Json::from(bytes.map(hex_digits))),
     }
 }
 
-/// A list of ACL entries as JSON.
-pub fn acl_json(list: &[Acl]) -> String {
-    let mut json = Json::list();
-    for acl in list {
-        let mut one = Json::object();
-        one.raw("perms", acl.perms).text("scheme", acl.id.scheme()).text("id", acl.id.id());
-        json.element(one.end_object());
-    }
-    json.end_list()
+pub fn hex_digits(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Converts an ACL to a JSON array with one object per entry.
+pub fn acl_json(entries: &[Acl]) -> Json {
+    Json::list(entries.iter().map(|entry| {
+        object! { "perms": entry.perms, "scheme": entry.id.scheme(), "id": entry.id.id() }
+    }))
 }
 
 /// A time in ms since 1970 as `2026-11-23T07:38:34.912Z`.

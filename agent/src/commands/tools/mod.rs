@@ -2,7 +2,6 @@
 //!
 //! Only [`cut`] changes the directory, and `export`, which recovers it as a start does.
 
-pub mod json;
 pub mod describe;
 pub mod lines;
 pub mod dump;

@@ -10,8 +10,7 @@ use zk_core::tree::{DataTree, Kind};
 use zk_core::{Config, Recovered};
 use zk_wire::Zxid;
 
-use super::describe::{Data, acl_json, utc};
-use super::json::{Json, quoted};
+use super::describe::{Data, acl_json, hex_digits, utc};
 use crate::disk::apache::export::{ApacheSnapshotWriter, Export};
 use crate::disk::apache::names::{ApacheFiles, Packing};
 use crate::disk::apache::snapshot::read_snapshot;
@@ -25,6 +24,7 @@ use crate::disk::replay::Replay;
 use crate::disk::snapshots::ahead::each_piece;
 use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
+use crate::json::object;
 
 /// Znodes with a TTL that a refused export names.
 const TTLS_NAMED_MAX: usize = 10;
@@ -153,30 +153,30 @@ fn walk(tree: &DataTree, visit: &mut dyn FnMut(u32, usize) -> io::Result<()>) ->
 fn znode_json(tree: &DataTree, number: u32, data: Data) -> String {
     let stat = tree.node(number).persisted();
     let bytes = tree.data(number);
-    let mut json = Json::object();
-    json.text("path", &tree.path(number));
-    match (bytes, data) {
-        (None, _) => json.raw("data_bytes", "null"),
-        (Some(bytes), Data::Length) => json.raw("data_bytes", bytes.len()),
-        (Some(bytes), Data::Hex) => {
-            let digits: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
-            json.raw("data", quoted(&digits))
-        }
+    let path = object! { "path": tree.path(number) };
+    let contents = match (bytes, data) {
+        (Some(bytes), Data::Hex) => object! { "data": hex_digits(bytes) },
+        _ => object! { "data_bytes": bytes.map(<[u8]>::len) },
     };
-    json.raw("acl", acl_json(tree.acls.list(tree.node(number).acl)));
-    for (key, zxid) in [("czxid", stat.czxid), ("mzxid", stat.mzxid), ("pzxid", stat.pzxid)] {
-        json.text(key, &Zxid(zxid).to_string());
-    }
-    json.text("ctime", &utc(stat.ctime_ms)).text("mtime", &utc(stat.mtime_ms));
-    json.raw("version", stat.version).raw("cversion", stat.cversion);
-    json.raw("aversion", stat.aversion).raw("children", tree.children(number).count());
-    match tree.kind(number) {
-        Kind::Persistent => &mut json,
-        Kind::Ephemeral(session) => json.text("ephemeral_owner", &format!("{session:#018x}")),
-        Kind::Container => json.raw("container", true),
-        Kind::Ttl(ttl_ms) => json.raw("ttl_ms", ttl_ms),
+    let metadata = object! {
+        "acl": acl_json(tree.acls.list(tree.node(number).acl)),
+        "czxid": Zxid(stat.czxid).to_string(),
+        "mzxid": Zxid(stat.mzxid).to_string(),
+        "pzxid": Zxid(stat.pzxid).to_string(),
+        "ctime": utc(stat.ctime_ms),
+        "mtime": utc(stat.mtime_ms),
+        "version": stat.version,
+        "cversion": stat.cversion,
+        "aversion": stat.aversion,
+        "children": tree.children(number).count(),
     };
-    json.end_object()
+    let kind = match tree.kind(number) {
+        Kind::Persistent => object! {},
+        Kind::Ephemeral(session) => object! { "ephemeral_owner": format!("{session:#018x}") },
+        Kind::Container => object! { "container": true },
+        Kind::Ttl(ttl_ms) => object! { "ttl_ms": ttl_ms },
+    };
+    path.and(contents).and(metadata).and(kind).compact()
 }
 
 /// What was exported.
