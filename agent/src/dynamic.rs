@@ -12,7 +12,7 @@
 //! from the settings; all others stay as the operator wrote them.
 
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::{fmt, fs, io};
 
 use zk_config::keys::is_server_list_key;
 use zk_core::Members;
@@ -23,6 +23,35 @@ use crate::disk::directory::identity::replace;
 use crate::disk::error::Context;
 use crate::settings::ensemble::pending_file;
 use crate::sys::file::is_full;
+
+/// An error from saving the active membership.
+#[derive(Debug)]
+pub enum DynamicFileError {
+    /// A file could not be backed up or replaced.
+    Disk(DiskError),
+    /// A file could not be read or removed.
+    Io { path: PathBuf, error: io::Error },
+    /// The configuration file has a syntax error.
+    Syntax { path: PathBuf, detail: String },
+}
+
+impl fmt::Display for DynamicFileError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Disk(error) => write!(f, "{error}"),
+            Self::Io { path, error } => write!(f, "{}: {error}", path.display()),
+            Self::Syntax { path, detail } => write!(f, "{}: {detail}", path.display()),
+        }
+    }
+}
+
+impl std::error::Error for DynamicFileError {}
+
+impl From<DiskError> for DynamicFileError {
+    fn from(error: DiskError) -> Self {
+        Self::Disk(error)
+    }
+}
 
 /// The files beside a file of settings.
 #[derive(Debug)]
@@ -56,7 +85,7 @@ impl DynamicFiles {
     ///
     /// # Errors
     /// The file and the error.
-    pub fn back_up(&mut self) -> Result<(), String> {
+    pub fn back_up(&mut self) -> Result<(), DiskError> {
         match self.write_backup() {
             Err(error) if error.is_full() => {
                 log::warn!(
@@ -65,7 +94,7 @@ impl DynamicFiles {
                 self.backs_up = true;
                 Ok(())
             }
-            written => written.map_err(|error| error.to_string()),
+            result => result,
         }
     }
 
@@ -89,30 +118,32 @@ impl DynamicFiles {
     ///
     /// # Errors
     /// The file and the error; the next start then finds the same configuration as this one did.
-    pub fn activate(&mut self, members: &Members) -> Result<(), String> {
+    pub fn activate(&mut self, members: &Members) -> Result<(), DynamicFileError> {
         let dynamic = with_suffix(&self.file, &format!(".dynamic.{:x}", members.version));
-        let told = |error: DiskError| error.to_string();
         if self.backs_up {
-            self.write_backup().map_err(told)?;
+            self.write_backup()?;
             self.backs_up = false;
         }
-        replace(&dynamic, sorted(members, false).as_bytes()).map_err(told)?;
+        replace(&dynamic, sorted(members, false).as_bytes())?;
         let settings = self.read()?;
         let listed = members.clients.contains_key(&self.me);
         // If the file is a symbolic link, replace its target.
         let file = fs::canonicalize(&self.file).unwrap_or_else(|_| self.file.clone());
-        replace(&file, &rewritten(settings, &dynamic, listed)).map_err(told)?;
+        replace(&file, &rewritten(settings, &dynamic, listed))?;
         if self.pending.take_if(|version| *version <= members.version).is_some() {
             let path = pending_file(&self.file);
-            fs::remove_file(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+            fs::remove_file(&path).map_err(|error| DynamicFileError::Io { path, error })?;
         }
         Ok(())
     }
 
-    fn read(&self) -> Result<Document, String> {
-        let bytes = fs::read(&self.file).map_err(|error| error.to_string());
-        let settings = bytes.and_then(|bytes| Document::parse(&bytes));
-        settings.map_err(|error| format!("{}: {error}", self.file.display()))
+    fn read(&self) -> Result<Document, DynamicFileError> {
+        let bytes = fs::read(&self.file)
+            .map_err(|error| DynamicFileError::Io { path: self.file.clone(), error })?;
+        Document::parse(&bytes).map_err(|error| DynamicFileError::Syntax {
+            path: self.file.clone(),
+            detail: error.to_string(),
+        })
     }
 }
 

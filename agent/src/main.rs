@@ -3,34 +3,32 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
+use zk_agent::commands::config_source::{default_config_file, load_offline, settings_source};
 use zk_agent::commands::line::{self, Command};
 use zk_agent::commands::offline::{self, Job};
 use zk_agent::commands::tools::lines::mark_incomplete;
 use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
-use zk_agent::commands::{check, container, history};
+use zk_agent::commands::{check, container, history, reload};
 use zk_agent::disk::directory::aside::log_dir_of;
 use zk_agent::disk::directory::folders::is_same;
 use zk_agent::service::logging;
 use zk_agent::settings::offline::Offline;
-use zk_agent::{settings, start};
+use zk_agent::start;
 
 // The simulator's planted bugs must never be compiled into a server.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
 
-/// The settings of the package's service, for a tool whose user has no server of their own.
-const PACKAGED: &str = "/etc/zk-agent/zoo.cfg";
-
 fn main() -> ExitCode {
     let command = match line::parse(std::env::args_os().skip(1)) {
         Ok(command) => command,
-        Err(mistake) => return refuse(&mistake),
+        Err(error) => return end(error.exit_code(), &error.to_string()),
     };
     let is_export = match &command {
         Command::Tool(Tool::Snapshot, arguments) => arguments.export,
-        Command::History(Ok(options)) => options.output == history::Output::Export,
+        Command::History(options) => options.output == history::Output::Export,
         _ => false,
     };
     let code = dispatch(command);
@@ -42,13 +40,15 @@ fn main() -> ExitCode {
 
 fn dispatch(command: Command) -> ExitCode {
     match command {
-        Command::Help => print(line::HELP),
+        Command::Help => print(&line::help()),
         Command::Version => print(&line::version_line()),
-        Command::CheckConfig(file, scope, overrides) => {
-            let checked = check::run(&line::source(Some(file), overrides), scope);
-            checked.map_or_else(|why| refuse(&why), |text| print(&text))
+        Command::CheckConfig { file, scope, overrides } => {
+            match check::run(&settings_source(Some(file), overrides), scope) {
+                Ok(text) => print(&text),
+                Err(message) => refuse(&message),
+            }
         }
-        Command::Reload(file, pid) => match line::reload(file, pid) {
+        Command::Reload { file, pid } => match reload::run(file, pid) {
             Ok(text) => print(&text),
             Err(refusal) => refuse(&refusal),
         },
@@ -66,14 +66,12 @@ fn dispatch(command: Command) -> ExitCode {
         Command::Run { config, overrides } => run(config, overrides),
         Command::Tool(tool, arguments) => run_tool(tool, arguments),
         Command::Offline(config, job) => run_job(config, &job),
-        Command::History(Ok(options)) => run_history(&options),
-        Command::History(Err(mistake)) => end(2, &mistake),
+        Command::History(options) => run_history(&options),
     }
 }
 
 fn run_job(config: Option<PathBuf>, job: &Job) -> ExitCode {
-    match settings::offline::load(&line::source(config, Vec::new()), matches!(job, Job::Backup(..)))
-    {
+    match load_offline(config, matches!(job, Job::Backup { .. })) {
         Ok(settings) => match offline::run(job, &settings, &mut logging::say) {
             Ok(text) => print(&text),
             Err(failure) => fail(&failure),
@@ -87,7 +85,7 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
         logging::say(&format!("cannot follow the list of $ZOO_SERVERS: {error}"));
         return ExitCode::FAILURE;
     }
-    match start::run(&line::source(config.clone(), overrides)) {
+    match start::run(&settings_source(config.clone(), overrides)) {
         Ok(()) => config.filter(|_| container::restarts()).map_or(ExitCode::SUCCESS, |config| {
             let error = container::execute_again(&config, &[]);
             logging::say(&format!("cannot start again: {error}"));
@@ -122,15 +120,8 @@ fn run_contained() -> ExitCode {
     }
 }
 
-/// The package's settings, unless this user has run a server without any.
-fn packaged() -> Option<PathBuf> {
-    let own = line::source(None, Vec::new()).state_dir;
-    let has_own = own.is_some_and(|dir| dir.join("zk-agent").is_dir());
-    (!has_own && Path::new(PACKAGED).is_file()).then(|| PACKAGED.into())
-}
-
 fn run_history(options: &history::Options) -> ExitCode {
-    let source = line::source(options.config.clone().or_else(packaged), Vec::new());
+    let config = options.config.clone().or_else(default_config_file);
     let settings = match options.data_dir.clone() {
         Some(dir) => Ok(Offline {
             data_dir: dir.clone(),
@@ -138,29 +129,34 @@ fn run_history(options: &history::Options) -> ExitCode {
             core: Default::default(),
             port: None,
         }),
-        // The port is not needed. Finding it fails above all for a user who cannot read `myid`.
-        None => settings::offline::load(&source, true)
-            .or_else(|_| settings::offline::load(&source, false)),
+        // The client port is optional here, and a user who cannot read `myid` cannot determine it.
+        None => load_offline(config.clone(), true).or_else(|_| load_offline(config.clone(), false)),
     };
-    let is_denied =
-        |file| File::open(file).is_err_and(|it| it.kind() == ErrorKind::PermissionDenied);
-    match settings.map(|settings| history::run(options, &settings)) {
-        Ok(done) => done.map_or_else(|failure| fail(&failure), |()| ExitCode::SUCCESS),
-        Err(why) if source.file.clone().is_some_and(is_denied) => {
-            end(6, &format!("{why}, or use sudo"))
+
+    let is_denied = |file: &PathBuf| {
+        File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    };
+    match settings {
+        Ok(settings) => exit_with(history::run(options, &settings)),
+        Err(error) if config.as_ref().is_some_and(is_denied) => {
+            end(6, &format!("{error}, or use sudo"))
         }
-        Err(why) if source.file.is_some_and(|file| !file.exists()) => end(2, &why.to_string()),
-        Err(why) => end(1, &why.to_string()),
+        Err(error) if config.as_ref().is_some_and(|file| !file.exists()) => {
+            end(2, &error.to_string())
+        }
+        Err(error) => end(1, &error.to_string()),
     }
 }
 
 /// Without a path, a tool uses the directories of the settings.
 fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
-    let is_open = arguments.path.is_none() && !arguments.help;
-    let config = arguments.config.take().or_else(|| packaged().filter(|_| is_open));
-    let source = line::source(config, Vec::new());
-    let named = source.file.is_some();
-    let place = match settings::offline::load(&source, false) {
+    let mut config = arguments.config.take();
+    if config.is_none() && arguments.path.is_none() && !arguments.help {
+        config = default_config_file();
+    }
+
+    let named = config.is_some();
+    let place = match load_offline(config, false) {
         Ok(settings) => {
             let other = if tool == Tool::Export { &arguments.data_dir } else { &arguments.path };
             let is_own = other.as_ref().is_none_or(|dir| is_same(dir, &settings.data_dir));
@@ -173,8 +169,14 @@ fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
         Err(refusal) if named => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    let done = run::run(tool, arguments, place, &mut std::io::stdout(), &mut logging::say);
-    done.map_or_else(|failure| fail(&failure), |()| ExitCode::SUCCESS)
+    exit_with(run::run(tool, arguments, place, &mut std::io::stdout(), &mut logging::say))
+}
+
+fn exit_with(result: Result<(), Failure>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => fail(&failure),
+    }
 }
 
 fn fail(failure: &Failure) -> ExitCode {

@@ -1,27 +1,28 @@
 # Completion of zk-agent for bash.
 _zk_agent() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD-1]} command=${COMP_WORDS[1]}
-    local names='check-config export log snapshot verify backup recover set-aside move-data reload container' options=
+    local names='check-config export log snapshot verify backup history recover set-aside move-data reload container' options=
     COMPREPLY=()
     case $before in
         --config | --to | --log-dir | --data-dir | check-config | --cut)
             COMPREPLY=($(compgen -f -- "$word"))
             return
             ;;
-        --epoch | --keep) return ;;
+        --epoch | --keep | --port | --path | --since | --before | --session | --limit) return ;;
         --from) [[ $command == log ]] && return ;;
     esac
     case $command in
         check-config) options='--here --elsewhere' ;;
-        log) options='--json --data --from --to --cut --config' ;;
-        snapshot) options='--tree --json --data --config' ;;
-        verify) options='--log-dir --config' ;;
+        log) options='--json --data --from --to --path --since --before --cut --config' ;;
+        snapshot) options='--tree --json --data --export --path --config' ;;
+        verify) options='--strict --log-dir --config' ;;
         export) options='--data-dir --log-dir --extended-types --config' ;;
-        backup) options='--config --to --keep' ;;
+        backup) options='--config --to --keep --before' ;;
+        history) options='--config --data-dir --recursive --since --before --session --limit --json --data --export' ;;
         recover) options='--config --from --epoch --if-empty --dry-run --json' ;;
         move-data) options='--config --from --from-log' ;;
         reload | set-aside) options='--config' ;;
-        *) options='--config --version --help' ;;
+        *) options='--config --port --version --help' ;;
     esac
     if [[ $word == -* ]]; then
         COMPREPLY=($(compgen -W "$options" -- "$word"))

@@ -1,5 +1,5 @@
 # Completion of zk-agent for fish.
-set -l commands check-config export log snapshot verify backup recover set-aside move-data reload container
+set -l commands check-config export log snapshot verify backup history recover set-aside move-data reload container
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a check-config -d 'print the settings that a file gives'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a export -d 'write an Apache snapshot'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a log -d 'print the transaction log'
@@ -11,6 +11,8 @@ complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a container
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a recover -d 'begin a new history'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a set-aside -d 'move all data into a folder'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a move-data -d 'move the files to new directories'
+complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a history -d 'list the changes to a znode'
+complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -l port -r -d 'client port'
 complete -c zk-agent -l config -r -F -d 'settings'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -l version -d 'print the version'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -l help -d 'print help'
@@ -27,3 +29,12 @@ complete -c zk-agent -n '__fish_seen_subcommand_from recover move-data' -l from 
 complete -c zk-agent -n '__fish_seen_subcommand_from move-data' -l from-log -r -F
 complete -c zk-agent -n '__fish_seen_subcommand_from recover' -l epoch -r
 complete -c zk-agent -n '__fish_seen_subcommand_from recover' -l if-empty -l dry-run -l json
+complete -c zk-agent -n '__fish_seen_subcommand_from history' -l recursive -l json -l data
+complete -c zk-agent -n '__fish_seen_subcommand_from history' -l session -l limit -r
+complete -c zk-agent -n '__fish_seen_subcommand_from history snapshot' -l export
+complete -c zk-agent -n '__fish_seen_subcommand_from history log' -l since -r
+complete -c zk-agent -n '__fish_seen_subcommand_from history log backup' -l before -r
+complete -c zk-agent -n '__fish_seen_subcommand_from log snapshot' -l path -r
+complete -c zk-agent -n '__fish_seen_subcommand_from history export' -l data-dir -r -F
+complete -c zk-agent -n '__fish_seen_subcommand_from verify export' -l log-dir -r -F
+complete -c zk-agent -n '__fish_seen_subcommand_from verify' -l strict

@@ -1,6 +1,7 @@
 //! The command line of `zk-agent`: one parser for all commands.
 
 use std::ffi::OsString;
+use std::fmt;
 use std::path::PathBuf;
 
 use lexopt::{Arg, Error, Parser, ValueExt};
@@ -12,31 +13,146 @@ use super::recover;
 use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
 use crate::history::Moment;
-use crate::service::reload_result;
-use crate::settings::keys::{self, distance};
+use crate::settings::keys::distance;
 use crate::settings::values::Scope;
-use crate::settings::{self, Source, own_id};
 use crate::sys::clock;
 
-/// What `--help` prints.
-pub const HELP: &str = "\
+/// An entry in the table of subcommands.
+struct Subcommand {
+    name: &'static str,
+    /// The arguments of each form of the command, as shown in the help.
+    usage: &'static [&'static str],
+    /// The lines that describe the command in the help.
+    about: &'static [&'static str],
+    style: UsageStyle,
+    /// The parser for the arguments that follow the name.
+    parse: fn(&mut Parser) -> Result<Command, Error>,
+}
+
+/// The way in which a subcommand handles `--help` and invalid arguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum UsageStyle {
+    Standard,
+    /// The command has its own help text.
+    OwnHelp,
+    /// zkctl runs the command, so invalid arguments produce zkctl's exit code, and no hints about
+    /// the options of `zk-agent`.
+    Zkctl,
+}
+
+const SUBCOMMANDS: &[Subcommand] = &[
+    Subcommand {
+        name: "check-config",
+        usage: &["[--here | --elsewhere] FILE [-Dname=value ...]"],
+        about: &[
+            "Validate FILE as the server would at startup, then print its settings and",
+            "any lines that have no effect. With --elsewhere, missing files and addresses",
+            "are only warnings. With --here, they are errors even if dataDir does not",
+            "exist yet, and unreadable files are errors too.",
+        ],
+        style: UsageStyle::Standard,
+        parse: check_command,
+    },
+    Subcommand {
+        name: "container",
+        usage: &["[await-list [LEAVING-HOST]]", "health"],
+        about: &[
+            "Run the server with settings from the ZOO_* environment variables.",
+            "With await-list, only wait until the voters match $ZOO_SERVERS.",
+            "With health, check the server that runs in this container.",
+        ],
+        style: UsageStyle::Standard,
+        parse: container_command,
+    },
+    Subcommand {
+        name: "reload",
+        usage: &["--config FILE PID"],
+        about: &[
+            "Validate FILE, then tell the server with process ID PID to reload it. If",
+            "$RUNTIME_DIRECTORY is the server's runtime directory, wait for the result.",
+        ],
+        style: UsageStyle::Standard,
+        parse: reload_command,
+    },
+    Subcommand {
+        name: "backup",
+        usage: &["--config FILE --to DIR|- [--keep N | --before MOMENT]"],
+        about: &["Back up a running or stopped server, and verify the backup."],
+        style: UsageStyle::Standard,
+        parse: backup_command,
+    },
+    Subcommand {
+        name: "history",
+        usage: &["[--config FILE | --data-dir DIR] PATH [-R] [--since MOMENT]\n\
+                  [--before MOMENT] [--session ID] [-n COUNT] [--json | --data | --export]"],
+        about: &[
+            "List the changes to a znode, or print its earlier contents. The options and",
+            "exit codes are the same as for zkctl history.",
+        ],
+        style: UsageStyle::Zkctl,
+        parse: history_command,
+    },
+    Subcommand {
+        name: "recover",
+        usage: &["--config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run]\n[--json]"],
+        about: &["Start a new transaction history from a backup or a stopped server's data."],
+        style: UsageStyle::Standard,
+        parse: |parser| job_command("recover", Job::Recover(recover::Options::default()), parser),
+    },
+    Subcommand {
+        name: "set-aside",
+        usage: &["--config FILE"],
+        about: &["Move a stopped server's data aside, so that the server starts empty."],
+        style: UsageStyle::Standard,
+        parse: |parser| job_command("set-aside", Job::SetAside, parser),
+    },
+    Subcommand {
+        name: "move-data",
+        usage: &["--config FILE [--from OLD_DATADIR] [--from-log OLD_DATALOGDIR]"],
+        about: &["Move a stopped server's files to the dataDir and dataLogDir set in FILE."],
+        style: UsageStyle::Standard,
+        parse: |parser| job_command("move-data", Job::Move { from: None, from_log: None }, parser),
+    },
+    Subcommand {
+        name: "export",
+        usage: &["DIR"],
+        about: &["Write the data to DIR in ZooKeeper's format, to roll back a migration."],
+        style: UsageStyle::OwnHelp,
+        parse: |parser| tool_command(Tool::Export, parser),
+    },
+    Subcommand {
+        name: "log",
+        usage: &["[ARGUMENTS]"],
+        about: &["Print the transaction log."],
+        style: UsageStyle::OwnHelp,
+        parse: |parser| tool_command(Tool::Log, parser),
+    },
+    Subcommand {
+        name: "snapshot",
+        usage: &["[ARGUMENTS]"],
+        about: &["Print a snapshot."],
+        style: UsageStyle::OwnHelp,
+        parse: |parser| tool_command(Tool::Snapshot, parser),
+    },
+    Subcommand {
+        name: "verify",
+        usage: &["[ARGUMENTS]"],
+        about: &["Check all files in a data directory or a backup."],
+        style: UsageStyle::OwnHelp,
+        parse: |parser| tool_command(Tool::Verify, parser),
+    },
+];
+
+/// The options to suggest when an option is misspelled.
+const OPTIONS: [&str; 4] = ["--config", "--port", "--version", "--help"];
+
+const HELP_HEADER: &str = "\
 zk-agent, a ZooKeeper-compatible coordination server
 
 usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
-       zk-agent check-config [--here | --elsewhere] FILE [-Dname=value ...]
-       zk-agent container [await-list [LEAVING-HOST]]
-       zk-agent container health
-       zk-agent reload --config FILE PID
-       zk-agent backup --config FILE --to DIR|- [--keep N | --before MOMENT]
-       zk-agent history [--config FILE | --data-dir DIR] PATH [-R] [--since MOMENT]
-                        [--before MOMENT] [--session ID] [-n COUNT] [--json | --data | --export]
-       zk-agent recover --config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run]
-                        [--json]
-       zk-agent set-aside --config FILE
-       zk-agent move-data --config FILE [--from OLD_DATADIR] [--from-log OLD_DATALOGDIR]
-       zk-agent export DIR
-       zk-agent log|snapshot|verify [ARGUMENTS]
+";
 
+const HELP_OPTIONS: &str = "
 Without --config, the server listens on 127.0.0.1:2181 and stores its data in $STATE_DIRECTORY,
 $XDG_STATE_HOME/zk-agent or ~/.local/state/zk-agent.
 
@@ -48,26 +164,9 @@ options:
   --help           Print this help.
 
 commands:
-  container        Run the server with settings from the ZOO_* environment variables.
-                   With await-list, only wait until the voters match $ZOO_SERVERS.
-                   With health, check the server that runs in this container.
-  check-config     Validate FILE as the server would at startup, then print its settings and
-                   any lines that have no effect. With --elsewhere, missing files and addresses
-                   are only warnings. With --here, they are errors even if dataDir does not
-                   exist yet, and unreadable files are errors too.
-  reload           Validate FILE, then tell the server with process ID PID to reload it. If
-                   $RUNTIME_DIRECTORY is the server's runtime directory, wait for the result.
-  backup           Back up a running or stopped server, and verify the backup.
-  history          List the changes to a znode, or print its earlier contents. The options and
-                   exit codes are the same as for zkctl history.
-  recover          Start a new transaction history from a backup or a stopped server's data.
-  set-aside        Move a stopped server's data aside, so that the server starts empty.
-  move-data        Move a stopped server's files to the dataDir and dataLogDir set in FILE.
-  export           Write the data to DIR in ZooKeeper's format, to roll back a migration.
-  log              Print the transaction log.
-  snapshot         Print a snapshot.
-  verify           Check all files in a data directory or a backup.
+";
 
+const HELP_FOOTER: &str = "
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
 
 exit codes:
@@ -89,10 +188,15 @@ pub enum Command {
         /// `-D`.
         overrides: Vec<(String, String)>,
     },
-    /// Check a settings file: the file, the faults that count, and the options `-D`.
-    CheckConfig(PathBuf, Option<Scope>, Vec<(String, String)>),
-    /// Have a server read its settings again: the file, and the server's process id.
-    Reload(PathBuf, i32),
+    CheckConfig {
+        file: PathBuf,
+        scope: Option<Scope>,
+        overrides: Vec<(String, String)>,
+    },
+    Reload {
+        file: PathBuf,
+        pid: i32,
+    },
     /// Serve with settings from the environment.
     Container,
     /// Check the health of the server in this container.
@@ -103,52 +207,87 @@ pub enum Command {
     Tool(Tool, Arguments),
     /// A command on the directories of these settings.
     Offline(Option<PathBuf>, Job),
-    /// `history`, or the mistake in its arguments, which has an exit code of its own.
-    History(Result<history::Options, String>),
+    History(history::Options),
     Help,
     Version,
 }
 
-/// Parses the arguments after the program's name. The error is one line for the user.
-pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Command, String> {
-    let arguments: Vec<OsString> = arguments.into_iter().collect();
-    // The offline tools have a help of their own.
-    let is_tool = arguments.first().is_some_and(|name| TOOLS.iter().any(|(it, _)| name == it));
-    if !is_tool && arguments.iter().any(|word| word == "--help" || word == "-h") {
-        return Ok(Command::Help);
-    }
-    server(&mut Parser::from_args(arguments)).map_err(|error| {
-        let near = match &error {
-            Error::UnexpectedOption(option) => nearest(option, OPTIONS),
-            _ => None,
-        };
-        match near {
-            Some(near) => format!("{error}; did you mean {near}?"),
-            None => format!("{error}; see --help"),
-        }
-    })
+/// An invalid command line.
+#[derive(Debug)]
+pub struct UsageError {
+    cause: Error,
+    style: UsageStyle,
 }
 
-/// The offline tools by name.
-const TOOLS: [(&str, Tool); 4] = [
-    ("export", Tool::Export),
-    ("log", Tool::Log),
-    ("snapshot", Tool::Snapshot),
-    ("verify", Tool::Verify),
-];
+impl UsageError {
+    pub fn exit_code(&self) -> u8 {
+        if self.style == UsageStyle::Zkctl { 2 } else { 78 }
+    }
+}
 
-/// The names that are suggested for a misspelt option or command, beside those of the tools.
-const OPTIONS: [&str; 4] = ["--config", "--port", "--version", "--help"];
-const COMMANDS: [&str; 8] = [
-    "check-config",
-    "container",
-    "reload",
-    "backup",
-    "history",
-    "recover",
-    "set-aside",
-    "move-data",
-];
+impl From<Error> for UsageError {
+    fn from(cause: Error) -> UsageError {
+        UsageError { cause, style: UsageStyle::Standard }
+    }
+}
+
+impl fmt::Display for UsageError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cause = &self.cause;
+        if self.style == UsageStyle::Zkctl {
+            write!(f, "{cause}")
+        } else if let Error::UnexpectedOption(option) = cause
+            && let Some(suggestion) = nearest(option, OPTIONS)
+        {
+            write!(f, "{cause}; did you mean {suggestion}?")
+        } else {
+            write!(f, "{cause}; see --help")
+        }
+    }
+}
+
+impl std::error::Error for UsageError {}
+
+/// Returns the output of `--help`.
+pub fn help() -> String {
+    let mut text = HELP_HEADER.to_owned();
+    for command in SUBCOMMANDS {
+        let label = format!("       zk-agent {} ", command.name);
+        for usage in command.usage {
+            push_labeled_lines(&mut text, &label, usage);
+        }
+    }
+    text.push_str(HELP_OPTIONS);
+    for command in SUBCOMMANDS {
+        let label = format!("  {:17}", command.name);
+        push_labeled_lines(&mut text, &label, &command.about.join("\n"));
+    }
+    text.push_str(HELP_FOOTER);
+    text
+}
+
+/// Appends `label` followed by `lines`, and aligns the later lines with the first.
+fn push_labeled_lines(text: &mut String, label: &str, lines: &str) {
+    let line_break = format!("\n{}", " ".repeat(label.len()));
+    text.push_str(label);
+    text.push_str(&lines.replace('\n', &line_break));
+    text.push('\n');
+}
+
+/// Parses the arguments that follow the program name.
+pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Command, UsageError> {
+    let arguments: Vec<OsString> = arguments.into_iter().collect();
+    let subcommand = arguments.first().and_then(|name| find_subcommand(name.to_str()?));
+    let has_own_help = subcommand.is_some_and(|command| command.style == UsageStyle::OwnHelp);
+    if !has_own_help && arguments.iter().any(|word| word == "--help" || word == "-h") {
+        return Ok(Command::Help);
+    }
+    parse_top_level(&mut Parser::from_args(arguments))
+}
+
+fn find_subcommand(name: &str) -> Option<&'static Subcommand> {
+    SUBCOMMANDS.iter().find(|command| command.name == name)
+}
 
 /// A name of three letters may differ by one edit, a longer one by two.
 fn nearest(word: &str, known: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
@@ -156,10 +295,10 @@ fn nearest(word: &str, known: impl IntoIterator<Item = &'static str>) -> Option<
 }
 
 fn nearest_command(word: &str) -> Option<&'static str> {
-    nearest(word, COMMANDS.into_iter().chain(TOOLS.map(|(name, _)| name)))
+    nearest(word, SUBCOMMANDS.iter().map(|command| command.name))
 }
 
-fn server(parser: &mut Parser) -> Result<Command, Error> {
+fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
     let (mut config, mut overrides) = (None, Vec::new());
     while let Some(argument) = parser.next()? {
         match argument {
@@ -168,15 +307,13 @@ fn server(parser: &mut Parser) -> Result<Command, Error> {
             Arg::Long("port") => overrides.push(("clientPort".into(), parser.value()?.string()?)),
             Arg::Long("version") | Arg::Short('V') => return Ok(Command::Version),
             Arg::Value(name) if config.is_none() && overrides.is_empty() => {
-                if name == "history" {
-                    return Ok(Command::History(
-                        history_options(parser).map_err(|it| it.to_string()),
-                    ));
+                let command = parse_subcommand(&name.to_string_lossy(), parser)?;
+                if let Some(extra) = parser.next()? {
+                    return Err(extra.unexpected().into());
                 }
-                let command = command(&name.to_string_lossy(), parser)?;
-                return parser.next()?.map_or(Ok(command), |extra| Err(extra.unexpected()));
+                return Ok(command);
             }
-            other => return Err(other.unexpected()),
+            other => return Err(other.unexpected().into()),
         }
     }
     Ok(Command::Run { config, overrides })
@@ -212,22 +349,18 @@ fn container_command(parser: &mut Parser) -> Result<Command, Error> {
     }
 }
 
-fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
-    match name {
-        "check-config" => check_command(parser),
-        "container" => container_command(parser),
-        "reload" => reload_command(parser),
-        "backup" => backup_command(parser),
-        "recover" => job_command(name, Job::Recover(recover::Options::default()), parser),
-        "set-aside" => job_command(name, Job::SetAside, parser),
-        "move-data" => job_command(name, Job::Move(None, None), parser),
-        "help" => Ok(Command::Help),
-        _ => match (TOOLS.iter().find(|(it, _)| *it == name), nearest_command(name)) {
-            (Some((_, tool)), _) => tool_command(*tool, parser),
-            (None, Some(near)) => Err(format!("no command {name:?}, but there is {near}").into()),
-            _ => Err(format!("no command {name:?}; pass a settings file with --config").into()),
-        },
+fn parse_subcommand(name: &str, parser: &mut Parser) -> Result<Command, UsageError> {
+    if name == "help" {
+        return Ok(Command::Help);
     }
+    let Some(command) = find_subcommand(name) else {
+        let message = match nearest_command(name) {
+            Some(similar) => format!("no command {name:?}, but there is {similar}"),
+            None => format!("no command {name:?}; pass a settings file with --config"),
+        };
+        return Err(Error::from(message).into());
+    };
+    (command.parse)(parser).map_err(|cause| UsageError { cause, style: command.style })
 }
 
 fn check_command(parser: &mut Parser) -> Result<Command, Error> {
@@ -241,7 +374,7 @@ fn check_command(parser: &mut Parser) -> Result<Command, Error> {
             other => return Err(other.unexpected()),
         }
     }
-    Ok(Command::CheckConfig(file.ok_or("check-config needs a file")?, scope, overrides))
+    Ok(Command::CheckConfig { file: file.ok_or("check-config needs a file")?, scope, overrides })
 }
 
 fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
@@ -253,9 +386,10 @@ fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
             other => return Err(other.unexpected()),
         }
     }
-    let given = file.zip(pid.filter(|pid| *pid > 0));
-    let (file, pid) = given.ok_or("reload needs --config FILE and the server's process id")?;
-    Ok(Command::Reload(file, pid))
+    match (file, pid) {
+        (Some(file), Some(pid)) if pid > 0 => Ok(Command::Reload { file, pid }),
+        _ => Err("reload needs --config FILE and the server's process ID".into()),
+    }
 }
 
 fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
@@ -274,10 +408,10 @@ fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
     if keep.is_some() && before.is_some() {
         return Err("--keep does not count backups with --before; leave it out".into());
     }
-    Ok(Command::Offline(config, Job::Backup(to, keep, before)))
+    Ok(Command::Offline(config, Job::Backup { to, keep, before }))
 }
 
-fn history_options(parser: &mut Parser) -> Result<history::Options, Error> {
+fn history_command(parser: &mut Parser) -> Result<Command, Error> {
     let mut options = history::Options::default();
     let history::Options { config, data_dir, query, output } = &mut options;
     query.limit = 50;
@@ -303,15 +437,19 @@ fn history_options(parser: &mut Parser) -> Result<history::Options, Error> {
         Some((Moment::Time(since), Moment::Time(before))) => since > before,
         _ => false,
     };
-    match output {
-        _ if is_reversed => Err("--since is later than --before; swap them".into()),
-        _ if query.path.is_empty() => Err("history needs the path of a znode".into()),
-        _ if query.limit == 0 => Err("-n 0: give 1 or more".into()),
-        Output::Data | Output::Export if query.before.is_none() => {
-            Err("--data and --export need --before MOMENT".into())
-        }
-        _ => Ok(options),
+    if is_reversed {
+        return Err("--since is later than --before; swap them".into());
     }
+    if query.path.is_empty() {
+        return Err("history needs the path of a znode".into());
+    }
+    if query.limit == 0 {
+        return Err("-n 0: give 1 or more".into());
+    }
+    if matches!(*output, Output::Data | Output::Export) && query.before.is_none() {
+        return Err("--data and --export need --before MOMENT".into());
+    }
+    Ok(Command::History(options))
 }
 
 fn moment(option: &str, parser: &mut Parser) -> Result<Moment, Error> {
@@ -339,9 +477,11 @@ fn job_command(name: &str, mut job: Job, parser: &mut Parser) -> Result<Command,
             (Arg::Long("config"), _) => config = Some(parser.value()?.into()),
             (
                 Arg::Long("from"),
-                Job::Recover(recover::Options { from, .. }) | Job::Move(from, _),
-            )
-            | (Arg::Long("from-log"), Job::Move(_, from)) => *from = Some(parser.value()?.into()),
+                Job::Recover(recover::Options { from, .. }) | Job::Move { from, .. },
+            ) => *from = Some(parser.value()?.into()),
+            (Arg::Long("from-log"), Job::Move { from_log, .. }) => {
+                *from_log = Some(parser.value()?.into());
+            }
             (Arg::Long("epoch"), Job::Recover(it)) => it.epoch = Some(parser.value()?.parse()?),
             (Arg::Long("if-empty"), Job::Recover(it)) => it.if_empty = true,
             (Arg::Long("dry-run"), Job::Recover(it)) => it.dry_run = true,
@@ -392,51 +532,6 @@ fn zxid(text: &str) -> Result<Zxid, &'static str> {
     number.map(Zxid).map_err(|_| "a zxid looks like 0x700000003")
 }
 
-/// Everything that settings come from: the file, `-D`, and Java's flags in the environment.
-pub fn source(config: Option<PathBuf>, given: Vec<(String, String)>) -> Source {
-    let variable = |name: &str| std::env::var(name).unwrap_or_default();
-    let mut shared_options = keys::shared_options(variable);
-    shared_options.retain(|option| !given.contains(option));
-    let mut overrides = keys::options(variable);
-    overrides.extend(given);
-    let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
-    let own_addresses = Some(own_id::own_addresses as fn() -> _);
-    let state_dir = state_dir();
-    Source {
-        file: config,
-        overrides,
-        shared_options,
-        state_dir,
-        credentials,
-        own_addresses,
-        only_checks: None,
-    }
-}
-
-/// The data directory of a server without a settings file.
-fn state_dir() -> Option<PathBuf> {
-    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    if let Some(list) = variable("STATE_DIRECTORY") {
-        return std::env::split_paths(&list).next();
-    }
-    if let Some(home) = variable("XDG_STATE_HOME") {
-        return Some(PathBuf::from(home).join("zk-agent"));
-    }
-    variable("HOME").map(|home| PathBuf::from(home).join(".local/state/zk-agent"))
-}
-
-/// `reload`: returns what the server has changed, or why the settings are refused.
-pub fn reload(file: PathBuf, pid: i32) -> Result<String, String> {
-    let source = source(Some(file), Vec::new());
-    // The server may have credentials that this process lacks, so its own verdict counts if it reports one.
-    let checked = match reload_result::file() {
-        Some(_) => settings::offline::load(&source, false).map(drop),
-        None => settings::load(&source).map(drop),
-    };
-    checked.map_err(|refusal| refusal.to_string())?;
-    super::reload::ask(pid)
-}
-
 /// What `--version` prints.
 pub fn version_line() -> String {
     format!("zk-agent {} ({})\n", env!("CARGO_PKG_VERSION"), version())
@@ -447,7 +542,35 @@ mod tests {
     use super::*;
 
     fn parsed(line: &str) -> Result<Command, String> {
-        parse(line.split_whitespace().map(OsString::from))
+        parse(line.split_whitespace().map(OsString::from)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn history_uses_zkctls_exit_code_for_invalid_arguments() {
+        let exit_code = |name: &str| parse([OsString::from(name)]).unwrap_err().exit_code();
+        assert_eq!(exit_code("history"), 2);
+        assert_eq!(exit_code("backup"), 78);
+    }
+
+    #[test]
+    fn completions_cover_every_command_and_documented_option() {
+        fn words(text: &str) -> Vec<&str> {
+            text.split(|c: char| !c.is_ascii_alphabetic() && c != '-').collect()
+        }
+
+        let help = help() + crate::commands::tools::run::HELP;
+        let mut expected = words(&help);
+        expected.retain(|word| word.starts_with("--"));
+        expected.extend(SUBCOMMANDS.iter().map(|command| command.name));
+        for file in ["zk-agent.bash", "zk-agent.fish", "_zk-agent"] {
+            let path = format!("{}/../packaging/completions/{file}", env!("CARGO_MANIFEST_DIR"));
+            // fish declares the option `--name` as `-l name`.
+            let script = std::fs::read_to_string(path).unwrap().replace(" -l ", " --");
+            let offered = words(&script);
+            for word in &expected {
+                assert!(offered.contains(word), "{file} does not complete {word}");
+            }
+        }
     }
 
     #[test]
@@ -461,10 +584,11 @@ mod tests {
         assert_eq!(parsed("--config=a -Dx=1 -Dy=2=3"), {
             Ok(run(Some("a"), &[("x", "1"), ("y", "2=3")]))
         });
-        assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into(), None, vec![])));
-        let with = Command::CheckConfig("a".into(), None, vec![("b".into(), "c".into())]);
-        assert_eq!(parsed("check-config a -Db=c"), Ok(with));
-        let backup = Command::Offline(None, Job::Backup("/b".into(), Some(3), None));
+        let check = |overrides| Command::CheckConfig { file: "a".into(), scope: None, overrides };
+        assert_eq!(parsed("check-config a"), Ok(check(vec![])));
+        assert_eq!(parsed("check-config a -Db=c"), Ok(check(vec![("b".into(), "c".into())])));
+        let backup =
+            Command::Offline(None, Job::Backup { to: "/b".into(), keep: Some(3), before: None });
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
         assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));
@@ -472,7 +596,7 @@ mod tests {
         assert_eq!(parsed("container bin/zkServer.sh start-foreground"), Ok(Command::Container));
         assert_eq!(parsed("container health"), Ok(Command::ContainerHealth));
         assert!(parsed("container sh -c x").unwrap_err().contains("remove"));
-        assert_eq!(parsed("reload --config a 1"), Ok(Command::Reload("a".into(), 1)));
+        assert_eq!(parsed("reload --config a 1"), Ok(Command::Reload { file: "a".into(), pid: 1 }));
         assert_eq!(parsed("--port 2182"), Ok(run(None, &[("clientPort", "2182")])));
         for line in ["--help", "help", "container --help", "check-config -h", "backup --help"] {
             assert_eq!(parsed(line), Ok(Command::Help), "{line}");
@@ -482,7 +606,10 @@ mod tests {
 
     #[test]
     fn mistakes_are_told() {
-        assert_eq!(parsed("reload --config a 12"), Ok(Command::Reload("a".into(), 12)));
+        assert_eq!(
+            parsed("reload --config a 12"),
+            Ok(Command::Reload { file: "a".into(), pid: 12 })
+        );
         for line in [
             "reload 12",
             "reload --config a",

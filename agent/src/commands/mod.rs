@@ -2,6 +2,7 @@
 //!
 //! Commands use the server's modules; the server uses no command.
 
+pub mod config_source;
 pub mod tools;
 mod committed;
 pub mod history;

@@ -16,12 +16,18 @@ use crate::sys::clock;
 /// A command with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
-    /// `backup`: the target, how many backups to keep, and `--before`.
-    Backup(PathBuf, Option<usize>, Option<Moment>),
+    Backup {
+        to: PathBuf,
+        keep: Option<usize>,
+        before: Option<Moment>,
+    },
     SetAside,
     Recover(recover::Options),
-    /// `move-data`: the old `dataDir` and `dataLogDir`.
-    Move(Option<PathBuf>, Option<PathBuf>),
+    /// The `move-data` command, with the previous `dataDir` and `dataLogDir`.
+    Move {
+        from: Option<PathBuf>,
+        from_log: Option<PathBuf>,
+    },
 }
 
 /// Runs it and returns the lines to print; `say` gets warnings.
@@ -33,13 +39,13 @@ pub fn run(job: &Job, settings: &Offline, say: &mut dyn FnMut(&str)) -> Result<S
     let folders = Folders::new(data_dir, Some(log_dir));
     let (data, log) = (data_dir.display(), log_dir.display());
     Ok(match job {
-        Job::Backup(to, keep, before) => backup::run(settings, to, *keep, *before, say)?,
+        Job::Backup { to, keep, before } => backup::run(settings, to, *keep, *before, say)?,
         Job::Recover(options) => recover::run(&folders, core, options, say)?,
         Job::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
             Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
             None => format!("{data} holds no data\n"),
         },
-        Job::Move(from, from_log) => {
+        Job::Move { from, from_log } => {
             match move_data(&folders, from.as_deref(), from_log.as_deref())? {
                 Some(old) => format!(
                     "moved from={} from_log={} dataDir={data} dataLogDir={log}\n",

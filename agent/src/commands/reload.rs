@@ -1,22 +1,38 @@
 //! `zk-agent reload`: signals a running server to read its settings again, and waits until it has.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use super::config_source::settings_source;
 use crate::service::reload_result::{file, read};
+use crate::settings;
 
 /// How long a server may take to read its settings: a name server may be slow.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Time between two checks for the result.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Makes the server with this process id reload its settings. Returns the changes, one per line.
+/// Validates `config`, then tells the server with process ID `pid` to reload it. Returns the
+/// changed settings, one per line.
 ///
 /// # Errors
-/// Why it was refused, or that there is no such server, or that it took too long; one line.
-pub fn ask(pid: i32) -> Result<String, String> {
+/// Fails if the configuration is rejected, the process cannot be signaled, or the reload times out.
+pub fn run(config: PathBuf, pid: i32) -> Result<String, String> {
+    let source = settings_source(Some(config), Vec::new());
+    // The server may have credentials that this process lacks. If the server can report the
+    // result, leave the full validation to it.
+    let checked = match file() {
+        Some(_) => settings::offline::load(&source, false).map(drop),
+        None => settings::load(&source).map(drop),
+    };
+    checked.map_err(|error| error.to_string())?;
+    signal_and_wait(pid)
+}
+
+fn signal_and_wait(pid: i32) -> Result<String, String> {
     // Outside a container that is the init system, which a mistyped number must not signal.
     let name = |process| std::fs::read(format!("/proc/{process}/comm")).ok();
     if pid == 1 && name("1") != name("self") {

@@ -2,7 +2,7 @@
 //!
 //! `ZK_WRITE_MANUAL=1 cargo test manual` writes it.
 
-use zk_agent::commands::line::HELP;
+use zk_agent::commands::line::help;
 use zk_agent::metrics::table::{Family, OWN};
 use zk_agent::settings::keys::{self, Key, Part, Preset, SECTIONS, Support, ValueType};
 
@@ -114,6 +114,7 @@ fn the_manual_follows_the_tables() {
     let usual: String = usual.map(|key| row(&key, key.name, key.about)).collect();
     generate("SETTINGS", "usual keys", &format!("{HEAD}{usual}"));
     generate("SETTINGS", "other keys", &other_keys());
-    generate("SETTINGS", "help", &format!("```text\n{}```", &HELP[HELP.find("usage:").unwrap()..]));
+    let help = help();
+    generate("SETTINGS", "help", &format!("```text\n{}```", &help[help.find("usage:").unwrap()..]));
     generate("MONITORING", "metrics", &metrics());
 }

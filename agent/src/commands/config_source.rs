@@ -1,0 +1,58 @@
+//! Locates the configuration and the data directories that a command uses.
+
+use std::path::{Path, PathBuf};
+
+use crate::settings::offline::{self, Offline};
+use crate::settings::{Refusal, Source, keys, own_id};
+
+/// The configuration file of the packaged service.
+const PACKAGED_CONFIG: &str = "/etc/zk-agent/zoo.cfg";
+
+/// Combines all sources of settings: the configuration file, the `-D` options from the command
+/// line, and the Java flags in the environment.
+pub fn settings_source(config: Option<PathBuf>, command_line: Vec<(String, String)>) -> Source {
+    let variable = |name: &str| std::env::var(name).unwrap_or_default();
+    let mut shared_options = keys::shared_options(variable);
+    shared_options.retain(|option| !command_line.contains(option));
+    let mut overrides = keys::options(variable);
+    overrides.extend(command_line);
+
+    Source {
+        file: config,
+        overrides,
+        shared_options,
+        state_dir: state_dir(),
+        credentials: std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from),
+        own_addresses: Some(own_id::own_addresses as fn() -> _),
+        only_checks: None,
+    }
+}
+
+/// Loads the settings that a command needs to work on a server's files. The client port is resolved
+/// only if `needs_port` is set, because that can require DNS lookups.
+pub fn load_offline(config: Option<PathBuf>, needs_port: bool) -> Result<Offline, Refusal> {
+    offline::load(&settings_source(config, Vec::new()), needs_port)
+}
+
+/// Returns the configuration file for a tool that was given neither `--config` nor a directory.
+///
+/// This is the packaged service's file, unless the user has data in the default data directory.
+pub fn default_config_file() -> Option<PathBuf> {
+    let has_user_data = state_dir().is_some_and(|dir| dir.join("zk-agent").is_dir());
+    if has_user_data || !Path::new(PACKAGED_CONFIG).is_file() {
+        return None;
+    }
+    Some(PACKAGED_CONFIG.into())
+}
+
+/// Returns the data directory of a server that runs without a configuration file.
+fn state_dir() -> Option<PathBuf> {
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+    if let Some(list) = variable("STATE_DIRECTORY") {
+        return std::env::split_paths(&list).next();
+    }
+    if let Some(home) = variable("XDG_STATE_HOME") {
+        return Some(PathBuf::from(home).join("zk-agent"));
+    }
+    variable("HOME").map(|home| PathBuf::from(home).join(".local/state/zk-agent"))
+}
