@@ -57,11 +57,11 @@ impl From<DiskError> for DynamicFileError {
 #[derive(Debug)]
 pub struct DynamicFiles {
     file: PathBuf,
-    me: i64,
+    my_id: i64,
     /// The version in the pending file.
-    pending: Option<i64>,
+    pending_version: Option<i64>,
     /// The backup of the settings is still to be written: the disk was full.
-    backs_up: bool,
+    needs_backup: bool,
 }
 
 impl DynamicFiles {
@@ -69,7 +69,7 @@ impl DynamicFiles {
     ///
     /// # Errors
     /// When nothing can be written there.
-    pub fn new(file: &Path, me: i64, proposed: Option<&Members>) -> io::Result<DynamicFiles> {
+    pub fn new(file: &Path, my_id: i64, proposed: Option<&Members>) -> io::Result<DynamicFiles> {
         let file = std::path::absolute(file)?;
         let probe = with_suffix(&file, ".dynamic.tmp");
         match fs::write(&probe, b"").and_then(|()| fs::remove_file(&probe)) {
@@ -77,8 +77,8 @@ impl DynamicFiles {
             Err(error) if !is_full(&error) => return Err(error),
             _ => {}
         }
-        let pending = proposed.map(|members| members.version);
-        Ok(DynamicFiles { file, me, pending, backs_up: false })
+        let pending_version = proposed.map(|members| members.version);
+        Ok(DynamicFiles { file, my_id, pending_version, needs_backup: false })
     }
 
     /// Backs up the settings before the server lines are removed. On a full disk that is done later.
@@ -91,7 +91,7 @@ impl DynamicFiles {
                 log::warn!(
                     "settings: not_backed_up error=\"{error}\" (it is retried before the file is changed)"
                 );
-                self.backs_up = true;
+                self.needs_backup = true;
                 Ok(())
             }
             result => result,
@@ -108,9 +108,9 @@ impl DynamicFiles {
     /// # Errors
     /// The file and the error.
     pub fn propose(&mut self, members: &Members) -> Result<(), DiskError> {
-        let text = sorted(members, true);
+        let text = format_members(members, true);
         replace(&pending_file(&self.file), text.as_bytes())?;
-        self.pending = Some(members.version);
+        self.pending_version = Some(members.version);
         Ok(())
     }
 
@@ -120,17 +120,19 @@ impl DynamicFiles {
     /// The file and the error; the next start then finds the same configuration as this one did.
     pub fn activate(&mut self, members: &Members) -> Result<(), DynamicFileError> {
         let dynamic = with_suffix(&self.file, &format!(".dynamic.{:x}", members.version));
-        if self.backs_up {
+        if self.needs_backup {
             self.write_backup()?;
-            self.backs_up = false;
+            self.needs_backup = false;
         }
-        replace(&dynamic, sorted(members, false).as_bytes())?;
+        replace(&dynamic, format_members(members, false).as_bytes())?;
+
         let settings = self.read()?;
-        let listed = members.clients.contains_key(&self.me);
+        let has_client_address = members.clients.contains_key(&self.my_id);
         // If the file is a symbolic link, replace its target.
         let file = fs::canonicalize(&self.file).unwrap_or_else(|_| self.file.clone());
-        replace(&file, &rewritten(settings, &dynamic, listed))?;
-        if self.pending.take_if(|version| *version <= members.version).is_some() {
+        replace(&file, &rewrite_config(settings, &dynamic, has_client_address))?;
+
+        if self.pending_version.take_if(|version| *version <= members.version).is_some() {
             let path = pending_file(&self.file);
             fs::remove_file(&path).map_err(|error| DynamicFileError::Io { path, error })?;
         }
@@ -154,24 +156,27 @@ fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
 }
 
 /// The lines of a configuration in order, as Apache's servers write them to a file.
-fn sorted(members: &Members, version: bool) -> String {
-    let mut lines: Vec<&str> =
-        members.text.lines().filter(|line| version || !line.starts_with("version=")).collect();
+fn format_members(members: &Members, include_version: bool) -> String {
+    let mut lines: Vec<&str> = members
+        .text
+        .lines()
+        .filter(|line| include_version || !line.starts_with("version="))
+        .collect();
     lines.sort_unstable();
     lines.join("\n")
 }
 
 /// Whether a key is removed from the settings when there is a dynamic file. `listed`: this server's
 /// line has a client address.
-fn goes(key: &str, listed: bool) -> bool {
+fn is_replaced_key(key: &str, has_client_address: bool) -> bool {
     is_server_list_key(key)
         || matches!(key, "dynamicConfigFile" | "peerType")
-        || (listed && matches!(key, "clientPort" | "clientPortAddress"))
+        || (has_client_address && matches!(key, "clientPort" | "clientPortAddress"))
 }
 
 /// The settings without the keys that the dynamic file replaces, and with its name.
-fn rewritten(mut settings: Document, dynamic: &Path, listed: bool) -> Vec<u8> {
-    settings.remove(|key| goes(key, listed));
+fn rewrite_config(mut settings: Document, dynamic: &Path, has_client_address: bool) -> Vec<u8> {
+    settings.remove(|key| is_replaced_key(key, has_client_address));
     settings.set("dynamicConfigFile", &dynamic.to_string_lossy());
     settings.bytes()
 }
@@ -181,16 +186,16 @@ mod tests {
     use super::*;
     use crate::settings::{Settings, Source, load};
 
-    struct Dir(tempfile::TempDir);
+    struct ConfigDir(tempfile::TempDir);
 
-    impl Dir {
-        fn new(settings: &str) -> Dir {
+    impl ConfigDir {
+        fn new(settings: &str) -> ConfigDir {
             let temp = tempfile::tempdir().unwrap();
             let dir = temp.path();
             fs::write(dir.join("myid"), "1").unwrap();
             let head = format!("dataDir={}\ninitLimit=5\nsyncLimit=5\n", dir.display());
             fs::write(dir.join("zoo.cfg"), format!("{head}{settings}")).unwrap();
-            Dir(temp)
+            ConfigDir(temp)
         }
 
         fn file(&self) -> PathBuf {
@@ -207,7 +212,7 @@ mod tests {
         }
 
         /// Versions of the configurations in force and on their way, as a start finds them.
-        fn found(&self) -> (i64, Option<i64>) {
+        fn loaded_versions(&self) -> (i64, Option<i64>) {
             let ensemble = self.load().unwrap().core.ensemble.unwrap();
             (ensemble.members.version, ensemble.proposed.map(|members| members.version))
         }
@@ -228,30 +233,30 @@ mod tests {
     /// what was proposed as long as that may still be needed (schedule 29 of the protocol).
     #[test]
     fn a_start_makes_sense_of_every_subset_of_the_files() {
-        let dir = Dir::new(SETTINGS);
+        let dir = ConfigDir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
-        assert_eq!(dir.found(), (0, None));
+        assert_eq!(dir.loaded_versions(), (0, None));
         files.propose(&members(0x1_0000_0000)).unwrap();
         // Nothing has a version yet: the next leader gives one again.
-        assert_eq!(dir.found(), (0, None));
+        assert_eq!(dir.loaded_versions(), (0, None));
         files.activate(&members(0x1_0000_0000)).unwrap();
-        assert_eq!(dir.found(), (0x1_0000_0000, None));
+        assert_eq!(dir.loaded_versions(), (0x1_0000_0000, None));
         assert_eq!(dir.read(".dynamic.next"), None);
         let next = members(0x1_0000_0005);
         files.propose(&next).unwrap();
-        assert_eq!(dir.found(), (0x1_0000_0000, Some(0x1_0000_0005)));
+        assert_eq!(dir.loaded_versions(), (0x1_0000_0000, Some(0x1_0000_0005)));
         let text = dir.read(".dynamic.next").unwrap();
         assert!(text.starts_with("server.10=c:1:2:observer\nserver.1=a:1:2:"), "{text}");
         assert!(text.ends_with("\nversion=100000005"), "{text}");
         // The dynamic file is there, the settings do not name it yet.
         let dynamic = with_suffix(&dir.file(), ".dynamic.100000005");
-        fs::write(&dynamic, sorted(&next, false)).unwrap();
-        assert_eq!(dir.found(), (0x1_0000_0000, Some(0x1_0000_0005)));
+        fs::write(&dynamic, format_members(&next, false)).unwrap();
+        assert_eq!(dir.loaded_versions(), (0x1_0000_0000, Some(0x1_0000_0005)));
         files.activate(&next).unwrap();
-        assert_eq!(dir.found(), (0x1_0000_0005, None));
+        assert_eq!(dir.loaded_versions(), (0x1_0000_0005, None));
         // The pending file is still there, but is not newer than the configuration in force.
         fs::write(pending_file(&dir.file()), text).unwrap();
-        assert_eq!(dir.found().0, 0x1_0000_0005);
+        assert_eq!(dir.loaded_versions().0, 0x1_0000_0005);
         fs::write(pending_file(&dir.file()), "server.x=").unwrap();
         let refused = dir.load().unwrap_err();
         assert!(
@@ -262,7 +267,7 @@ mod tests {
 
     #[test]
     fn only_what_the_dynamic_file_says_goes_from_the_settings() {
-        let dir = Dir::new(SETTINGS);
+        let dir = ConfigDir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         files.back_up().unwrap();
         let before = dir.read("").unwrap();
@@ -289,7 +294,7 @@ mod tests {
     /// Method: the temporary file of the copy is a link to `/dev/full`, which answers ENOSPC.
     #[test]
     fn a_full_disk_puts_the_copy_of_the_settings_off_and_never_leaves_it_out() {
-        let dir = Dir::new(SETTINGS);
+        let dir = ConfigDir::new(SETTINGS);
         let before = dir.read("").unwrap();
         let temporary = dir.0.path().join("tmp-zoo.cfg.bak");
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
@@ -306,7 +311,7 @@ mod tests {
     #[test]
     fn a_client_port_that_no_line_names_stays() {
         let text = Document::parse(b"a=\\\\\nclientPort=2181\ngroup.1=1").unwrap();
-        let text = rewritten(text, Path::new("/x \u{fc}\\y"), false);
+        let text = rewrite_config(text, Path::new("/x \u{fc}\\y"), false);
         let text = String::from_utf8(text).unwrap();
         assert_eq!(text, "a=\\\\\nclientPort=2181\ndynamicConfigFile=/x \\u00fc\\\\y\n");
     }
@@ -314,13 +319,13 @@ mod tests {
     #[test]
     fn a_mark_of_windows_hides_no_line() {
         let text = b"\xef\xbb\xbfserver.1=a:1:2\nsnapCount=7\n";
-        let text = rewritten(Document::parse(text).unwrap(), Path::new("/x"), false);
+        let text = rewrite_config(Document::parse(text).unwrap(), Path::new("/x"), false);
         assert_eq!(String::from_utf8(text).unwrap(), "snapCount=7\ndynamicConfigFile=/x\n");
     }
 
     #[test]
     fn a_version_in_a_dynamic_file_is_refused() {
-        let dir = Dir::new("reconfigEnabled=true\nclientPort=2181\n");
+        let dir = ConfigDir::new("reconfigEnabled=true\nclientPort=2181\n");
         let dynamic = with_suffix(&dir.file(), ".dynamic.5");
         fs::write(&dynamic, "server.1=a:1:2\nserver.2=b:1:2\nversion=5").unwrap();
         let mut settings = dir.read("").unwrap();

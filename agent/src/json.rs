@@ -63,7 +63,9 @@ impl Json {
 
     /// An object whose names are data.
     pub fn map<K: ToString, T: Into<Json>>(fields: impl IntoIterator<Item = (K, T)>) -> Json {
-        Json::Object(fields.into_iter().map(|(name, it)| (name.to_string(), it.into())).collect())
+        Json::Object(
+            fields.into_iter().map(|(name, value)| (name.to_string(), value.into())).collect(),
+        )
     }
 
     /// An id or a zxid as text, because JavaScript's numbers do not hold 64 bits.
@@ -98,7 +100,8 @@ impl Json {
         let space = if depth.is_some() { " " } else { "" };
         let new_line = |out: &mut String, depth: Option<usize>| {
             if let Some(depth) = depth {
-                out.extend(std::iter::once("\n").chain(std::iter::repeat_n("  ", depth)));
+                out.push('\n');
+                out.extend(std::iter::repeat_n("  ", depth));
             }
         };
         match self {
@@ -109,8 +112,11 @@ impl Json {
             Json::Text(text) => put_quoted(out, text),
             Json::List(values) => {
                 out.push('[');
-                for (at, value) in values.iter().enumerate() {
-                    out.extend([if at > 0 { "," } else { "" }, space]);
+                for (index, value) in values.iter().enumerate() {
+                    if index > 0 {
+                        out.push(',');
+                    }
+                    out.push_str(space);
                     value.write(out, depth);
                 }
                 out.extend([space, "]"]);
@@ -118,8 +124,8 @@ impl Json {
             Json::Object(fields) if fields.is_empty() => out.extend(["{", space, "}"]),
             Json::Object(fields) => {
                 let inner = depth.map(|depth| depth + 1);
-                for (at, (name, value)) in fields.iter().enumerate() {
-                    out.push(if at > 0 { ',' } else { '{' });
+                for (index, (name, value)) in fields.iter().enumerate() {
+                    out.push(if index > 0 { ',' } else { '{' });
                     new_line(out, inner);
                     put_quoted(out, name);
                     out.extend([space, ":", space]);

@@ -24,7 +24,7 @@ const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core'
 fn main() -> ExitCode {
     let command = match line::parse(std::env::args_os().skip(1)) {
         Ok(command) => command,
-        Err(error) => return end(error.exit_code(), &error.to_string()),
+        Err(error) => return report_error(error.exit_code(), &error.to_string()),
     };
     let is_export = match &command {
         Command::Tool(Tool::Snapshot, arguments) => arguments.export,
@@ -52,7 +52,7 @@ fn dispatch(command: Command) -> ExitCode {
             Ok(text) => print(&text),
             Err(refusal) => refuse(&refusal),
         },
-        Command::Container => run_contained(),
+        Command::Container => run_in_container(),
         Command::ContainerHealth => {
             let error = container::execute_health_check(&environment());
             logging::say(&format!("cannot run zkctl: {error}"));
@@ -60,8 +60,10 @@ fn dispatch(command: Command) -> ExitCode {
         }
         Command::AwaitList(leaving) => {
             let list = std::env::var("ZOO_SERVERS").unwrap_or_default();
-            let done = container::await_list(&list, leaving.as_deref(), logging::say);
-            done.map_or_else(|why| refuse(&why), |()| ExitCode::SUCCESS)
+            match container::await_list(&list, leaving.as_deref(), logging::say) {
+                Ok(()) => ExitCode::SUCCESS,
+                Err(message) => refuse(&message),
+            }
         }
         Command::Run { config, overrides } => run(config, overrides),
         Command::Tool(tool, arguments) => run_tool(tool, arguments),
@@ -100,13 +102,13 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
 
 fn environment() -> container::Variables {
     // Variables that are not UTF-8 are ignored.
-    let text = |(name, value): (OsString, OsString)| {
+    let to_utf8 = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
-    std::env::vars_os().filter_map(text).collect()
+    std::env::vars_os().filter_map(to_utf8).collect()
 }
 
-fn run_contained() -> ExitCode {
+fn run_in_container() -> ExitCode {
     let variables = environment();
     match container::prepare(&variables, &container::Host::here()) {
         Ok(prepared) => {
@@ -116,7 +118,7 @@ fn run_contained() -> ExitCode {
             }
             run(Some(prepared.config), Vec::new())
         }
-        Err(mistake) => refuse(&mistake),
+        Err(message) => refuse(&message),
     }
 }
 
@@ -139,12 +141,12 @@ fn run_history(options: &history::Options) -> ExitCode {
     match settings {
         Ok(settings) => exit_with(history::run(options, &settings)),
         Err(error) if config.as_ref().is_some_and(is_denied) => {
-            end(6, &format!("{error}, or use sudo"))
+            report_error(6, &format!("{error}, or use sudo"))
         }
         Err(error) if config.as_ref().is_some_and(|file| !file.exists()) => {
-            end(2, &error.to_string())
+            report_error(2, &error.to_string())
         }
-        Err(error) => end(1, &error.to_string()),
+        Err(error) => report_error(1, &error.to_string()),
     }
 }
 
@@ -155,21 +157,24 @@ fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
         config = default_config_file();
     }
 
-    let named = config.is_some();
-    let place = match load_offline(config, false) {
+    let has_config = config.is_some();
+    let default_dir = match load_offline(config, false) {
         Ok(settings) => {
-            let other = if tool == Tool::Export { &arguments.data_dir } else { &arguments.path };
-            let is_own = other.as_ref().is_none_or(|dir| is_same(dir, &settings.data_dir));
-            let split = settings.log_dir != settings.data_dir;
-            if split && is_own && matches!(tool, Tool::Export | Tool::Verify) {
+            let explicit_dir =
+                if tool == Tool::Export { &arguments.data_dir } else { &arguments.path };
+            let is_configured_dir =
+                explicit_dir.as_ref().is_none_or(|dir| is_same(dir, &settings.data_dir));
+            let has_separate_log = settings.log_dir != settings.data_dir;
+            if has_separate_log && is_configured_dir && matches!(tool, Tool::Export | Tool::Verify)
+            {
                 arguments.log_dir = Some(settings.log_dir.clone());
             }
             Some(if tool == Tool::Log { settings.log_dir } else { settings.data_dir })
         }
-        Err(refusal) if named => return refuse(&refusal.to_string()),
+        Err(refusal) if has_config => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    exit_with(run::run(tool, arguments, place, &mut std::io::stdout(), &mut logging::say))
+    exit_with(run::run(tool, arguments, default_dir, &mut std::io::stdout(), &mut logging::say))
 }
 
 fn exit_with(result: Result<(), Failure>) -> ExitCode {
@@ -180,7 +185,7 @@ fn exit_with(result: Result<(), Failure>) -> ExitCode {
 }
 
 fn fail(failure: &Failure) -> ExitCode {
-    end(failure.exit_code() as u8, &failure.to_string())
+    report_error(failure.exit_code() as u8, &failure.to_string())
 }
 
 /// A closed stdout is not an error.
@@ -189,11 +194,11 @@ fn print(text: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn refuse(why: &str) -> ExitCode {
-    end(78, why)
+fn refuse(message: &str) -> ExitCode {
+    report_error(78, message)
 }
 
-fn end(code: u8, why: &str) -> ExitCode {
-    logging::say(why);
+fn report_error(code: u8, message: &str) -> ExitCode {
+    logging::say(message);
     ExitCode::from(code)
 }

@@ -41,19 +41,19 @@ pub trait Task: Send + 'static {
 
 /// The handle of a task's thread. Dropping it discards pending orders and waits for the current one.
 pub struct Worker<T: Task> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<WorkerChannel<T>>,
     threads: Vec<JoinHandle<()>>,
 }
 
-struct Shared<T: Task> {
-    queues: Mutex<Queues<T>>,
-    ordered: Condvar,
-    reported: Condvar,
+struct WorkerChannel<T: Task> {
+    queues: Mutex<WorkerQueues<T>>,
+    order_queued: Condvar,
+    report_queued: Condvar,
     /// Lets the loop check for reports in each turn without taking the lock.
     has_reports: AtomicBool,
 }
 
-struct Queues<T: Task> {
+struct WorkerQueues<T: Task> {
     orders: VecDeque<T::Order>,
     reports: VecDeque<T::Report>,
     stop: bool,
@@ -65,11 +65,12 @@ impl<T: Task> Worker<T> {
     /// # Errors
     /// When the thread cannot be started.
     pub fn start(name: &str, task: T, wake: &Wake) -> io::Result<Worker<T>> {
-        let queues = Queues { orders: VecDeque::new(), reports: VecDeque::new(), stop: false };
-        let shared = Shared {
+        let queues =
+            WorkerQueues { orders: VecDeque::new(), reports: VecDeque::new(), stop: false };
+        let shared = WorkerChannel {
             queues: Mutex::new(queues),
-            ordered: Condvar::new(),
-            reported: Condvar::new(),
+            order_queued: Condvar::new(),
+            report_queued: Condvar::new(),
             has_reports: AtomicBool::new(false),
         };
         let mut worker = Worker { shared: Arc::new(shared), threads: Vec::new() };
@@ -78,7 +79,8 @@ impl<T: Task> Worker<T> {
     }
 
     fn add_thread(&mut self, name: &str, task: T, wake: &Wake) -> io::Result<()> {
-        let (shared, wake) = (Arc::clone(&self.shared), Arc::clone(wake));
+        let shared = Arc::clone(&self.shared);
+        let wake = Arc::clone(wake);
         let builder = thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
         self.threads.push(builder.spawn(move || shared.run(task, &*wake))?);
         Ok(())
@@ -87,13 +89,17 @@ impl<T: Task> Worker<T> {
     /// Queues an order.
     pub fn order(&self, order: T::Order) {
         self.shared.lock().orders.push_back(order);
-        self.shared.ordered.notify_one();
+        self.shared.order_queued.notify_one();
     }
 
     /// Takes the next report, if there is one.
     #[inline]
     pub fn next_report(&self) -> Option<T::Report> {
-        self.shared.has_reports.load(Ordering::Acquire).then(|| self.wait_for_report())
+        if self.shared.has_reports.load(Ordering::Acquire) {
+            Some(self.wait_for_report())
+        } else {
+            None
+        }
     }
 
     /// Blocks until there is a report. Only one thread may take reports.
@@ -104,7 +110,7 @@ impl<T: Task> Worker<T> {
                 self.shared.has_reports.store(!queues.reports.is_empty(), Ordering::Release);
                 return report;
             }
-            queues = self.shared.reported.wait(queues).expect(NO_PANIC);
+            queues = self.shared.report_queued.wait(queues).expect(NO_PANIC);
         }
     }
 }
@@ -112,28 +118,31 @@ impl<T: Task> Worker<T> {
 impl<T: Task> Drop for Worker<T> {
     fn drop(&mut self) {
         self.shared.lock().stop = true;
-        self.shared.ordered.notify_all();
+        self.shared.order_queued.notify_all();
         for thread in self.threads.drain(..) {
-            if let (Err(panic), false) = (thread.join(), thread::panicking()) {
+            if let Err(panic) = thread.join()
+                && !thread::panicking()
+            {
                 std::panic::resume_unwind(panic);
             }
         }
     }
 }
 
-impl<T: Task> Shared<T> {
-    fn lock(&self) -> MutexGuard<'_, Queues<T>> {
+impl<T: Task> WorkerChannel<T> {
+    fn lock(&self) -> MutexGuard<'_, WorkerQueues<T>> {
         self.queues.lock().expect(NO_PANIC)
     }
 
     fn run(&self, mut task: T, wake: &dyn Fn()) {
         let mut queues = self.lock();
         while !queues.stop {
-            let left = task.deadline().map(|at| at.saturating_duration_since(Instant::now()));
-            match (queues.orders.pop_front(), left) {
-                (None, None) => queues = self.ordered.wait(queues).expect(NO_PANIC),
-                (None, Some(left)) if !left.is_zero() => {
-                    queues = self.ordered.wait_timeout(queues, left).expect(NO_PANIC).0;
+            let timeout =
+                task.deadline().map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            match (queues.orders.pop_front(), timeout) {
+                (None, None) => queues = self.order_queued.wait(queues).expect(NO_PANIC),
+                (None, Some(timeout)) if !timeout.is_zero() => {
+                    queues = self.order_queued.wait_timeout(queues, timeout).expect(NO_PANIC).0;
                 }
                 (order, _) => {
                     drop(queues);
@@ -154,7 +163,7 @@ impl<T: Task> Shared<T> {
         queues.reports.push_back(report);
         self.has_reports.store(true, Ordering::Release);
         drop(queues);
-        self.reported.notify_one();
+        self.report_queued.notify_one();
     }
 }
 
@@ -164,13 +173,13 @@ pub struct Pool<R: Send + 'static> {
     name: &'static str,
     threads: usize,
     wake: Wake,
-    worker: Option<Worker<Call<R>>>,
+    worker: Option<Worker<ClosureTask<R>>>,
     pending: usize,
 }
 
-struct Call<R>(std::marker::PhantomData<R>);
+struct ClosureTask<R>(std::marker::PhantomData<R>);
 
-impl<R: Send + 'static> Task for Call<R> {
+impl<R: Send + 'static> Task for ClosureTask<R> {
     type Order = Box<dyn FnOnce() -> R + Send>;
     type Report = R;
 
@@ -192,14 +201,14 @@ impl<R: Send + 'static> Pool<R> {
     pub fn run(&mut self, work: impl FnOnce() -> R + Send + 'static) -> io::Result<()> {
         let worker = match &mut self.worker {
             Some(worker) => worker,
-            none => {
-                let task = || Call(std::marker::PhantomData);
+            slot => {
+                let task = || ClosureTask(std::marker::PhantomData);
                 let mut worker = Worker::start(self.name, task(), &self.wake)?;
                 for _ in 1..self.threads {
                     worker.add_thread(self.name, task(), &self.wake)?;
                 }
                 worker.threads.clear();
-                none.insert(worker)
+                slot.insert(worker)
             }
         };
         worker.order(Box::new(work));
@@ -230,5 +239,8 @@ impl<R: Send + 'static> fmt::Debug for Pool<R> {
 /// A [`Wake`] for the poll that `waker` belongs to. A failed wake-up costs a second at most, the
 /// longest timeout of the loop.
 pub fn wake_of(waker: mio::Waker) -> Wake {
-    Arc::new(move || drop(waker.wake()))
+    Arc::new(move || {
+        // A failed wakeup delays the event loop by at most one second, its longest timeout.
+        let _ = waker.wake();
+    })
 }

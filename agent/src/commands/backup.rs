@@ -29,23 +29,25 @@ pub fn run(
     to: &Path,
     keep: Option<usize>,
     before: Option<Moment>,
-    say: &mut dyn FnMut(&str),
+    print_notice: &mut dyn FnMut(&str),
 ) -> Result<String, Failure> {
-    let streams = to == Path::new("-");
-    if streams && (keep.is_some() || stdout().is_terminal()) {
+    let to_stdout = to == Path::new("-");
+    if to_stdout && (keep.is_some() || stdout().is_terminal()) {
         return Err(Failure::Usage(
             "--to - needs a file or a pipe as standard output, and no --keep".into(),
         ));
     }
+
     // A backup contains all data regardless of ACLs, so it must be no more accessible than the log.
-    let inherited = umask(Mode::S_IRWXG | Mode::S_IRWXO);
+    let inherited_umask = umask(Mode::S_IRWXG | Mode::S_IRWXO);
     if group_can_read_log(settings, to) {
-        umask(inherited | Mode::S_IWGRP | Mode::S_IRWXO);
+        umask(inherited_umask | Mode::S_IWGRP | Mode::S_IRWXO);
     }
-    let past = before.map(|moment| state_before(settings, moment)).transpose()?;
-    let is_newest = past.is_none();
+
+    let past_state = before.map(|moment| state_before(settings, moment)).transpose()?;
+    let is_newest = past_state.is_none();
     let through = committed(settings);
-    let wanted = Wanted {
+    let options = Wanted {
         data_dir: &settings.data_dir,
         log_dir: &settings.log_dir,
         through,
@@ -53,25 +55,30 @@ pub fn run(
         keep,
         now_ms: clock::now().wall_ms,
     };
-    let Backup { path, zxid, znodes, removed, member } = if streams {
-        let written = stream(&wanted, past, &settings.core, &mut stdout().lock())?;
+    let Backup { path, zxid, znodes, removed, member } = if to_stdout {
+        let written = stream(&options, past_state, &settings.core, &mut stdout().lock())?;
         sync_stdout().context("sync", Path::new("standard output"))?;
         written
     } else {
-        backup(&wanted, past, &settings.core)?
+        backup(&options, past_state, &settings.core)?
     };
+
     if is_newest && through.is_some() {
         report_backup(settings);
     }
-    if let (None, Some(member), true) = (through, member, is_newest) {
-        say(&format!(
+    if is_newest
+        && through.is_none()
+        && let Some(member) = member
+    {
+        print_notice(&format!(
             "warning: server {member} does not serve, or cannot be asked: its newest txns up to \
              {zxid} may not be committed"
         ));
     }
+
     let mut text = format!("backup={} zxid={zxid} znodes={znodes}\n", path.display());
-    if streams {
-        say(text.trim_end());
+    if to_stdout {
+        print_notice(text.trim_end());
         text.clear();
     }
     for path in removed {
@@ -95,18 +102,22 @@ fn group_can_read_log(settings: &Offline, to: &Path) -> bool {
         return false;
     };
     let group = match existing.metadata() {
-        Ok(found) if found.mode() & libc::S_ISGID != 0 => found.gid(),
+        Ok(metadata) if metadata.mode() & libc::S_ISGID != 0 => metadata.gid(),
         _ => getegid().as_raw(),
     };
+
     let logs = Folders::new(&settings.data_dir, Some(&settings.log_dir)).logs;
     let newest = list_segments(&logs).unwrap_or_default().pop();
     let Some(segment) = newest.and_then(|(_, path)| path.canonicalize().ok()) else { return false };
     let can_enter = |dir: &Path| {
-        dir.metadata().is_ok_and(|found| {
-            found.mode() & if found.gid() == group { libc::S_IXGRP } else { libc::S_IXOTH } != 0
+        dir.metadata().is_ok_and(|metadata| {
+            let execute_bit = if metadata.gid() == group { libc::S_IXGRP } else { libc::S_IXOTH };
+            metadata.mode() & execute_bit != 0
         })
     };
     // A directory that contains both protects the backup as much as the log.
-    segment.metadata().is_ok_and(|found| found.gid() == group && found.mode() & libc::S_IRGRP != 0)
+    segment
+        .metadata()
+        .is_ok_and(|metadata| metadata.gid() == group && metadata.mode() & libc::S_IRGRP != 0)
         && segment.ancestors().skip(1).all(|dir| existing.starts_with(dir) || can_enter(dir))
 }

@@ -23,68 +23,84 @@ pub fn run(source: &Source, scope: Option<Scope>) -> Result<String, String> {
         let checked = settings::load(&Source { only_checks: Some(scope), ..source.clone() });
         checked.map(|settings| (settings, scope)).map_err(|refusal| refusal.to_string())
     };
-    let (mut settings, mut counted) = load(scope.unwrap_or(Scope::Anywhere))?;
-    let is_listed = settings.core.ensemble.as_ref().is_none_or(|it| it.me != UNKNOWN_ID);
-    if scope.is_none() && is_listed && settings.data_dir.exists() {
-        (settings, counted) = load(Scope::Host)?;
+    let (mut settings, mut checked_scope) = load(scope.unwrap_or(Scope::Anywhere))?;
+    let is_member =
+        settings.core.ensemble.as_ref().is_none_or(|ensemble| ensemble.me != UNKNOWN_ID);
+    if scope.is_none() && is_member && settings.data_dir.exists() {
+        (settings, checked_scope) = load(Scope::Host)?;
     }
-    let ports = needed_ports(&settings);
+
+    let ports = required_ports(&settings);
     check_distinct(&ports)?;
-    if counted >= Scope::Host {
-        ports.iter().try_for_each(|(key, address)| check_own(key, *address))?;
+    if checked_scope >= Scope::Host {
+        for (key, address) in &ports {
+            check_local_address(key, *address)?;
+        }
         check_directory("dataDir", &settings.data_dir, &settings)?;
         check_directory("dataLogDir", &settings.log_dir, &settings)?;
     }
+
     let warnings = settings.warnings.iter().map(|warning| format!("{CONFIG_WARNING}{warning}\n"));
     Ok(format!("{settings}{}", warnings.collect::<String>()))
 }
 
 /// The ports for clients and HTTP without which the server does not start, by their keys.
-fn needed_ports(settings: &Settings) -> Vec<(&'static str, SocketAddr)> {
+fn required_ports(settings: &Settings) -> Vec<(&'static str, SocketAddr)> {
     const SECURE: &str = "secureClientPort";
     let main = if settings.client_kind == PortKind::Secure { SECURE } else { "clientPort" };
     let secure = settings.secure.as_ref().and_then(|secure| secure.address);
-    // A member keeps trying to open its admin port.
-    let admin = settings.admin.port.as_ref().filter(|_| settings.peers.is_none());
     let mut ports = vec![(main, settings.client_address)];
     ports.extend(secure.map(|address| (SECURE, address)));
-    ports.extend(admin.map(|port| ("admin.serverPort", port.address)));
+    // An ensemble member can start without its admin port, and keeps trying to bind it.
+    if settings.peers.is_none()
+        && let Some(admin) = &settings.admin.port
+    {
+        ports.push(("admin.serverPort", admin.address));
+    }
     ports
 }
 
 fn check_distinct(ports: &[(&str, SocketAddr)]) -> Result<(), String> {
-    for (at, (key, own)) in ports.iter().enumerate().filter(|(_, (_, own))| own.port() != 0) {
+    for (index, (key, address)) in
+        ports.iter().enumerate().filter(|(_, (_, address))| address.port() != 0)
+    {
         let overlaps = |other: &SocketAddr| {
-            let is_any = own.ip().is_unspecified() || other.ip().is_unspecified();
-            own.port() == other.port() && (is_any || own.ip() == other.ip())
+            let has_wildcard = address.ip().is_unspecified() || other.ip().is_unspecified();
+            address.port() == other.port() && (has_wildcard || address.ip() == other.ip())
         };
-        if let Some((other, _)) = ports[..at].iter().find(|(_, other)| overlaps(other)) {
-            return Err(format!("{key}={}: it is also {other}; give another number", own.port()));
+        if let Some((other, _)) = ports[..index].iter().find(|(_, other)| overlaps(other)) {
+            return Err(format!(
+                "{key}={}: it is also {other}; give another number",
+                address.port()
+            ));
         }
     }
     Ok(())
 }
 
 /// The port itself may be held by the running server, so only the address is tried.
-fn check_own(key: &str, mut address: SocketAddr) -> Result<(), String> {
-    let place = address;
+fn check_local_address(key: &str, mut address: SocketAddr) -> Result<(), String> {
+    let configured = address;
     address.set_port(0);
     let is_foreign =
-        || UdpSocket::bind(address).is_err_and(|e| e.kind() == ErrorKind::AddrNotAvailable);
+        || UdpSocket::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable);
     if address.ip().is_unspecified() || !is_foreign() {
         return Ok(());
     }
     let own: Vec<String> = own_id::own_addresses().iter().map(ToString::to_string).collect();
-    Err(format!("{key} on {place}: this host has no such address; give one of {}", own.join(", ")))
+    Err(format!(
+        "{key} on {configured}: this host has no such address; give one of {}",
+        own.join(", ")
+    ))
 }
 
 fn check_directory(key: &str, dir: &Path, settings: &Settings) -> Result<(), String> {
-    let fault = match dir.ancestors().find(|path| path.exists()) {
+    let problem = match dir.ancestors().find(|path| path.exists()) {
         Some(path) if !path.is_dir() => format!("{} is a file, not a directory", path.display()),
-        _ if !settings.disk.create_directories && dir.try_exists().is_ok_and(|is| !is) => {
+        _ if !settings.disk.create_directories && dir.try_exists().is_ok_and(|exists| !exists) => {
             "it does not exist, and datadir.autocreate is false".to_owned()
         }
         _ => return Ok(()),
     };
-    Err(format!("{key}={}: {fault}; create the directory, or correct the key", dir.display()))
+    Err(format!("{key}={}: {problem}; create the directory, or correct the key", dir.display()))
 }

@@ -18,9 +18,9 @@ use crate::settings::offline::Offline;
 use crate::sys::file::is_locked;
 
 /// How long a server may take to answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest answer that is read, in bytes.
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
+const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
 /// Returns the newest transaction that the directory's server has applied, and therefore committed.
 /// Waits until the log contains it. Returns `None` if that server is not serving on the configured port.
@@ -29,7 +29,7 @@ pub fn committed(settings: &Offline) -> Option<Zxid> {
     if !is_served_on_port(settings, &folders) {
         return None;
     }
-    let applied = ServerStatus::parse(&ask(settings, b"srvr")?).zxid?;
+    let applied = ServerStatus::parse(&query(settings, b"srvr")?).zxid?;
     wait_until_logged(&folders, applied);
     Some(applied)
 }
@@ -38,7 +38,7 @@ pub fn committed(settings: &Offline) -> Option<Zxid> {
 pub fn report_backup(settings: &Offline) {
     if let Some(directory) = DirectoryId::read(&Folders::new(&settings.data_dir, None)) {
         // A lost report only makes the latest backup appear older.
-        ask(settings, &[&b"self"[..], &directory.backup_token.to_be_bytes()].concat());
+        query(settings, &[&b"self"[..], &directory.backup_token.to_be_bytes()].concat());
     }
 }
 
@@ -46,46 +46,56 @@ fn is_served_on_port(settings: &Offline, folders: &Folders) -> bool {
     if !is_locked(&folders.data.join(LOCK)) {
         return false;
     }
-    let Some(answer) = ask(settings, b"self") else { return false };
-    let Some(status) = MemberStatus::parse(&answer) else { return false };
+    let Some(response) = query(settings, b"self") else { return false };
+    let Some(status) = MemberStatus::parse(&response) else { return false };
     match status.directory {
-        Some(served) => DirectoryId::read(folders).is_some_and(|own| own.public_id() == served),
+        Some(served) => {
+            DirectoryId::read(folders).is_some_and(|directory| directory.public_id() == served)
+        }
         // An older release, which keeps running during an upgrade, does not name its directory.
         None => true,
     }
 }
 
-fn ask(settings: &Offline, request: &[u8]) -> Option<String> {
+fn query(settings: &Offline, request: &[u8]) -> Option<String> {
     let &(mut address, ref secure) = settings.port.as_ref()?;
     if address.ip().is_unspecified() {
         address.set_ip(IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
-    let mut socket = TcpStream::connect_timeout(&address, PATIENCE).ok()?;
-    socket.set_read_timeout(Some(PATIENCE)).ok()?;
+    let mut socket = TcpStream::connect_timeout(&address, QUERY_TIMEOUT).ok()?;
+    socket.set_read_timeout(Some(QUERY_TIMEOUT)).ok()?;
     if let Some(secure) = secure {
-        return ask_by_tls(secure, socket, request);
+        return query_over_tls(secure, socket, request);
     }
     socket.write_all(request).ok()?;
-    let mut answer = String::new();
-    socket.take(ANSWER_BYTES_MAX).read_to_string(&mut answer).ok()?;
-    Some(answer)
+    let mut response = String::new();
+    socket.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).ok()?;
+    Some(response)
 }
 
 /// Asks a server that accepts only TLS, using the server's own certificate as the client's.
-fn ask_by_tls(secure: &SecureSettings, mut socket: TcpStream, request: &[u8]) -> Option<String> {
+fn query_over_tls(
+    secure: &SecureSettings,
+    mut socket: TcpStream,
+    request: &[u8],
+) -> Option<String> {
     let mut tls = secure.stores.open().ok()?.tls;
     // The trust store is for clients: the issuer of our own certificate may be in the key store only.
     tls.trusted.extend(tls.chain.iter().cloned());
-    let mut sealed = Client::new(&tls).ok()?.open("localhost").ok()?;
-    sealed.shake_hands(&mut socket).ok().filter(|is_over| *is_over)?;
-    sealed.write(&mut socket, request).ok()?;
-    let mut answer = Vec::new();
-    let mut piece = [0; 4096];
-    while let Ok(count @ 1..) = sealed.read(&mut socket, &mut piece) {
-        answer.extend_from_slice(&piece[..count]);
-        if answer.len() as u64 > ANSWER_BYTES_MAX {
+    let mut connection = Client::new(&tls).ok()?.open("localhost").ok()?;
+    let is_complete = connection.shake_hands(&mut socket).ok()?;
+    if !is_complete {
+        return None;
+    }
+
+    connection.write(&mut socket, request).ok()?;
+    let mut response = Vec::new();
+    let mut buffer = [0; 4096];
+    while let Ok(count @ 1..) = connection.read(&mut socket, &mut buffer) {
+        response.extend_from_slice(&buffer[..count]);
+        if response.len() as u64 > RESPONSE_BYTES_MAX {
             return None;
         }
     }
-    String::from_utf8(answer).ok()
+    String::from_utf8(response).ok()
 }

@@ -54,31 +54,53 @@ pub enum Output {
 
 /// Runs the command.
 pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
-    let (query, out) = (&options.query, &mut BufWriter::new(stdout().lock()));
-    query.since.into_iter().chain(query.before).for_each(warn_of_future);
-    if let Output::Table | Output::Json = options.output {
-        let list = search(settings, |search| List::of(search, query))?;
-        let written = match options.output {
-            Output::Json => writeln!(out, "{}", printable(&list.json().compact())),
-            _ => write_table(&list, out),
-        };
-        finish(written, out)?;
-        warn(&list.warnings);
-        return list.error.map_or(Ok(()), |error| {
-            say("the list is not complete");
-            Err(error.into())
-        });
+    let query = &options.query;
+    for moment in [query.since, query.before].into_iter().flatten() {
+        warn_if_in_future(moment);
     }
+
+    let out = &mut BufWriter::new(stdout().lock());
+    match options.output {
+        Output::Table | Output::Json => print_changes(options, settings, out),
+        Output::Data | Output::Export | Output::Undelete => print_state(options, settings, out),
+    }
+}
+
+fn print_changes(
+    options: &Options,
+    settings: &Offline,
+    out: &mut dyn Write,
+) -> Result<(), Failure> {
+    let list = search(settings, |search| List::of(search, &options.query))?;
+    let written = match options.output {
+        Output::Json => writeln!(out, "{}", printable(&list.json().compact())),
+        _ => write_table(&list, out),
+    };
+    flush_output(written, out)?;
+
+    warn(&list.warnings);
+    if let Some(error) = list.error {
+        say("the list is not complete");
+        return Err(error.into());
+    }
+    Ok(())
+}
+
+fn print_state(options: &Options, settings: &Offline, out: &mut dyn Write) -> Result<(), Failure> {
+    let query = &options.query;
     if let (Output::Undelete, Some(session)) = (options.output, query.session) {
         wait_for_txn(settings, session)?;
     }
+
     let path = &query.path;
-    let (head, tree) = search(settings, |it| it.run(|history| past(history, query, settings)))??;
+    let (header, tree) =
+        search(settings, |search| search.run(|history| load_past_tree(history, query, settings)))??;
     let root = tree.find(path).ok_or_else(|| {
         Failure::NoZnode(format!(
             "{path} did not exist at that moment; its history shows when it did"
         ))
     })?;
+
     let data = tree.data(root).unwrap_or_default();
     let written = match options.output {
         Output::Data if stdout().is_terminal() => {
@@ -86,27 +108,31 @@ pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
         }
         Output::Data => out.write_all(data),
         Output::Undelete => {
-            let mut above =
-                path.match_indices('/').skip(1).filter_map(|it| tree.find(&path[..it.0]));
-            writeln!(out, "{}", printable(&head.compact()))
-                .and_then(|()| above.try_for_each(|number| write_znode(&tree, number, out)))
+            let mut ancestors =
+                path.match_indices('/').skip(1).filter_map(|(end, _)| tree.find(&path[..end]));
+            writeln!(out, "{}", printable(&header.compact()))
+                .and_then(|()| ancestors.try_for_each(|number| write_znode(&tree, number, out)))
                 .and_then(|()| write_subtree(&tree, root, out))
         }
         _ => write_subtree(&tree, root, out),
     };
-    finish(written, out)
+    flush_output(written, out)
 }
 
 /// The whole state before a moment, for a backup.
 pub fn state_before(settings: &Offline, moment: Moment) -> Result<Stored, HistoryError> {
-    warn_of_future(moment);
-    let read = |it: &History<'_>| state::before(it, find_state(it, moment)?, &settings.core);
+    warn_if_in_future(moment);
+    let read = |history: &History<'_>| {
+        state::before(history, find_state(history, moment)?, &settings.core)
+    };
     let (recovered, txn) = search(settings, |search| search.run(read))?;
     Ok(Stored { recovered, txn, lack: None })
 }
 
 fn warn(warnings: &[String]) {
-    warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
+    for warning in warnings {
+        say(&format!("warning: {warning}"));
+    }
 }
 
 fn find_state(history: &History<'_>, moment: Moment) -> Result<Zxid, HistoryError> {
@@ -116,7 +142,7 @@ fn find_state(history: &History<'_>, moment: Moment) -> Result<Zxid, HistoryErro
 }
 
 /// Such a time usually has the wrong zone.
-fn warn_of_future(moment: Moment) {
+fn warn_if_in_future(moment: Moment) {
     let now_ms = clock::now().wall_ms;
     if matches!(moment, Moment::Time(ms) if ms > now_ms) {
         say(&format!("warning: {moment} is in the future; it is {} now", Moment::Time(now_ms)));
@@ -130,16 +156,20 @@ fn folders(settings: &Offline) -> Folders {
 /// Waits until the server has applied a txn of this session. Then its files are of the same ensemble, and
 /// have all earlier txns.
 fn wait_for_txn(settings: &Offline, session: i64) -> Result<(), HistoryError> {
-    let (folders, began) = (&folders(settings), Instant::now());
+    let folders = &folders(settings);
+    let started = Instant::now();
     loop {
-        let (is_last, runs) = (began.elapsed() > LAG_MAX, is_locked(&folders.data.join(LOCK)));
-        let through = runs.then(|| committed(settings)).flatten();
+        let is_last_attempt = started.elapsed() > LAG_MAX;
+        let is_running = is_locked(&folders.data.join(LOCK));
+        let through = if is_running { committed(settings) } else { None };
         let search = Search { folders, through, go_on: &|_| true };
-        match search.run(|history| history.has_recent_txn_of(session))? {
-            true => return Ok(()),
-            false if runs && !is_last => std::thread::sleep(LAG_MAX / 10),
-            false => return Err(HistoryError::NotCurrent(settings.data_dir.clone())),
+        if search.run(|history| history.has_recent_txn_of(session))? {
+            return Ok(());
         }
+        if !is_running || is_last_attempt {
+            return Err(HistoryError::NotCurrent(settings.data_dir.clone()));
+        }
+        std::thread::sleep(LAG_MAX / 10);
     }
 }
 
@@ -149,34 +179,40 @@ fn search<T>(
     work: impl FnOnce(Search<'_>) -> Result<T, HistoryError>,
 ) -> Result<T, HistoryError> {
     lower_thread_priority(NICE);
-    let (folders, dir) = (&folders(settings), settings.data_dir.display());
-    let runs = is_locked(&folders.data.join(LOCK));
-    let through = runs.then(|| committed(settings)).flatten();
+    let folders = &folders(settings);
+    let dir = settings.data_dir.display();
+    let is_running = is_locked(&folders.data.join(LOCK));
+    let through = if is_running { committed(settings) } else { None };
     match Identity::load(&folders.identity_path())? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => say(&format!(
             "warning: the member of {dir} does not serve, or cannot be asked: it may lack txns, and its \
              newest ones may not be committed"
         )),
-        Some(_) if !runs => say(&format!("warning: no server runs on {dir}")),
+        Some(_) if !is_running => say(&format!("warning: no server runs on {dir}")),
         _ => {}
     }
-    let (read_bytes, shows) = (Cell::new(0), stderr().is_terminal());
-    // Progress that cannot be shown does no harm.
-    let show = |text: &str| drop(shows.then(|| write!(stderr(), "\r{text:40}\r")));
-    let go_on = |bytes: u64| {
-        show(&format!(
-            "reading the log: {} MiB",
-            read_bytes.replace(read_bytes.get() + bytes) >> 20
-        ));
+
+    let is_terminal = stderr().is_terminal();
+    let show_progress = |text: &str| {
+        if is_terminal {
+            // A failure to show progress must not end the search.
+            let _ = write!(stderr(), "\r{text:40}\r");
+        }
+    };
+    let read_bytes = Cell::new(0u64);
+    let on_segment = |segment_bytes: u64| {
+        show_progress(&format!("reading the log: {} MiB", read_bytes.get() >> 20));
+        read_bytes.set(read_bytes.get() + segment_bytes);
         true
     };
-    let result = work(Search { folders, through, go_on: &go_on });
-    show("");
+
+    let result = work(Search { folders, through, go_on: &on_segment });
+    show_progress("");
     result
 }
 
 /// The tree before the moment of the query, or else before the newest deletions; and a description of that.
-fn past(
+fn load_past_tree(
     history: &History<'_>,
     query: &Query,
     settings: &Offline,
@@ -185,12 +221,14 @@ fn past(
         // A gap may hide other deletions.
         warn(&history.warnings(&history.txns));
     }
+
     let (zxid, run) = match query.before {
         Some(moment) => (find_state(history, moment)?, None),
         None => match newest_run(history, &query.path)? {
             Some(run) => (run.first.zxid, Some(run)),
             None => {
-                let (path, begins) = (&query.path, Moment::Time(history.begins_ms));
+                let path = &query.path;
+                let begins = Moment::Time(history.begins_ms);
                 return Ok(Err(Failure::NoZnode(format!(
                     "no client has deleted a persistent znode at or below {path} since {begins}, when \
                      the history begins; --before names any moment"
@@ -198,37 +236,40 @@ fn past(
             }
         },
     };
+
     let describe = |run: Run| {
         object! {
             "first": Moment::Time(run.first.time_ms).to_string(),
             "last": Moment::Time(run.last_ms).to_string(),
             "may_be_older": run.may_be_older(history),
             "writes_between": run.writes_between,
-            "earlier_time": run.earlier.map(|it| Moment::Time(it.time_ms).to_string()),
-            "earlier_zxid": run.earlier.map(|it| Json::hex(it.zxid.0)),
+            "earlier_time": run.earlier.map(|txn| Moment::Time(txn.time_ms).to_string()),
+            "earlier_zxid": run.earlier.map(|txn| Json::hex(txn.zxid.0)),
             "by": run.author,
         }
     };
-    let head = object! {
+    let header = object! {
         "before": Json::hex(zxid.0),
         "deletions": run.map(describe),
     };
-    Ok(Ok((head, state::before(history, zxid, &settings.core)?.0.tree)))
+    Ok(Ok((header, state::before(history, zxid, &settings.core)?.0.tree)))
 }
 
 fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
     let mut row = |[time, zxid, change, version, bytes, by, path]: [&str; 7]| {
-        let (by, path) = (printable(by), printable(path));
+        let by = printable(by);
+        let path = printable(path);
         writeln!(out, "{time:20}  {zxid:12}  {change:7}  {version:7}  {bytes:7}  {by:24}  {path}")
     };
     row(["TIME", "ZXID", "CHANGE", "VERSION", "BYTES", "BY", "PATH"])?;
     for (entry, path, change) in list.changes() {
-        let (time, zxid) =
-            (Moment::Time(entry.header.time_ms).to_string(), entry.header.zxid.to_string());
+        let time = Moment::Time(entry.header.time_ms).to_string();
+        let zxid = entry.header.zxid.to_string();
         let data = change.data.map(|(version, bytes)| [version.to_string(), bytes.to_string()]);
         let [version, bytes] = data.unwrap_or(["-".into(), "-".into()]);
         row([&time, &zxid, change.kind.name(), &version, &bytes, &entry.author, path])?;
     }
+
     if let Some(zxid) = list.more_before {
         writeln!(out, "--before {zxid} shows older changes")?;
     }
@@ -243,7 +284,7 @@ fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// A reader that has left is no error.
-fn finish(written: io::Result<()>, out: &mut dyn Write) -> Result<(), Failure> {
+fn flush_output(written: io::Result<()>, out: &mut dyn Write) -> Result<(), Failure> {
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => Ok(other

@@ -299,11 +299,12 @@ fn nearest_command(word: &str) -> Option<&'static str> {
 }
 
 fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
-    let (mut config, mut overrides) = (None, Vec::new());
+    let mut config = None;
+    let mut overrides = Vec::new();
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") | Arg::Short('c') => config = Some(parser.value()?.into()),
-            Arg::Short('D') => overrides.push(defined(parser)?),
+            Arg::Short('D') => overrides.push(parse_override(parser)?),
             Arg::Long("port") => overrides.push(("clientPort".into(), parser.value()?.string()?)),
             Arg::Long("version") | Arg::Short('V') => return Ok(Command::Version),
             Arg::Value(name) if config.is_none() && overrides.is_empty() => {
@@ -320,7 +321,7 @@ fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
 }
 
 /// The name and the value after `-D`.
-fn defined(parser: &mut Parser) -> Result<(String, String), Error> {
+fn parse_override(parser: &mut Parser) -> Result<(String, String), Error> {
     // The text is not shown: it may be a password.
     let text = parser.value()?.into_string().map_err(|_| "-D needs UTF-8")?;
     let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
@@ -364,10 +365,12 @@ fn parse_subcommand(name: &str, parser: &mut Parser) -> Result<Command, UsageErr
 }
 
 fn check_command(parser: &mut Parser) -> Result<Command, Error> {
-    let (mut file, mut scope, mut overrides) = (None, None, Vec::new());
+    let mut file = None;
+    let mut scope = None;
+    let mut overrides = Vec::new();
     while let Some(argument) = parser.next()? {
         match argument {
-            Arg::Short('D') => overrides.push(defined(parser)?),
+            Arg::Short('D') => overrides.push(parse_override(parser)?),
             Arg::Long("here") => scope = Some(Scope::Process),
             Arg::Long("elsewhere") => scope = Some(Scope::Anywhere),
             Arg::Value(path) if file.is_none() => file = Some(path.into()),
@@ -378,7 +381,8 @@ fn check_command(parser: &mut Parser) -> Result<Command, Error> {
 }
 
 fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
-    let (mut file, mut pid) = (None, None);
+    let mut file = None;
+    let mut pid = None;
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") => file = Some(parser.value()?.into()),
@@ -393,18 +397,25 @@ fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
 }
 
 fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
-    let (mut config, mut to, mut keep, mut before) = (None, None, None, None);
+    let mut config = None;
+    let mut to = None;
+    let mut keep = None;
+    let mut before = None;
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") => config = Some(parser.value()?.into()),
             Arg::Long("to") => to = Some(parser.value()?.into()),
-            Arg::Long("before") => before = Some(moment("--before", parser)?),
+            Arg::Long("before") => before = Some(parse_moment("--before", parser)?),
             Arg::Long("keep") => keep = Some(parser.value()?.parse()?),
             other => return Err(other.unexpected()),
         }
     }
-    let to = to.filter(|_| keep != Some(0));
-    let to = to.ok_or("backup needs --config FILE --to DIR [--keep N], with N at least 1")?;
+
+    let usage = "backup needs --config FILE --to DIR [--keep N], with N at least 1";
+    let to = to.ok_or(usage)?;
+    if keep == Some(0) {
+        return Err(usage.into());
+    }
     if keep.is_some() && before.is_some() {
         return Err("--keep does not count backups with --before; leave it out".into());
     }
@@ -420,18 +431,23 @@ fn history_command(parser: &mut Parser) -> Result<Command, Error> {
             Arg::Long("config") if data_dir.is_none() => *config = Some(parser.value()?.into()),
             Arg::Long("data-dir") if config.is_none() => *data_dir = Some(parser.value()?.into()),
             Arg::Long("recursive") | Arg::Short('R' | 'r') => query.is_recursive = true,
-            Arg::Long("since") => query.since = Some(moment("--since", parser)?),
-            Arg::Long("before") => query.before = Some(moment("--before", parser)?),
-            Arg::Long("session") => query.session = Some(parser.value()?.parse_with(session)?),
+            Arg::Long("since") => query.since = Some(parse_moment("--since", parser)?),
+            Arg::Long("before") => query.before = Some(parse_moment("--before", parser)?),
+            Arg::Long("session") => {
+                query.session = Some(parser.value()?.parse_with(parse_session_id)?)
+            }
             Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
             Arg::Long("json") if *output == Output::Table => *output = Output::Json,
             Arg::Long("data") if *output == Output::Table => *output = Output::Data,
             Arg::Long("export") if *output == Output::Table => *output = Output::Export,
             Arg::Long("for-undelete") => *output = Output::Undelete,
-            Arg::Value(path) if query.path.is_empty() => query.path = path.parse_with(znode)?,
+            Arg::Value(path) if query.path.is_empty() => {
+                query.path = path.parse_with(parse_znode_path)?
+            }
             other => return Err(other.unexpected()),
         }
     }
+
     let is_reversed = match query.since.zip(query.before) {
         Some((Moment::Zxid(since), Moment::Zxid(before))) => since > before,
         Some((Moment::Time(since), Moment::Time(before))) => since > before,
@@ -452,19 +468,19 @@ fn history_command(parser: &mut Parser) -> Result<Command, Error> {
     Ok(Command::History(options))
 }
 
-fn moment(option: &str, parser: &mut Parser) -> Result<Moment, Error> {
+fn parse_moment(option: &str, parser: &mut Parser) -> Result<Moment, Error> {
     let text = parser.value()?.string()?;
-    let moment = Moment::parse(&text, clock::now().wall_ms);
-    moment.map_err(|remedy| format!("{option} {text:?}: {remedy}").into())
+    Moment::parse(&text, clock::now().wall_ms)
+        .map_err(|remedy| format!("{option} {text:?}: {remedy}").into())
 }
 
-fn znode(text: &str) -> Result<String, String> {
+fn parse_znode_path(text: &str) -> Result<String, String> {
     let path = text.strip_suffix('/').filter(|path| path.len() > 1).unwrap_or(text);
     zk_wire::path::check(path).map_err(|error| format!("{error}; a path looks like /a/b"))?;
     Ok(path.to_owned())
 }
 
-fn session(text: &str) -> Result<i64, &'static str> {
+fn parse_session_id(text: &str) -> Result<i64, &'static str> {
     let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
     id.map(|id| id as i64).map_err(|_| "a session id looks like 0x100000000000001")
 }
@@ -482,10 +498,12 @@ fn job_command(name: &str, mut job: Job, parser: &mut Parser) -> Result<Command,
             (Arg::Long("from-log"), Job::Move { from_log, .. }) => {
                 *from_log = Some(parser.value()?.into());
             }
-            (Arg::Long("epoch"), Job::Recover(it)) => it.epoch = Some(parser.value()?.parse()?),
-            (Arg::Long("if-empty"), Job::Recover(it)) => it.if_empty = true,
-            (Arg::Long("dry-run"), Job::Recover(it)) => it.dry_run = true,
-            (Arg::Long("json"), Job::Recover(it)) => it.json = true,
+            (Arg::Long("epoch"), Job::Recover(options)) => {
+                options.epoch = Some(parser.value()?.parse()?)
+            }
+            (Arg::Long("if-empty"), Job::Recover(options)) => options.if_empty = true,
+            (Arg::Long("dry-run"), Job::Recover(options)) => options.dry_run = true,
+            (Arg::Long("json"), Job::Recover(options)) => options.json = true,
             (other, _) => return Err(other.unexpected()),
         }
     }
@@ -493,41 +511,43 @@ fn job_command(name: &str, mut job: Job, parser: &mut Parser) -> Result<Command,
 }
 
 fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
-    let mut given = Arguments::default();
+    let mut options = Arguments::default();
     while let Some(argument) = parser.next()? {
         match argument {
-            Arg::Long("config") => given.config = Some(parser.value()?.into()),
-            Arg::Long("json") => given.json = true,
-            Arg::Long("tree") => given.tree = true,
-            Arg::Long("export") if tool == Tool::Snapshot => given.export = true,
-            Arg::Long("path") => given.filter.path = Some(parser.value()?.parse_with(znode)?),
+            Arg::Long("config") => options.config = Some(parser.value()?.into()),
+            Arg::Long("json") => options.json = true,
+            Arg::Long("tree") => options.tree = true,
+            Arg::Long("export") if tool == Tool::Snapshot => options.export = true,
+            Arg::Long("path") => {
+                options.filter.path = Some(parser.value()?.parse_with(parse_znode_path)?)
+            }
             Arg::Long("since") if tool == Tool::Log => {
-                given.filter.since = Some(moment("--since", parser)?)
+                options.filter.since = Some(parse_moment("--since", parser)?)
             }
             Arg::Long("before") if tool == Tool::Log => {
-                given.filter.before = Some(moment("--before", parser)?)
+                options.filter.before = Some(parse_moment("--before", parser)?)
             }
-            Arg::Long("data") => given.data = true,
-            Arg::Long("strict") if tool == Tool::Verify => given.strict = true,
-            Arg::Long("extended-types") => given.extended_types = true,
-            Arg::Long("help") | Arg::Short('h') => given.help = true,
-            Arg::Long("from") => given.from = Some(parser.value()?.parse_with(zxid)?),
-            Arg::Long("to") => given.to = Some(parser.value()?.parse_with(zxid)?),
-            Arg::Long("cut") => given.cut = Some(parser.value()?.parse()?),
-            Arg::Long("data-dir") => given.data_dir = Some(parser.value()?.into()),
-            Arg::Long("log-dir") => given.log_dir = Some(parser.value()?.into()),
-            Arg::Value(path) if given.path.is_none() => given.path = Some(path.into()),
+            Arg::Long("data") => options.data = true,
+            Arg::Long("strict") if tool == Tool::Verify => options.strict = true,
+            Arg::Long("extended-types") => options.extended_types = true,
+            Arg::Long("help") | Arg::Short('h') => options.help = true,
+            Arg::Long("from") => options.from = Some(parser.value()?.parse_with(parse_zxid)?),
+            Arg::Long("to") => options.to = Some(parser.value()?.parse_with(parse_zxid)?),
+            Arg::Long("cut") => options.cut = Some(parser.value()?.parse()?),
+            Arg::Long("data-dir") => options.data_dir = Some(parser.value()?.into()),
+            Arg::Long("log-dir") => options.log_dir = Some(parser.value()?.into()),
+            Arg::Value(path) if options.path.is_none() => options.path = Some(path.into()),
             other => return Err(other.unexpected()),
         }
     }
-    if given.filter.path.is_some() && tool != Tool::Log && !given.export {
+    if options.filter.path.is_some() && tool != Tool::Log && !options.export {
         return Err("--path is for log, and for snapshot --export".into());
     }
-    Ok(Command::Tool(tool, given))
+    Ok(Command::Tool(tool, options))
 }
 
 /// A zxid in hex, with or without `0x`.
-fn zxid(text: &str) -> Result<Zxid, &'static str> {
+fn parse_zxid(text: &str) -> Result<Zxid, &'static str> {
     let number = i64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
     number.map(Zxid).map_err(|_| "a zxid looks like 0x700000003")
 }

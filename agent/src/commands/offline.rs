@@ -34,13 +34,20 @@ pub enum Job {
 ///
 /// # Errors
 /// As the other tools.
-pub fn run(job: &Job, settings: &Offline, say: &mut dyn FnMut(&str)) -> Result<String, Failure> {
+pub fn run(
+    job: &Job,
+    settings: &Offline,
+    print_notice: &mut dyn FnMut(&str),
+) -> Result<String, Failure> {
     let Offline { data_dir, log_dir, core, .. } = settings;
     let folders = Folders::new(data_dir, Some(log_dir));
-    let (data, log) = (data_dir.display(), log_dir.display());
+    let data = data_dir.display();
+    let log = log_dir.display();
     Ok(match job {
-        Job::Backup { to, keep, before } => backup::run(settings, to, *keep, *before, say)?,
-        Job::Recover(options) => recover::run(&folders, core, options, say)?,
+        Job::Backup { to, keep, before } => {
+            backup::run(settings, to, *keep, *before, print_notice)?
+        }
+        Job::Recover(options) => recover::run(&folders, core, options, print_notice)?,
         Job::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
             Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
             None => format!("{data} holds no data\n"),

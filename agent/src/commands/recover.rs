@@ -30,7 +30,7 @@ use crate::json::{Json, object};
 use crate::sys::clock;
 
 /// Elections that the lost members may have held without this server.
-const EPOCH_LEAP: i64 = 1000;
+const EPOCH_INCREMENT: i64 = 1000;
 
 /// The output of `--json`. Every field is null if `--if-empty` skipped the recovery.
 #[derive(Default)]
@@ -67,7 +67,6 @@ impl RecoverReport {
 
 /// The options of the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each field is the option of its name")]
 pub struct Options {
     pub from: Option<PathBuf>,
     pub epoch: Option<i64>,
@@ -84,7 +83,7 @@ pub fn run(
     folders: &Folders,
     config: &Config,
     options: &Options,
-    say: &mut dyn FnMut(&str),
+    print_notice: &mut dyn FnMut(&str),
 ) -> Result<String> {
     // Half an exchange cannot be read, so even a dry run finishes it, as a start would.
     let mut _locks = Vec::new();
@@ -98,33 +97,41 @@ pub fn run(
         }
         return Ok(format!("{} has data, which stays\n", folders.data_dir.display()));
     }
+
     let Stored { mut recovered, txn, lack } = load(folders, config, options)?;
     let warning = lack.map(|lack| lack.cause());
-    warning.iter().for_each(|cause| say(&format!("warning: {cause}")));
-    let (members, former) = membership(folders);
+    if let Some(cause) = &warning {
+        print_notice(&format!("warning: {cause}"));
+    }
+    let (members, old_cluster) = membership(folders);
     let all_znodes = recovered.tree.len();
-    let found = clients_znodes(&recovered.tree);
-    let (zxid, time_ms) = (recovered.tree.last_zxid(), newest_time_ms(&recovered, txn.as_deref()));
+    let found_znodes = clients_znodes(&recovered.tree);
+    let zxid = recovered.tree.last_zxid();
+    let time_ms = newest_time_ms(&recovered, txn.as_deref());
+
     let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
-    let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_LEAP);
+    let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_INCREMENT);
     check_epoch(folders, epoch, new_epoch)?;
     begin_epoch(&mut recovered, new_epoch);
     let tree = &recovered.tree;
     let reserved = tree.find("/zookeeper").map_or(0, |number| 1 + tree.descendants(number));
     let znodes = tree.len() as u64 - 1 - reserved;
+
     let now_ms = clock::now().wall_ms;
-    let aside = match options.dry_run {
-        true => None,
-        false => {
-            aside::exchange(folders, now_ms, |dir| write(&mut recovered, former, dir, now_ms))?
-        }
+    let aside = if options.dry_run {
+        None
+    } else {
+        aside::exchange(folders, now_ms, |dir| {
+            write_data_dir(&mut recovered, old_cluster, dir, now_ms)
+        })?
     };
     let aside = aside.map(|path| path.display().to_string());
+
     if options.json {
         let report = RecoverReport {
             members,
-            ensemble: former.agreed.then(|| format!("{:032x}", former.id)),
-            found_znodes: Some(found),
+            ensemble: old_cluster.agreed.then(|| format!("{:032x}", old_cluster.id)),
+            found_znodes: Some(found_znodes),
             warning,
             zxid: Some(zxid),
             time_ms: Some(time_ms),
@@ -146,13 +153,13 @@ pub fn run(
 }
 
 fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
-    let least = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
-    if (least..EPOCH_MAX).contains(&new_epoch) {
+    let minimum = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
+    if (minimum..EPOCH_MAX).contains(&new_epoch) {
         return Ok(());
     }
     Err(DiskError::Refused {
         detail: format!("epoch {new_epoch} cannot follow {epoch}, the highest that is known here"),
-        remedy: format!("give --epoch from {least} to {}", EPOCH_MAX - 1),
+        remedy: format!("give --epoch from {minimum} to {}", EPOCH_MAX - 1),
     })
 }
 
@@ -160,32 +167,35 @@ fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
 fn membership(folders: &Folders) -> (Option<String>, Cluster) {
     let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
     let identity = Identity::load(&folders.identity_path()).ok().flatten();
-    let (id, agreed) = identity.and_then(|it| it.ensemble).unwrap_or_default();
+    let (id, agreed) = identity.and_then(|identity| identity.ensemble).unwrap_or_default();
     (list.map(|list| list.committed.text), Cluster { id, agreed })
 }
 
-fn load(own: &Folders, config: &Config, options: &Options) -> Result<Stored> {
-    let nothing = |dir: &Path| DiskError::Refused {
+fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stored> {
+    let no_data_error = |dir: &Path| DiskError::Refused {
         detail: format!("{} holds no data", dir.display()),
         remedy: "name a backup with --from, or start empty after `zk-agent set-aside`".into(),
     };
     let Some(from) = options.from.as_deref().map(stored::newest_backup) else {
-        whole::check_folders(own)?;
-        if !options.dry_run && !has_data(own)? {
-            return Err(nothing(&own.data_dir));
+        whole::check_folders(configured)?;
+        if !options.dry_run && !has_data(configured)? {
+            return Err(no_data_error(&configured.data_dir));
         }
-        return stored::of_folders(own, None, config)?.whole();
+        return stored::of_folders(configured, None, config)?.whole();
     };
     if !from.is_dir() {
         return Ok(Stored { recovered: stored::of_file(&from, config)?, txn: None, lack: None });
     }
+
     // This server's dataDir, and a folder set aside in it, have their log at the same place in dataLogDir.
     let from = from.canonicalize().context("find", &from)?;
-    let below = own.data_dir.canonicalize().ok().and_then(|dir| from.strip_prefix(dir).ok());
-    let log_dir = below.map(|below| own.log_dir.join(below)).filter(|dir| dir.is_dir());
+    let relative =
+        configured.data_dir.canonicalize().ok().and_then(|dir| from.strip_prefix(dir).ok());
+    let log_dir =
+        relative.map(|relative| configured.log_dir.join(relative)).filter(|dir| dir.is_dir());
     let source = Folders::named(&from, log_dir.as_deref());
     if !has_data(&source)? {
-        return Err(nothing(&from));
+        return Err(no_data_error(&from));
     }
     let mut stored = stored::last_complete(&source, config)?;
     stored.txn = stored.txn.or_else(|| txn_of_backup(&source, stored.recovered.tree.last_zxid()));
@@ -220,12 +230,16 @@ fn highest_epoch(folders: &Folders) -> i64 {
     let dirs = aside
         .map(|entry| entry.path())
         .filter(|path| path.is_dir() && !path.ends_with(aside::PREPARED));
-    let of_ours = |dir: PathBuf| {
-        let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|it| it.accepted);
+    let stored_epoch = |dir: PathBuf| {
+        let accepted = load_epochs(&dir.join(EPOCHS)).ok().flatten().map(|epochs| epochs.accepted);
         accepted.max(Extent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
     };
-    let apaches = read_epoch(&folders.apache_data.join("acceptedEpoch")).ok().flatten();
-    dirs.chain([folders.data.clone()]).filter_map(of_ours).chain(apaches).max().unwrap_or(0)
+    let zookeeper_epoch = read_epoch(&folders.apache_data.join("acceptedEpoch")).ok().flatten();
+    dirs.chain([folders.data.clone()])
+        .filter_map(stored_epoch)
+        .chain(zookeeper_epoch)
+        .max()
+        .unwrap_or(0)
 }
 
 /// Whether this command has made the directory with that epoch, and no server has started on it. Then
@@ -245,13 +259,15 @@ fn newest_time_ms(state: &Recovered, txn: Option<&[u8]>) -> i64 {
 
 /// Ends all sessions, because nobody knows which locks were given away meanwhile, and forgets the members.
 fn begin_epoch(state: &mut Recovered, epoch: i64) {
-    let (tree, zxid) = (&mut state.tree, Zxid(epoch << 32));
+    let tree = &mut state.tree;
+    let zxid = Zxid(epoch << 32);
     let owners: Vec<i64> = tree.owners().map(|(session, _)| session).collect();
     for session in owners {
         for path in tree.ephemerals_of(session) {
             let _missing = tree.delete(&path, zxid);
         }
     }
+
     let cleared = tree.set_data("/zookeeper/config", Some(b""), 0, Zxid::ZERO, 0);
     cleared.expect("the loader makes the reserved znodes");
     tree.applied(zxid);
@@ -259,13 +275,19 @@ fn begin_epoch(state: &mut Recovered, epoch: i64) {
 }
 
 /// Writes the new files. Their server id is 0, which any server may take over.
-fn write(state: &mut Recovered, former: Cluster, dir: &Path, now_ms: i64) -> Result<()> {
-    let draw = || Identity::draw(0, now_ms).context("draw an id for", dir);
+fn write_data_dir(
+    state: &mut Recovered,
+    old_cluster: Cluster,
+    dir: &Path,
+    now_ms: i64,
+) -> Result<()> {
+    let new_identity = || Identity::draw(0, now_ms).context("draw an id for", dir);
     let zxid = state.tree.last_zxid();
-    let Cluster { id, agreed } = former.after_recovery(draw()?.cluster as u64);
+    let Cluster { id, agreed } = old_cluster.after_recovery(new_identity()?.cluster as u64);
     let epoch = zxid.epoch();
     let identity =
-        Identity { ensemble: Some((id, agreed)), recovered_epoch: Some(epoch), ..draw()? };
+        Identity { ensemble: Some((id, agreed)), recovered_epoch: Some(epoch), ..new_identity()? };
+
     let path = snapshot_path(dir, zxid);
     restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;
     files::own_like(&path, dir)?;

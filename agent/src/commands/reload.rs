@@ -11,9 +11,9 @@ use crate::service::reload_result::{file, read};
 use crate::settings;
 
 /// How long a server may take to read its settings: a name server may be slow.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two checks for the result.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Validates `config`, then tells the server with process ID `pid` to reload it. Returns the
 /// changed settings, one per line.
@@ -38,21 +38,29 @@ fn signal_and_wait(pid: i32) -> Result<String, String> {
     if pid == 1 && name("1") != name("self") {
         return Err("process 1 is not zk-agent; give the server's process id".to_owned());
     }
-    let before = read(pid).map_or(0, |stored| stored.count);
-    kill(Pid::from_raw(pid), Signal::SIGHUP).map_err(|e| format!("cannot signal {pid}: {e}"))?;
+
+    let previous_count = read(pid).map_or(0, |result| result.count);
+    kill(Pid::from_raw(pid), Signal::SIGHUP)
+        .map_err(|error| format!("cannot signal {pid}: {error}"))?;
     if file().is_none() {
         return Ok("asked; without $RUNTIME_DIRECTORY the result is not known\n".to_owned());
     }
-    let deadline = Instant::now() + PATIENCE;
+
+    let deadline = Instant::now() + RELOAD_TIMEOUT;
     loop {
         match read(pid) {
-            Some(stored) if stored.count > before && stored.done => return Ok(stored.text),
-            Some(stored) if stored.count > before => return Err(stored.text.trim_end().to_owned()),
+            Some(result) if result.count > previous_count && result.done => return Ok(result.text),
+            Some(result) if result.count > previous_count => {
+                return Err(result.text.trim_end().to_owned());
+            }
             _ => {}
         }
         if Instant::now() >= deadline {
-            return Err(format!("{pid} has not read its settings in {} s", PATIENCE.as_secs()));
+            return Err(format!(
+                "{pid} has not read its settings in {} s",
+                RELOAD_TIMEOUT.as_secs()
+            ));
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -45,25 +45,37 @@ pub fn each<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, Change)) {
         Body::Multi(list) if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {}
         Body::Multi(list) => {
             // So a session with many ephemerals ends.
-            let ends = by_server() && list.iter().all(|(_, it)| matches!(it, Body::Delete(_)));
-            for (path, change) in list.iter().filter_map(|(_, body)| of_body(body)) {
-                visit(path, if ends { Change { kind: Kind::Expired, ..change } } else { change });
+            let is_expiry =
+                by_server() && list.iter().all(|(_, body)| matches!(body, Body::Delete(_)));
+            for (path, change) in list.iter().filter_map(|(_, body)| single_change(body)) {
+                visit(
+                    path,
+                    if is_expiry { Change { kind: Kind::Expired, ..change } } else { change },
+                );
             }
         }
         Body::CloseSession(paths) => {
             let kind = if by_server() { Kind::Expired } else { Kind::Closed };
-            paths.iter().flatten().for_each(|path| visit(path, Change { kind, data: None }));
+            for path in paths.iter().flatten() {
+                visit(path, Change { kind, data: None });
+            }
         }
-        body => of_body(body).into_iter().for_each(|(path, change)| visit(path, change)),
+        body => {
+            if let Some((path, change)) = single_change(body) {
+                visit(path, change);
+            }
+        }
     }
 }
 
-fn of_body<'t>(body: &'t Body<'_>) -> Option<(&'t str, Change)> {
+fn single_change<'t>(body: &'t Body<'_>) -> Option<(&'t str, Change)> {
     let length = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len);
     let (path, kind, data) = match body {
-        Body::Create(it) => {
-            (&it.path, Kind::Create { is_ephemeral: it.ephemeral }, Some((0, length(it.data))))
-        }
+        Body::Create(create) => (
+            &create.path,
+            Kind::Create { is_ephemeral: create.ephemeral },
+            Some((0, length(create.data))),
+        ),
         Body::SetData(path, data, version) => (path, Kind::Set, Some((*version, length(*data)))),
         Body::SetAcl(path, ..) => (path, Kind::Acl, None),
         Body::Delete(path) => (path, Kind::Delete, None),

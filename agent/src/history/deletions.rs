@@ -30,12 +30,12 @@ pub struct Run {
 }
 
 #[derive(Default)]
-struct Finder {
+struct DeletionFinder {
     /// The time of the first txn that was read.
     first_ms: Option<i64>,
     /// The last run of each session that is open, and of the session `newest`.
     runs: HashMap<i64, Run>,
-    newest: i64,
+    newest_session: i64,
     is_newest_closed: bool,
     /// The ephemerals of the subtree that were created within the history, and still exist.
     ephemerals: HashSet<String>,
@@ -70,17 +70,28 @@ impl MissingZnodes {
 
 /// `None` if the history has no deletion at or below `root`.
 pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
-    let (mut finder, mut damage) = (Finder::default(), history.check_beginning().err());
+    let mut finder = DeletionFinder::default();
+    let mut damage = history.check_beginning().err();
     for part in history.parts() {
         match history.each(part, |txn| finder.on_txn(root, txn)) {
-            Err(error) if error.is_damage() => (finder, damage) = (Finder::default(), Some(error)),
+            Err(error) if error.is_damage() => {
+                finder = DeletionFinder::default();
+                damage = Some(error);
+            }
             read => read?,
         }
     }
+
     let run = finder.take_newest();
     // Damage matters unless the whole run is after it.
-    let is_whole = run.iter().zip(finder.first_ms).any(|(run, ms)| !run.may_precede(ms));
-    damage.filter(|_| !is_whole).map_or(Ok(run), Err)
+    let is_complete = match (&run, finder.first_ms) {
+        (Some(run), Some(first_ms)) => !run.may_precede(first_ms),
+        _ => false,
+    };
+    match damage {
+        Some(error) if !is_complete => Err(error),
+        _ => Ok(run),
+    }
 }
 
 impl Run {
@@ -94,35 +105,45 @@ impl Run {
     }
 }
 
-impl Finder {
+impl DeletionFinder {
     fn take_newest(&mut self) -> Option<Run> {
-        let run = self.runs.remove(&self.newest)?;
+        let run = self.runs.remove(&self.newest_session)?;
         let earlier = self.missing.runs.range(..run.first.zxid).next_back();
         Some(Run { earlier: earlier.map(|(_, (first, _))| *first), ..run })
     }
 
     fn on_txn(&mut self, root: &str, txn: &Txn<'_>) {
         self.first_ms.get_or_insert(txn.header.time_ms);
-        let (session, writes_before, mut created) = (txn.header.session, self.writes, None);
+        let session = txn.header.session;
+        let writes_before = self.writes;
+        let mut created = None;
         changes::each(txn, |path, change| match change.kind {
             _ if !is_inside(root, path) => {}
-            Kind::Create { is_ephemeral: true } => drop(self.ephemerals.insert(path.to_owned())),
+            Kind::Create { is_ephemeral: true } => {
+                self.ephemerals.insert(path.to_owned());
+            }
             Kind::Create { .. } => {
                 self.ephemerals.remove(path);
                 self.missing.remove(path);
-                (self.writes, created) = (self.writes + 1, Some(path));
+                self.writes += 1;
+                created = Some(path);
             }
             Kind::Set | Kind::Acl => self.writes += u64::from(!self.ephemerals.contains(path)),
-            Kind::Closed | Kind::Expired => drop(self.ephemerals.remove(path)),
+            Kind::Closed | Kind::Expired => {
+                self.ephemerals.remove(path);
+            }
             Kind::Delete => {
                 if !self.ephemerals.remove(path) && session != 0 && created != Some(path) {
                     self.on_deletion(txn, path, writes_before);
                 }
             }
         });
+
         match txn.body {
-            Body::CloseSession(_) if session == self.newest => self.is_newest_closed = true,
-            Body::CloseSession(_) => drop(self.runs.remove(&session)),
+            Body::CloseSession(_) if session == self.newest_session => self.is_newest_closed = true,
+            Body::CloseSession(_) => {
+                self.runs.remove(&session);
+            }
             _ => {}
         }
     }
@@ -130,9 +151,10 @@ impl Finder {
     fn on_deletion(&mut self, txn: &Txn<'_>, path: &str, writes_before: u64) {
         let TxnHeader { session, time_ms, .. } = txn.header;
         if std::mem::take(&mut self.is_newest_closed) {
-            self.runs.remove(&self.newest);
+            self.runs.remove(&self.newest_session);
         }
-        let begin = || Run {
+
+        let new_run = || Run {
             first: txn.header,
             last_ms: time_ms,
             author: changes::author(txn),
@@ -140,13 +162,14 @@ impl Finder {
             writes_before,
             earlier: None,
         };
-        let run = self.runs.entry(session).or_insert_with(begin);
+        let run = self.runs.entry(session).or_insert_with(new_run);
         if time_ms.abs_diff(run.last_ms) > PAUSE_MS_MAX {
-            *run = begin();
+            *run = new_run();
         }
-        (run.last_ms, run.writes_between) = (time_ms, self.writes - run.writes_before);
+        run.last_ms = time_ms;
+        run.writes_between = self.writes - run.writes_before;
         self.missing.insert(path, run.first);
-        self.newest = session;
+        self.newest_session = session;
     }
 }
 
@@ -158,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_run_is_of_one_session_and_ends_at_a_pause() {
-        let mut finder = Finder::default();
+        let mut finder = DeletionFinder::default();
         for (session, time_ms, path, first_ms) in [
             (1, 0, "/app/a", 0),
             (2, 5000, "/app/b", 5000),
@@ -172,7 +195,7 @@ mod tests {
                 .encode(&mut bytes);
             bytes.put_string(path);
             finder.on_txn("/app", &Txn::decode(&bytes).unwrap());
-            assert_eq!(finder.runs[&finder.newest].first.time_ms, first_ms, "{path}");
+            assert_eq!(finder.runs[&finder.newest_session].first.time_ms, first_ms, "{path}");
         }
     }
 }

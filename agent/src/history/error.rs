@@ -11,10 +11,17 @@ use crate::disk::DiskError;
 
 #[derive(Debug)]
 pub enum HistoryError {
-    /// The moment is older than the history, which begins after this zxid, at this time in ms.
-    TooEarly(Moment, Zxid, i64),
-    /// The first zxid is beyond the second, which is the newest.
-    TooLate(Zxid, Zxid),
+    /// The requested moment predates the history, which begins after zxid `base`.
+    TooEarly {
+        moment: Moment,
+        base: Zxid,
+        begins_ms: i64,
+    },
+    /// The requested zxid is higher than the server's last zxid.
+    TooLate {
+        zxid: Zxid,
+        last: Zxid,
+    },
     /// The files do not give the exact tree before this zxid.
     Inexact(Zxid),
     /// The files in this directory lack a txn that the ensemble has just committed.
@@ -50,13 +57,13 @@ impl From<DiskError> for HistoryError {
 impl std::fmt::Display for HistoryError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            HistoryError::TooEarly(moment, base, begins_ms) => write!(
+            HistoryError::TooEarly { moment, base, begins_ms } => write!(
                 f,
                 "{moment} is before the history, which begins {}, after zxid {base}; \
                  agent.historyHours and agent.historyMaxMb decide how much is kept",
                 Moment::Time(*begins_ms)
             ),
-            HistoryError::TooLate(zxid, last) => {
+            HistoryError::TooLate { zxid, last } => {
                 write!(f, "{zxid} is after this server's newest zxid, {last}; give an earlier one")
             }
             HistoryError::Inexact(zxid) => write!(

@@ -60,10 +60,15 @@ pub struct List {
 impl Query {
     fn range(&self, history: &History<'_>) -> Result<Range<Zxid>> {
         let start = match self.since.map(|since| history.find(since)) {
-            Some(Err(HistoryError::TooEarly(..))) if history.is_from_first_txn() => Zxid(1),
-            found => found.unwrap_or(Ok(Zxid::ZERO))?,
+            None => Zxid::ZERO,
+            Some(Err(HistoryError::TooEarly { .. })) if history.is_from_first_txn() => Zxid(1),
+            Some(result) => result?,
         };
-        Ok(start..self.before.map_or(Ok(history.txns.end), |before| history.find(before))?)
+        let end = match self.before {
+            Some(before) => history.find(before)?,
+            None => history.txns.end,
+        };
+        Ok(start..end)
     }
 
     fn entry(&self, txn: &Txn<'_>) -> Option<Entry> {
@@ -73,8 +78,10 @@ impl Query {
                 changes.push((path.to_owned(), change));
             }
         });
-        let header = txn.header;
-        (!changes.is_empty()).then(|| Entry { header, author: changes::author(txn), changes })
+        if changes.is_empty() {
+            return None;
+        }
+        Some(Entry { header: txn.header, author: changes::author(txn), changes })
     }
 }
 
@@ -87,10 +94,14 @@ impl Entry {
 impl List {
     /// Searches. Once the moments are found, an error only ends the list.
     pub fn of(search: Search<'_>, query: &Query) -> Result<List> {
-        let (mut list, mut unread) = (List::default(), None);
+        let mut list = List::default();
+        let mut unread: Option<Range<Zxid>> = None;
         let searched = search.run(|history| {
             list.begins_ms = history.begins_ms;
-            let range = unread.take().map_or_else(|| query.range(history), Ok)?;
+            let range = match unread.take() {
+                Some(range) => range,
+                None => query.range(history)?,
+            };
             let extended = list.extend(history, query, unread.insert(range.clone()));
             let listed = list.more_before.unwrap_or(range.start)..range.end;
             for warning in history.warnings(&listed) {
@@ -100,6 +111,7 @@ impl List {
             }
             extended
         });
+
         match (searched, unread) {
             (Ok(()), _) => {}
             (Err(error), None) => return Err(error),
@@ -121,8 +133,11 @@ impl List {
                 unread.end = start;
             }
         }
+
+        if self.more_before.is_some() || unread.is_empty() {
+            return Ok(());
+        }
         match query.since {
-            _ if self.more_before.is_some() || unread.is_empty() => Ok(()),
             // It was purged during the search.
             Some(since) => Err(history.too_early(since)),
             None => history.check_beginning(),
@@ -131,26 +146,37 @@ impl List {
 
     /// Adds the newest txns of a range, as far as they fit. After an error the list is unchanged.
     fn prepend(&mut self, history: &History<'_>, query: &Query, range: Range<Zxid>) -> Result<()> {
-        let (mut found, (mut count, mut bytes)) = (VecDeque::new(), self.size);
-        let (mut is_full, mut unlisted) = (false, 0);
+        let mut matching = VecDeque::new();
+        let (mut count, mut bytes) = self.size;
+        let mut is_full = false;
+        let mut unlisted = 0;
         history.each(range, |txn| {
             if query.session.is_some_and(|session| session != txn.header.session) {
                 return;
             }
             unlisted += u64::from(matches!(txn.body, Body::CloseSession(None)));
             let Some(entry) = query.entry(txn) else { return };
-            (count, bytes) = (count + entry.changes.len(), bytes + entry.text_bytes());
-            found.push_back((entry.text_bytes(), entry));
-            while let Some((text_bytes, oldest)) = found.front()
+            count += entry.changes.len();
+            bytes += entry.text_bytes();
+            matching.push_back((entry.text_bytes(), entry));
+            while let Some((text_bytes, oldest)) = matching.front()
                 && (count - oldest.changes.len() >= query.limit
                     || bytes - text_bytes > TEXT_BYTES_MAX)
             {
-                (count, bytes, is_full) = (count - oldest.changes.len(), bytes - text_bytes, true);
-                found.pop_front();
+                count -= oldest.changes.len();
+                bytes -= *text_bytes;
+                is_full = true;
+                matching.pop_front();
             }
         })?;
-        found.into_iter().rev().for_each(|(_, entry)| self.entries.push_front(entry));
-        self.more_before = self.entries.front().filter(|_| is_full).map(|it| it.header.zxid);
+
+        for (_, entry) in matching.into_iter().rev() {
+            self.entries.push_front(entry);
+        }
+        self.more_before = match self.entries.front() {
+            Some(oldest) if is_full => Some(oldest.header.zxid),
+            _ => None,
+        };
         self.unlisted_sessions += unlisted;
         self.size = (count, bytes);
         Ok(())
@@ -159,7 +185,9 @@ impl List {
     /// Each change with its txn and its path, oldest first.
     pub fn changes(&self) -> impl Iterator<Item = (&Entry, &str, Change)> {
         let entries = self.entries.iter();
-        entries.flat_map(|it| it.changes.iter().map(move |(path, change)| (it, &**path, *change)))
+        entries.flat_map(|entry| {
+            entry.changes.iter().map(move |(path, change)| (entry, &**path, *change))
+        })
     }
 
     pub fn json(&self) -> Json {

@@ -132,7 +132,7 @@ fn with_colons(text: &str) -> Option<String> {
         return Some(text.to_owned());
     }
     let pairs: Option<Vec<&str>> =
-        (0..text.len()).step_by(2).map(|at| text.get(at..at + 2)).collect();
+        (0..text.len()).step_by(2).map(|start| text.get(start..start + 2)).collect();
     Some(pairs?.join(":"))
 }
 
@@ -168,9 +168,11 @@ mod tests {
     #[test]
     fn anything_else_is_refused() {
         let times = ["02-29T00:00:00Z", "13-01T00:00:00Z", "01-01T24:00:00Z", "01-01T00:00:0密"];
-        let zones = [".Z", "+1:00", "+24:00", "Zx"].map(|it| format!("2026-01-01T00:00:00{it}"));
+        let zones =
+            [".Z", "+1:00", "+24:00", "Zx"].map(|suffix| format!("2026-01-01T00:00:00{suffix}"));
         let others = ["", "10", "-5m", "0x", "0x-1", "0x8000000000000000"].map(str::to_owned);
-        for text in times.map(|it| format!("2026-{it}")).iter().chain(&zones).chain(&others) {
+        for text in times.map(|suffix| format!("2026-{suffix}")).iter().chain(&zones).chain(&others)
+        {
             assert!(Moment::parse(text, 0).unwrap_err().starts_with("give"), "{text}");
         }
         assert!(Moment::parse("2026-03-02T09:14:07", 0).unwrap_err().contains("zone"));

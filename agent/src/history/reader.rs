@@ -49,7 +49,7 @@ pub struct History<'a> {
     pub begins_ms: i64,
 }
 
-fn following(zxid: Zxid) -> Zxid {
+fn next_zxid(zxid: Zxid) -> Zxid {
     zxid.next().unwrap_or(zxid)
 }
 
@@ -61,10 +61,13 @@ impl Search<'_> {
     /// Runs `work`, and again if the server has changed the files under it. An error that comes twice in
     /// a row has another cause.
     pub fn run<T>(self, mut work: impl FnMut(&History<'_>) -> Result<T>) -> Result<T> {
-        let (mut attempt, mut last) = (|| work(&History::open(self)?), String::new());
+        let mut attempt = || work(&History::open(self)?);
+        let mut last_cause = String::new();
         for _ in 1..ATTEMPTS_MAX {
             match attempt() {
-                Err(HistoryError::Disk(error)) if error.cause() != last => last = error.cause(),
+                Err(HistoryError::Disk(error)) if error.cause() != last_cause => {
+                    last_cause = error.cause()
+                }
                 result => return result,
             }
             std::thread::sleep(IDLE);
@@ -75,7 +78,8 @@ impl Search<'_> {
 
 impl<'a> History<'a> {
     fn open(search: Search<'a>) -> Result<History<'a>> {
-        let (folders, dir) = (search.folders, search.folders.data_dir.display());
+        let folders = search.folders;
+        let dir = folders.data_dir.display();
         let Some(identity) = Identity::load(&folders.identity_path())? else {
             let remedy = "name the server's settings with --config";
             return Err(refusal(format!("{dir} holds no data of zk-agent"), remedy));
@@ -85,14 +89,16 @@ impl<'a> History<'a> {
             let detail = format!("the data in {dir} is being cut or replaced");
             return Err(refusal(detail, "try again when its server serves"));
         }
+
         let files = HistoryFiles::list(folders, identity.cluster)?;
         let newest = files.newest_snapshot();
         let began = files.began();
         let HistoryFiles { snapshots, segments, gaps, damage } = files;
         let current = segments.last().filter(|segment| segment.end.is_none());
-        let files = snapshots.into_iter().map(|(zxid, path)| (zxid, Some(path)));
-        let all = std::iter::once((Zxid::ZERO, None)).chain(files);
-        let bases: Vec<_> = all.filter(|(zxid, _)| *zxid >= began).collect();
+        let mut bases = vec![(Zxid::ZERO, None)];
+        bases.extend(snapshots.into_iter().map(|(zxid, path)| (zxid, Some(path))));
+        bases.retain(|(zxid, _)| *zxid >= began);
+
         let last = match search.through {
             Some(through) => through,
             None => {
@@ -103,14 +109,17 @@ impl<'a> History<'a> {
         if current.is_none() && last.counter() != 0 {
             whole::check_end(folders, newest, last, false)?;
         }
-        let (base, begins_ms) = match bases.first().filter(|_| damage.is_none()) {
+
+        let oldest_base = if damage.is_none() { bases.first() } else { None };
+        let (base, begins_ms) = match oldest_base {
             Some((zxid, Some(path))) => {
                 (*zxid, modified_ms(&path.metadata().context("read", path)?))
             }
             Some((zxid, None)) => (*zxid, identity.created_ms),
             None => (began, crate::sys::clock::now().wall_ms),
         };
-        let (cluster, txns) = (identity.cluster, following(base)..following(last.max(base)));
+        let cluster = identity.cluster;
+        let txns = next_zxid(base)..next_zxid(last.max(base));
         let mut history = History {
             search,
             cluster,
@@ -122,6 +131,7 @@ impl<'a> History<'a> {
             txns,
             begins_ms,
         };
+
         // A file gets its time when it is finished or copied. Damage is left to the searches that reach it.
         if let Ok(Some(first)) = history.first_header(history.txns.clone()) {
             history.begins_ms = begins_ms.min(first.time_ms);
@@ -133,7 +143,9 @@ impl<'a> History<'a> {
     pub fn find(&self, moment: Moment) -> Result<Zxid> {
         let Range { start, end } = self.txns;
         match moment {
-            Moment::Zxid(zxid) if zxid > end => Err(HistoryError::TooLate(zxid, Zxid(end.0 - 1))),
+            Moment::Zxid(zxid) if zxid > end => {
+                Err(HistoryError::TooLate { zxid, last: Zxid(end.0 - 1) })
+            }
             Moment::Zxid(zxid) if zxid >= start => Ok(zxid),
             // The beginning is printed in whole seconds, and is accepted so.
             Moment::Time(ms) if ms / 1000 >= self.begins_ms / 1000 => self.find_time(ms),
@@ -143,12 +155,18 @@ impl<'a> History<'a> {
 
     pub(super) fn too_early(&self, moment: Moment) -> HistoryError {
         let base = Zxid(self.txns.start.0 - 1);
-        self.check_beginning().err().unwrap_or(HistoryError::TooEarly(moment, base, self.begins_ms))
+        match self.check_beginning() {
+            Ok(()) => HistoryError::TooEarly { moment, base, begins_ms: self.begins_ms },
+            Err(damage) => damage,
+        }
     }
 
     /// Fails if the history begins where it does because older files are damaged.
     pub(super) fn check_beginning(&self) -> Result<()> {
-        self.damage.clone().map_or(Ok(()), |detail| Err(refusal(detail, "ask another member")))
+        match &self.damage {
+            Some(detail) => Err(refusal(detail.clone(), "ask another member")),
+            None => Ok(()),
+        }
     }
 
     /// Whether the two newest segments have a txn of this session.
@@ -174,7 +192,9 @@ impl<'a> History<'a> {
         mut visit: impl FnMut(TxnHeader) -> ControlFlow<()>,
     ) -> Result<()> {
         self.read(range, &mut |_, bytes| {
-            TxnHeader::decode(&mut Reader::new(bytes)).map(&mut visit).map_err(|it| it.to_string())
+            TxnHeader::decode(&mut Reader::new(bytes))
+                .map(&mut visit)
+                .map_err(|error| error.to_string())
         })
     }
 
@@ -185,34 +205,36 @@ impl<'a> History<'a> {
     fn find_time(&self, time_ms: i64) -> Result<Zxid> {
         // The first txn after the best position so far, and by how many the later timestamps outnumber
         // the earlier ones since.
-        let mut found = None;
+        let mut candidate = None;
         let mut lead = 0u64;
         let mut damage = None;
         for part in self.parts() {
             let read = self.each_header(part, |header| {
                 if header.time_ms >= time_ms {
-                    found.get_or_insert(header.zxid);
+                    candidate.get_or_insert(header.zxid);
                     lead += 1;
                     return ControlFlow::Continue(());
                 }
-                if found.is_some() {
-                    self.clock_went_back_at
-                        .set(self.clock_went_back_at.get().or(Some(header.zxid)));
+                if candidate.is_some() && self.clock_went_back_at.get().is_none() {
+                    self.clock_went_back_at.set(Some(header.zxid));
                 }
                 lead = lead.saturating_sub(1);
                 if lead == 0 {
-                    found = None;
+                    candidate = None;
                     damage = None;
                 }
                 ControlFlow::Continue(())
             });
             match read {
                 Err(error) if !error.is_damage() => return Err(error),
-                Err(error) if found.is_none() => damage = Some(error),
+                Err(error) if candidate.is_none() => damage = Some(error),
                 _ => {}
             }
         }
-        damage.map_or(Ok(found.unwrap_or(self.txns.end)), Err)
+        match damage {
+            Some(error) => Err(error),
+            None => Ok(candidate.unwrap_or(self.txns.end)),
+        }
     }
 
     /// As [`History::find`], but refuses a time whose state this server has not seen.
@@ -220,7 +242,7 @@ impl<'a> History<'a> {
         let zxid = self.find(moment)?;
         let Moment::Time(time_ms) = moment else { return Ok(zxid) };
         for gap in self.gaps.iter().filter(|gap| gap.through < zxid) {
-            let next = self.first_header(following(gap.through)..zxid)?;
+            let next = self.first_header(next_zxid(gap.through)..zxid)?;
             let base = self.bases.iter().find(|(base, _)| *base == gap.through);
             let received = base.and_then(|(_, path)| path.as_ref()?.metadata().ok());
             if next.is_none() && received.is_none_or(|file| time_ms < modified_ms(&file)) {
@@ -254,12 +276,14 @@ impl<'a> History<'a> {
     /// Divides [`History::txns`] by segments, oldest first.
     pub(super) fn parts(&self) -> Vec<Range<Zxid>> {
         let Range { start, end } = self.txns;
-        let inner = self
-            .segments
-            .iter()
-            .map(|it| following(it.after))
-            .filter(|it| start < *it && *it < end);
-        let bounds: Vec<Zxid> = [start].into_iter().chain(inner).chain([end]).collect();
+        let mut bounds = vec![start];
+        for segment in &self.segments {
+            let first = next_zxid(segment.after);
+            if start < first && first < end {
+                bounds.push(first);
+            }
+        }
+        bounds.push(end);
         bounds.windows(2).map(|pair| pair[0]..pair[1]).collect()
     }
 
@@ -274,15 +298,15 @@ impl<'a> History<'a> {
     /// The same for their bytes.
     pub(super) fn read(&self, range: Range<Zxid>, visit: &mut Visit<'_>) -> Result<()> {
         for segment in &self.segments {
-            let end = segment.end.map_or(self.txns.end, following);
-            let wanted = range.start.max(following(segment.after))..range.end.min(end);
-            if wanted.is_empty() {
+            let end = segment.end.map_or(self.txns.end, next_zxid);
+            let overlap = range.start.max(next_zxid(segment.after))..range.end.min(end);
+            if overlap.is_empty() {
                 continue;
             }
             if !(self.search.go_on)(segment.file.size) {
                 return Err(HistoryError::Stopped);
             }
-            if segment.read(wanted, visit)?.is_break() {
+            if segment.read(overlap, visit)?.is_break() {
                 break;
             }
         }

@@ -97,7 +97,7 @@ impl HistoryFiles {
             if let Some(after) = file.after() {
                 self.segments.insert(0, Segment { file, after, end: end.replace(after) });
             } else if age > 0
-                && let Err(error) = last_of(&file)
+                && let Err(error) = last_zxid_in(&file)
             {
                 // Only the newest file is usually empty.
                 damage = Some(error);
@@ -113,7 +113,7 @@ impl HistoryFiles {
 }
 
 /// The newest txn of a file. Fails if a record is damaged that later ones prove to have been durable.
-fn last_of(file: &ListedSegment) -> Result<Option<Zxid>> {
+fn last_zxid_in(file: &ListedSegment) -> Result<Option<Zxid>> {
     let mut last = None;
     let read = file.visit(None, &mut |item| {
         match item {
@@ -129,9 +129,9 @@ fn last_of(file: &ListedSegment) -> Result<Option<Zxid>> {
 impl Segment {
     /// Its newest txn, or the first one that is damaged.
     pub fn last(&self) -> Result<Zxid> {
-        match last_of(&self.file) {
+        match last_zxid_in(&self.file) {
             Err(DiskError::Corrupt { last_good, .. }) => Ok(Zxid(last_good.0.saturating_add(1))),
-            found => Ok(found?.unwrap_or(self.after)),
+            result => Ok(result?.unwrap_or(self.after)),
         }
     }
 
@@ -153,14 +153,17 @@ impl Segment {
                     }
                     last = last.max(head.zxid);
                     if txns.contains(&head.zxid) {
-                        let refused =
+                        let replay_error =
                             |detail| DiskError::Replay { path: self.file.path.clone(), detail };
-                        flow = visit(head.zxid, txn).map_err(refused)?;
+                        flow = visit(head.zxid, txn).map_err(replay_error)?;
                     }
                 }
             }
             Ok(if last >= wanted_last { ControlFlow::Break(()) } else { flow })
         })?;
-        open_gap.map_or(Ok(flow), |gap| Err(gap.into()))
+        match open_gap {
+            Some(gap) => Err(gap.into()),
+            None => Ok(flow),
+        }
     }
 }

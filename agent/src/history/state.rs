@@ -26,11 +26,13 @@ pub fn before(
     if let Some(gap) = history.gaps.iter().find(|gap| gap.overlaps(&(Zxid(base.0 + 1)..zxid))) {
         return Err(HistoryError::InGap(*gap));
     }
+
     let mut replay = |zxid, bytes: &[u8]| load.txn(zxid, bytes).map(ControlFlow::Continue);
     history.read(Zxid(base.0 + 1)..zxid, &mut replay)?;
     let txn = load.newest_txn.filter(|txn| !txn.is_empty());
     let epochs = load_epochs(&history.search.folders.epochs_path())?.unwrap_or_default();
     let state = Recovered { epochs, ..load.loader.finish() };
+
     // A database from an Apache leader may hold effects of the txns that follow it.
     let is_exact = match txn.as_deref().and_then(|txn| Txn::decode(txn).ok()?.digest) {
         Some(digest) if config.digest_enabled => digest == state.tree.digest(),

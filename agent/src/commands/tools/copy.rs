@@ -23,7 +23,7 @@ use crate::disk::recovery::restore;
 use crate::sys::file::{space, sync_dir};
 
 /// The prefix of a directory that is incomplete, or about to be removed.
-const UNFINISHED: &str = ".unfinished-";
+const UNFINISHED_PREFIX: &str = ".unfinished-";
 
 /// A backup of a past state has another prefix, so that it is never taken for the newest one.
 const PAST_PREFIX: &str = "past-";
@@ -64,32 +64,37 @@ pub struct Backup {
 /// # Errors
 /// When the files cannot be read or contradict themselves, or the copy cannot be written or read back;
 /// older backups stay then.
-pub fn backup(wanted: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Result<Backup> {
+pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Result<Backup> {
     let prefix = if past.is_some() { PAST_PREFIX } else { PREFIX };
-    let (Stored { recovered, txn, .. }, member) = read(wanted, past, config)?;
+    let (Stored { recovered, txn, .. }, member) = load_source(options, past, config)?;
     let zxid = recovered.tree.last_zxid();
-    create_dirs(wanted.to).context("make", wanted.to)?;
-    clear_unfinished(wanted.to);
-    let name = format!("{}-{:x}", dated(prefix, wanted.now_ms), zxid.0);
-    let path = wanted.to.join(&name);
+    create_dirs(options.to).context("make", options.to)?;
+    clear_unfinished(options.to);
+
+    let name = format!("{}-{:x}", dated(prefix, options.now_ms), zxid.0);
+    let path = options.to.join(&name);
     let znodes = recovered.tree.len();
     if path.is_dir() {
         // A backup of the same second and the same zxid must hold this state already.
         check_copy(&path, recovered, || load_snapshot(&path, config))?;
     } else {
-        check_space(wanted, &recovered)?;
-        let beside = wanted.to.join(format!("{UNFINISHED}{}-{name}", std::process::id()));
-        let _cleanup = UnfinishedBackup(&beside);
-        let export = Export::create(&beside, zxid).context("write", &beside)?;
-        let file = export.snapshot_file().context("write", &beside)?;
-        write_state(&recovered, false, &file).context("write", &beside)?;
+        check_space(options, &recovered)?;
+        let staging = options.to.join(format!("{UNFINISHED_PREFIX}{}-{name}", std::process::id()));
+        let _cleanup = UnfinishedBackup(&staging);
+        let export = Export::create(&staging, zxid).context("write", &staging)?;
+        let file = export.snapshot_file().context("write", &staging)?;
+        write_state(&recovered, false, &file).context("write", &staging)?;
         let finished = export.finish(&file, txn.as_deref(), recovered.epochs, member);
-        finished.context("write", &beside)?;
-        check_copy(&beside, recovered, || load_snapshot(&beside, config))?;
-        fs::rename(&beside, &path).context("rename the new backup to", &path)?;
+        finished.context("write", &staging)?;
+        check_copy(&staging, recovered, || load_snapshot(&staging, config))?;
+        fs::rename(&staging, &path).context("rename the new backup to", &path)?;
     }
-    sync_dir(wanted.to).context("sync", wanted.to)?;
-    let removed = wanted.keep.map_or(Ok(Vec::new()), |keep| prune(wanted.to, keep, &name))?;
+    sync_dir(options.to).context("sync", options.to)?;
+
+    let removed = match options.keep {
+        Some(keep) => prune(options.to, keep, &name)?,
+        None => Vec::new(),
+    };
     Ok(Backup { path, zxid, znodes, removed, member })
 }
 
@@ -117,15 +122,16 @@ impl Write for ByteCounter {
 }
 
 /// Refuses a backup that would fill the server's own volume, which would cost the server its history.
-fn check_space(wanted: &Wanted<'_>, state: &Recovered) -> Result<()> {
-    let device = |dir: &Path| dir.metadata().ok().map(|found| found.dev());
-    if ![wanted.data_dir, wanted.log_dir].map(device).contains(&device(wanted.to)) {
+fn check_space(options: &Wanted<'_>, state: &Recovered) -> Result<()> {
+    let device = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
+    if ![options.data_dir, options.log_dir].map(device).contains(&device(options.to)) {
         return Ok(());
     }
+
     // Some file systems report no size.
-    let Ok((free_bytes, 1..)) = space(wanted.to) else { return Ok(()) };
+    let Ok((free_bytes, 1..)) = space(options.to) else { return Ok(()) };
     let mut needed = ByteCounter(0);
-    write_state(state, false, &mut needed).context("write", wanted.to)?;
+    write_state(state, false, &mut needed).context("write", options.to)?;
     if needed.0 <= free_bytes {
         return Ok(());
     }
@@ -133,7 +139,7 @@ fn check_space(wanted: &Wanted<'_>, state: &Recovered) -> Result<()> {
         "it needs {} bytes, and the server's volume has {free_bytes} free; use another volume",
         needed.0
     );
-    Err(io::Error::new(io::ErrorKind::StorageFull, reason)).context("write a backup to", wanted.to)
+    Err(io::Error::new(io::ErrorKind::StorageFull, reason)).context("write a backup to", options.to)
 }
 
 /// Writes a backup to `out` as one file, like that of `zkctl backup`. It is checked in memory first.
@@ -141,17 +147,20 @@ fn check_space(wanted: &Wanted<'_>, state: &Recovered) -> Result<()> {
 /// # Errors
 /// As [`backup`].
 pub fn stream(
-    wanted: &Wanted<'_>,
+    options: &Wanted<'_>,
     past: Option<Stored>,
     config: &Config,
     out: &mut dyn Write,
 ) -> Result<Backup> {
-    let (Stored { recovered, .. }, member) = read(wanted, past, config)?;
-    let (zxid, znodes, path) = (recovered.tree.last_zxid(), recovered.tree.len(), wanted.to);
+    let (Stored { recovered, .. }, member) = load_source(options, past, config)?;
+    let zxid = recovered.tree.last_zxid();
+    let znodes = recovered.tree.len();
+    let path = options.to;
     let mut bytes = Vec::new();
     write_state(&recovered, config.digest_enabled, &mut bytes).context("write", path)?;
     let refuse = |detail| DiskError::Replay { path: path.to_owned(), detail };
     check_copy(path, recovered, || restore::load(&bytes[..], config).map_err(refuse))?;
+
     out.write_all(&bytes).and_then(|()| out.flush()).context("write the backup to", path)?;
     Ok(Backup { path: path.to_owned(), zxid, znodes, removed: Vec::new(), member })
 }
@@ -179,21 +188,21 @@ fn refusal(detail: String, remedy: &str) -> DiskError {
 }
 
 /// Returns the state, and the server's id if it is a member.
-fn read(
-    wanted: &Wanted<'_>,
+fn load_source(
+    options: &Wanted<'_>,
     past: Option<Stored>,
     config: &Config,
 ) -> Result<(Stored, Option<i64>)> {
-    let folders = Folders::new(wanted.data_dir, Some(wanted.log_dir));
+    let folders = Folders::new(options.data_dir, Some(options.log_dir));
     let Some(identity) = Identity::load(&folders.identity_path())? else {
         return Err(refusal(
-            format!("{} holds no data of zk-agent", wanted.data_dir.display()),
+            format!("{} holds no data of zk-agent", options.data_dir.display()),
             "name the settings of a server that has run",
         ));
     };
     let stored = match past {
         Some(past) => past,
-        None => stored::of_folders(&folders, wanted.through, config)?.whole()?,
+        None => stored::of_folders(&folders, options.through, config)?.whole()?,
     };
     Ok((stored, (identity.server_id > 0).then_some(identity.server_id)))
 }
@@ -208,19 +217,19 @@ fn names(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Removes the oldest backups, and never the one that was just made.
-fn prune(dir: &Path, keep: usize, made: &str) -> Result<Vec<PathBuf>> {
+fn prune(dir: &Path, keep: usize, new_backup: &str) -> Result<Vec<PathBuf>> {
     let all = names(dir).context("list", dir)?;
     let backups: Vec<&String> = all.iter().filter(|name| is_backup(name)).collect();
     let mut removed = Vec::new();
     for name in &backups[..backups.len().saturating_sub(keep.max(1))] {
-        if *name == made {
+        if *name == new_backup {
             continue;
         }
         let path = dir.join(name);
         // Half a backup must not look like one, should this be interrupted.
-        let aside = dir.join(format!("{UNFINISHED}{}-{name}", std::process::id()));
-        fs::rename(&path, &aside).context("remove", &path)?;
-        fs::remove_dir_all(&aside).context("remove", &aside)?;
+        let renamed = dir.join(format!("{UNFINISHED_PREFIX}{}-{name}", std::process::id()));
+        fs::rename(&path, &renamed).context("remove", &path)?;
+        fs::remove_dir_all(&renamed).context("remove", &renamed)?;
         removed.push(path);
     }
     Ok(removed)
@@ -229,7 +238,7 @@ fn prune(dir: &Path, keep: usize, made: &str) -> Result<Vec<PathBuf>> {
 /// Removes unfinished directories of processes that have ended; another backup may be running.
 fn clear_unfinished(dir: &Path) {
     for name in names(dir).unwrap_or_default() {
-        let pid = name.strip_prefix(UNFINISHED).and_then(|rest| rest.split('-').next());
+        let pid = name.strip_prefix(UNFINISHED_PREFIX).and_then(|rest| rest.split('-').next());
         let Some(pid) = pid.and_then(|pid| pid.parse::<u32>().ok()) else { continue };
         if pid == std::process::id() || !Path::new(&format!("/proc/{pid}")).exists() {
             // A failure only costs disk space.
@@ -261,7 +270,7 @@ mod tests {
             fs::create_dir_all(dir.join(name(day)).join("version-2")).unwrap();
         }
         fs::create_dir_all(dir.join("a-2019")).unwrap();
-        fs::create_dir_all(dir.join(format!("{UNFINISHED}4294967294-x"))).unwrap();
+        fs::create_dir_all(dir.join(format!("{UNFINISHED_PREFIX}4294967294-x"))).unwrap();
         clear_unfinished(dir);
         // A clock that went back: the one just made is the oldest by its name.
         let removed = prune(dir, 2, &name(1)).unwrap();

@@ -36,27 +36,29 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let Some(_lock) = try_lock(&lock).context("lock", &lock)? else {
         return Err(DiskError::Locked { path: lock });
     };
+
     // Without this file a start would refuse the shorter log.
-    let announce = || replace(&dir.join(WAS_CUT), b"");
+    let write_marker = || replace(&dir.join(WAS_CUT), b"");
     let mut moved = Vec::new();
-    let mut aside = &segments[index..];
+    let mut to_move = &segments[index..];
     if offset != 0 {
         let file = File::options().read(true).write(true).open(&path).context("open", &path)?;
         let header = SegmentFile::open(&path)?.map_err(|error| refuse(error.to_string()))?.header;
         if !offset.is_multiple_of(8) || !(RECORDS_START..=header.size).contains(&offset) {
             return Err(refuse(format!("no record can begin at offset {offset}")));
         }
-        let kept = unused_name(&path);
-        copy(&path, &kept)?;
-        moved.push(kept);
-        announce()?;
+        let copy_path = unused_name(&path);
+        copy(&path, &copy_path)?;
+        moved.push(copy_path);
+        write_marker()?;
         wipe(&file, offset, header.size).context("wipe", &path)?;
-        aside = &segments[index + 1..];
+        to_move = &segments[index + 1..];
     } else {
-        announce()?;
+        write_marker()?;
     }
+
     // The newest is moved first, so that an interruption leaves no hole.
-    for (_, segment) in aside.iter().rev() {
+    for (_, segment) in to_move.iter().rev() {
         let target = unused_name(segment);
         fs::rename(segment, &target).context("rename", segment)?;
         moved.push(target);

@@ -29,7 +29,7 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
         header.session,
         header.cxid,
         zxid,
-        name(header.op)
+        op_name(header.op)
     );
     for (key, value) in fields(&txn.body, data) {
         let value = match value {
@@ -74,12 +74,12 @@ pub fn json_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     json.compact()
 }
 
-fn name(op: Op) -> &'static str {
+fn op_name(op: Op) -> &'static str {
     op.name().unwrap_or("unknown")
 }
 
 fn body_json(op: Op, body: &Body<'_>, data: Data) -> Json {
-    let json = object! { "type": name(op) };
+    let json = object! { "type": op_name(op) };
     json.and(Json::map(fields(body, data)))
 }
 

@@ -63,8 +63,13 @@ impl Filter {
 
 impl Default for DumpOptions {
     fn default() -> DumpOptions {
-        let (from, to) = (Zxid(i64::MIN), Zxid(i64::MAX));
-        DumpOptions { json: false, data: Data::Length, from, to, filter: Filter::default() }
+        DumpOptions {
+            json: false,
+            data: Data::Length,
+            from: Zxid(i64::MIN),
+            to: Zxid(i64::MAX),
+            filter: Filter::default(),
+        }
     }
 }
 
@@ -85,31 +90,34 @@ pub fn dump(
     out: &mut dyn Write,
     progress: &mut Progress<'_>,
 ) -> Result<u64> {
-    let (native, files) = find(path)?;
-    let mut total = 0;
+    let (is_native, files) = find_log_files(path)?;
+    let mut total_bytes = 0;
     for file in &files {
-        total += std::fs::metadata(file).context("read", file)?.len();
+        total_bytes += std::fs::metadata(file).context("read", file)?.len();
     }
-    let mut dumper = Dumper { options, out, progress, total, before: 0, shown: 0 };
-    if native {
+
+    let mut printer =
+        LogPrinter { options, out, progress, total_bytes, finished_bytes: 0, shown: 0 };
+    if is_native {
         let set = match files[0].parent() {
             Some(dir) if path.is_dir() => SegmentSet::list(dir)?,
             _ => SegmentSet { segments: vec![ListedSegment::read(path, None)?], unfinished: None },
         };
-        dumper.segments(&set)?;
+        printer.print_segments(&set)?;
     } else {
         for file in &files {
-            dumper.apache(file)?;
+            printer.print_zookeeper_log(file)?;
         }
     }
-    let shown = dumper.shown;
-    progress(total, total);
+
+    let shown = printer.shown;
+    progress(total_bytes, total_bytes);
     out.flush().context("write the txns of", path)?;
     Ok(shown)
 }
 
 /// The damage may be older than the snapshots. A cut would then give up txns for nothing.
-fn without_cut(error: DiskError) -> DiskError {
+fn without_cut_advice(error: DiskError) -> DiskError {
     let DiskError::Corrupt { .. } = error else { return error };
     let remedy =
         "the output lacks the damaged txns; zk-agent verify shows whether a start needs them";
@@ -117,9 +125,9 @@ fn without_cut(error: DiskError) -> DiskError {
 }
 
 /// Whether the files are ours, and which.
-fn find(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
+fn find_log_files(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
     if !path.is_dir() {
-        return Ok((is_ours(path).context("read", path)?, vec![path.to_owned()]));
+        return Ok((is_native_segment(path).context("read", path)?, vec![path.to_owned()]));
     }
     for dir in [path.join("zk-agent"), path.to_owned()] {
         let segments = list_segments(&dir)?;
@@ -133,32 +141,32 @@ fn find(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
             return Ok((false, files.logs.into_iter().map(|(_, path)| path).collect()));
         }
     }
-    Err(no_log(format!("{} holds no transaction log", path.display())))
+    Err(no_log_error(format!("{} holds no transaction log", path.display())))
 }
 
-fn no_log(detail: String) -> DiskError {
+fn no_log_error(detail: String) -> DiskError {
     let remedy = "name a log file, a dataDir, or a version-2 directory".into();
     DiskError::Refused { detail, remedy }
 }
 
-fn is_ours(path: &Path) -> io::Result<bool> {
+fn is_native_segment(path: &Path) -> io::Result<bool> {
     let mut magic = [0u8; 4];
     let read = File::open(path)?.read(&mut magic)?;
     Ok(&magic[..read] == b"zkag")
 }
 
-struct Dumper<'d> {
+struct LogPrinter<'d> {
     options: &'d DumpOptions,
     out: &'d mut dyn Write,
     progress: &'d mut Progress<'d>,
-    total: u64,
-    before: u64,
+    total_bytes: u64,
+    finished_bytes: u64,
     shown: u64,
 }
 
-impl Dumper<'_> {
+impl LogPrinter<'_> {
     fn show(&mut self, offset: u64, zxid: Zxid, txn: &[u8]) -> io::Result<()> {
-        (self.progress)(self.before + offset, self.total);
+        (self.progress)(self.finished_bytes + offset, self.total_bytes);
         if !self.options.filter.passes(zxid, txn)
             || zxid < self.options.from
             || zxid > self.options.to
@@ -171,26 +179,27 @@ impl Dumper<'_> {
     }
 
     /// Shows all intact transactions. The first gap in the requested range is the error.
-    fn segments(&mut self, set: &SegmentSet) -> Result<()> {
+    fn print_segments(&mut self, set: &SegmentSet) -> Result<()> {
         let mut from = self.options.from;
         if let Some(Moment::Zxid(since)) = self.options.filter.since {
             from = from.max(since);
         }
         let base = Zxid(from.0.saturating_sub(1));
+
         let mut first_gap = None;
         let mut segment_bytes = 0;
-        let mut is_new_run = false;
+        let mut follows_gap = false;
         set.read(base, &mut |item| {
             match item {
                 LogItem::Segment(segment) => {
-                    self.before += std::mem::replace(&mut segment_bytes, segment.size)
+                    self.finished_bytes += std::mem::replace(&mut segment_bytes, segment.size)
                 }
                 LogItem::Gap(gap) => {
                     first_gap.get_or_insert(gap);
-                    is_new_run = true;
+                    follows_gap = true;
                 }
                 LogItem::Txn(head, txn) => {
-                    if std::mem::take(&mut is_new_run) && head.resumes_by(base) {
+                    if std::mem::take(&mut follows_gap) && head.resumes_by(base) {
                         first_gap = None;
                     }
                     self.show(head.offset, head.zxid, txn)
@@ -202,10 +211,13 @@ impl Dumper<'_> {
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        first_gap.map_or(Ok(()), |gap| Err(without_cut(gap.into())))
+        match first_gap {
+            Some(gap) => Err(without_cut_advice(gap.into())),
+            None => Ok(()),
+        }
     }
 
-    fn apache(&mut self, path: &Path) -> Result<()> {
+    fn print_zookeeper_log(&mut self, path: &Path) -> Result<()> {
         let file = MappedFile::open(path).context("open", path)?;
         let size = file.file.metadata().context("read", path)?.len();
         let corrupt = |offset: u64, last_good: Zxid, detail: &str| DiskError::Corrupt {
@@ -216,13 +228,18 @@ impl Dumper<'_> {
         };
         let mut last = Zxid::ZERO;
         let reader = LogReader::new(&file).context("read", path)?;
-        let is_named_log = path.file_name().is_some_and(|n| n.to_string_lossy().starts_with("log"));
-        let mut reader = reader.map_err(|detail| match is_named_log {
-            true => corrupt(0, last, detail),
-            false => no_log(format!("{} is not a transaction log", path.display())),
-        })?;
+        let is_named_log =
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log"));
+        let mut reader = match reader {
+            Ok(reader) => reader,
+            Err(detail) if is_named_log => return Err(corrupt(0, last, detail)),
+            Err(_) => {
+                return Err(no_log_error(format!("{} is not a transaction log", path.display())));
+            }
+        };
+
         loop {
-            let at = reader.progress().0;
+            let offset = reader.progress().0;
             match reader.next_record().context("read", path)? {
                 Next::Record(record) => {
                     last = record.zxid;
@@ -230,10 +247,10 @@ impl Dumper<'_> {
                     shown.context("write the txns of", path)?;
                 }
                 Next::End => break,
-                Next::Bad(detail) => return Err(corrupt(at, last, detail)),
+                Next::Bad(detail) => return Err(corrupt(offset, last, detail)),
             }
         }
-        self.before += size;
+        self.finished_bytes += size;
         Ok(())
     }
 }

@@ -22,11 +22,12 @@ pub fn mark_incomplete() {
 /// Writes a subtree, parents first and siblings by name, without ephemerals. The servers' own znodes are
 /// no part of `/`.
 pub fn write_subtree(tree: &DataTree, root: u32, out: &mut dyn Write) -> io::Result<()> {
-    let (mut stack, own) = (vec![root], tree.find("/zookeeper"));
+    let reserved = tree.find("/zookeeper");
+    let mut stack = vec![root];
     while let Some(number) = stack.pop() {
         write_znode(tree, number, out)?;
         let start = stack.len();
-        stack.extend(tree.children(number).filter(|child| Some(*child) != own));
+        stack.extend(tree.children(number).filter(|child| Some(*child) != reserved));
         stack[start..].sort_by(|a, b| tree.name(*b).cmp(tree.name(*a)));
     }
     out.flush()
@@ -40,15 +41,19 @@ pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Res
         Kind::Container => object! { "mode": "container" },
         Kind::Ttl(ms) => object! { "mode": "ttl", "ttl": ms },
     };
-    let data = match tree.data(number).map(|bytes| str::from_utf8(bytes).or(Err(bytes))).transpose()
-    {
-        Ok(text) => object! { "data": text },
-        Err(bytes) => object! { "data64": STANDARD.encode(bytes) },
+    let data = match tree.data(number) {
+        None => object! { "data": None::<&str> },
+        Some(bytes) => match str::from_utf8(bytes) {
+            Ok(text) => object! { "data": text },
+            Err(_) => object! { "data64": STANDARD.encode(bytes) },
+        },
     };
-    let entry =
-        |it: &Acl| format!("{}:{}:{}", it.id.scheme(), it.id.id(), perms::letters(it.perms));
-    let acl =
-        object! { "acl": Json::list(tree.acls.list(tree.node(number).acl).iter().map(entry)) };
+    let format_entry = |entry: &Acl| {
+        format!("{}:{}:{}", entry.id.scheme(), entry.id.id(), perms::letters(entry.perms))
+    };
+    let entries = tree.acls.list(tree.node(number).acl);
+    let acl = object! { "acl": Json::list(entries.iter().map(format_entry)) };
+
     // The stored cversion counts only creations.
     let stat = tree.node(number).persisted();
     if stat.cversion < 0 {
@@ -57,6 +62,7 @@ pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Res
     }
     let numbers = [("version", stat.version), ("counter", stat.cversion.max(0))];
     let numbers = Json::map(numbers.into_iter().filter(|(_, number)| *number != 0));
+
     let line = object! { "path": tree.path(number) }.and(data).and(mode).and(acl).and(numbers);
     writeln!(out, "{}", printable(&line.compact()))
 }

@@ -48,7 +48,7 @@ options:
 ";
 
 /// Time between two progress lines.
-const PROGRESS_EVERY: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why a tool ended without success.
 #[derive(Debug)]
@@ -120,7 +120,6 @@ pub enum Tool {
 
 /// The options of a tool; [`HELP`] describes them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each field is the option of its name")]
 pub struct Arguments {
     pub config: Option<PathBuf>,
     pub json: bool,
@@ -149,98 +148,118 @@ pub struct Arguments {
 /// See [`Failure`]; its line is for the operator.
 pub fn run(
     tool: Tool,
-    given: Arguments,
+    arguments: Arguments,
     default_dir: Option<PathBuf>,
     out: &mut dyn Write,
-    say: &mut dyn FnMut(&str),
+    print_notice: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
-    if given.help {
-        return put(out, HELP);
+    if arguments.help {
+        return write_output(out, HELP);
     }
+
     let usage = |line: &str| Failure::Usage(line.to_owned());
-    let data = if given.data { Data::Hex } else { Data::Length };
-    let path = given.path.clone().or(default_dir.clone());
-    let place = path.ok_or_else(|| usage("no data directory is named"));
+    let data = if arguments.data { Data::Hex } else { Data::Length };
+    let path = arguments.path.clone().or(default_dir.clone());
+    let input = path.ok_or_else(|| usage("no data directory is named"));
     let config = Config::default();
     match tool {
-        Tool::Log => match given.cut {
+        Tool::Log => match arguments.cut {
             Some(offset) => {
-                let file = given.path.ok_or_else(|| usage("--cut needs the file"))?;
+                let file = arguments.path.ok_or_else(|| usage("--cut needs the file"))?;
                 let aside = cut(&file, offset)?;
-                aside.iter().for_each(|path| say(&format!("set aside as {}", path.display())));
-                put(out, &format!("{} ends at offset {offset} now\n", file.display()))
+                for path in aside {
+                    print_notice(&format!("set aside as {}", path.display()));
+                }
+                write_output(out, &format!("{} ends at offset {offset} now\n", file.display()))
             }
             None => {
-                let (from, to) = (given.from.unwrap_or(Zxid(i64::MIN)), given.to);
-                let to = to.unwrap_or(Zxid(i64::MAX));
+                let from = arguments.from.unwrap_or(Zxid(i64::MIN));
+                let to = arguments.to.unwrap_or(Zxid(i64::MAX));
                 let options =
-                    DumpOptions { json: given.json, data, from, to, filter: given.filter };
-                dump(&place?, &options, &mut BufWriter::new(out), &mut progress(say))?;
+                    DumpOptions { json: arguments.json, data, from, to, filter: arguments.filter };
+                dump(
+                    &input?,
+                    &options,
+                    &mut BufWriter::new(out),
+                    &mut progress_reporter(print_notice),
+                )?;
                 Ok(())
             }
         },
-        Tool::Snapshot if given.export => {
-            let place = stored::newest_backup(&place?);
-            let tree = load_snapshot(&place, &config)?.tree;
-            if Folders::named(&place, None).identity_path().exists() {
+        Tool::Snapshot if arguments.export => {
+            let input = stored::newest_backup(&input?);
+            let tree = load_snapshot(&input, &config)?.tree;
+            if Folders::named(&input, None).identity_path().exists() {
                 let remedy = "zk-agent history PATH --before 0s --export prints the newest state";
-                say(&format!("warning: this snapshot ends at {}; {remedy}", tree.last_zxid()));
+                print_notice(&format!(
+                    "warning: this snapshot ends at {}; {remedy}",
+                    tree.last_zxid()
+                ));
             }
-            let path = given.filter.path.as_deref().unwrap_or("/");
+            let path = arguments.filter.path.as_deref().unwrap_or("/");
             let missing = || Failure::NoZnode(format!("{path} is not in this snapshot"));
             let root = tree.find(path).ok_or_else(missing)?;
-            write_subtree(&tree, root, &mut BufWriter::new(out)).map_err(|e| cannot_write(&e))
+            write_subtree(&tree, root, &mut BufWriter::new(out))
+                .map_err(|error| write_error(&error))
         }
         Tool::Snapshot => {
-            let what = match (given.json, given.tree) {
-                (true, _) => Show::Json,
-                (_, true) => Show::Tree,
-                _ => Show::Summary,
+            let view = if arguments.json {
+                Show::Json
+            } else if arguments.tree {
+                Show::Tree
+            } else {
+                Show::Summary
             };
-            let place = place?;
-            let state = load_snapshot(&place, &config)?;
-            show(&state, what, data, &mut BufWriter::new(out)).map_err(|e| cannot_write(&e))
+            let input = input?;
+            let state = load_snapshot(&input, &config)?;
+            show(&state, view, data, &mut BufWriter::new(out)).map_err(|error| write_error(&error))
         }
-        Tool::Verify if given.path.as_deref().is_some_and(is_file) => {
-            verify_file(&place?, &config, out)
+        Tool::Verify if arguments.path.as_deref().is_some_and(is_file) => {
+            verify_file(&input?, &config, out)
         }
-        Tool::Verify => run_verify(&stored::newest_backup(&place?), &given, out, say),
-        Tool::Export => run_export(given, default_dir, &config, out, say),
+        Tool::Verify => run_verify(&stored::newest_backup(&input?), &arguments, out, print_notice),
+        Tool::Export => run_export(arguments, default_dir, &config, out, print_notice),
     }
 }
 
 fn run_export(
-    given: Arguments,
+    arguments: Arguments,
     default_dir: Option<PathBuf>,
     config: &Config,
     out: &mut dyn Write,
-    say: &mut dyn FnMut(&str),
+    print_notice: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
     let usage = |line: &str| Failure::Usage(line.to_owned());
-    let target = given.path.ok_or_else(|| usage("export needs a directory to write to"))?;
+    let target = arguments.path.ok_or_else(|| usage("export needs a directory to write to"))?;
     // An export by a server's settings is a rollback, which must lose no znode. One by `--data-dir`
     // may be for inspection only.
-    let ttls = match (given.extended_types, &given.data_dir) {
+    let ttls = match (arguments.extended_types, &arguments.data_dir) {
         (true, _) => Ttls::Known,
         (false, Some(_)) => Ttls::Named,
         (false, None) => Ttls::Refused,
     };
-    let from = given.data_dir.or(default_dir);
+    let from = arguments.data_dir.or(default_dir);
     let from = from.ok_or_else(|| usage("no data directory is named"))?;
-    let source = Source { data_dir: &from, log_dir: given.log_dir.as_deref(), ttls };
+    let source = Source { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttls };
     let Exported { zxid, znodes, sessions, member, ttls } = export(source, config, &target)?;
+
     if let Some(ttls) = ttls {
-        say(&format!("warning: {ttls}; start it with -Dzookeeper.extendedTypesEnabled=true"));
+        print_notice(&format!(
+            "warning: {ttls}; start it with -Dzookeeper.extendedTypesEnabled=true"
+        ));
     }
     if let Some(member) = member {
-        say(&uncommitted(member, zxid));
+        print_notice(&uncommitted_warning(member, zxid));
     }
     let target = target.display();
-    put(out, &format!("{EXPORTED_ZXID}{zxid} znodes={znodes} sessions={sessions} to {target}\n"))
+    write_output(
+        out,
+        &format!("{EXPORTED_ZXID}{zxid} znodes={znodes} sessions={sessions} to {target}\n"),
+    )
 }
 
 /// Only the leader knows which txns are committed; no disk records it.
-fn uncommitted(member: i64, zxid: Zxid) -> String {
+fn uncommitted_warning(member: i64, zxid: Zxid) -> String {
     format!(
         "warning: server {member} was a member of an ensemble: its newest txns up to {zxid} may not \
          be committed, and no disk records that; start from this while the others serve, or, when all \
@@ -253,7 +272,7 @@ fn is_file(path: &Path) -> bool {
 }
 
 /// A finding of `verify`. Scripts know the words that a pipe gets.
-fn line_of(verdict: Verdict, text: &str, summary: Option<&str>) -> String {
+fn format_finding(verdict: Verdict, text: &str, summary: Option<&str>) -> String {
     let (for_scripts, for_people) = match verdict {
         Verdict::Good => (VERIFIED_GOOD, "ok"),
         Verdict::PassedOver => ("skip", "skipped"),
@@ -269,14 +288,14 @@ fn line_of(verdict: Verdict, text: &str, summary: Option<&str>) -> String {
 fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), Failure> {
     match stored::of_file(path, config) {
         Ok(state) => {
-            let (path, znodes, zxid) = (path.display(), state.tree.len(), state.tree.last_zxid());
-            put(
-                out,
-                &line_of(Verdict::Good, &format!("{path}: {znodes} znodes up to {zxid}"), None),
-            )
+            let tree = &state.tree;
+            let text =
+                format!("{}: {} znodes up to {}", path.display(), tree.len(), tree.last_zxid());
+            write_output(out, &format_finding(Verdict::Good, &text, None))
         }
         Err(error @ DiskError::Replay { .. }) => {
-            put(out, &line_of(Verdict::Bad, &error.to_string(), None)).and(Err(Failure::Found))
+            write_output(out, &format_finding(Verdict::Bad, &error.to_string(), None))?;
+            Err(Failure::Found)
         }
         Err(error) => Err(error.into()),
     }
@@ -284,40 +303,46 @@ fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), 
 
 fn run_verify(
     dir: &Path,
-    given: &Arguments,
+    arguments: &Arguments,
     out: &mut dyn Write,
-    say: &mut dyn FnMut(&str),
+    print_notice: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
     let mut lines = Vec::new();
     let mut has_damage = false;
-    let mut tell = |finding: super::verify::Finding| {
+    let mut on_finding = |finding: super::verify::Finding| {
         has_damage |= finding.verdict == Verdict::PassedOver;
-        lines.push(line_of(finding.verdict, &finding.line, finding.summary.as_deref()));
+        lines.push(format_finding(finding.verdict, &finding.line, finding.summary.as_deref()));
     };
-    let good = verify(dir, given.log_dir.as_deref(), &mut tell, &mut progress(say))?;
+    let good = verify(
+        dir,
+        arguments.log_dir.as_deref(),
+        &mut on_finding,
+        &mut progress_reporter(print_notice),
+    )?;
+
     if lines.is_empty() {
         let remedy = "name a dataDir, a backup, or the settings with --config";
         return Err(Failure::Usage(format!("{} holds nothing to verify; {remedy}", dir.display())));
     }
-    put(out, &lines.concat())?;
-    if good && !(given.strict && has_damage) { Ok(()) } else { Err(Failure::Found) }
+    write_output(out, &lines.concat())?;
+    if good && !(arguments.strict && has_damage) { Ok(()) } else { Err(Failure::Found) }
 }
 
 /// Reports progress every few seconds.
-fn progress<'s>(say: &'s mut dyn FnMut(&str)) -> impl FnMut(u64, u64) + 's {
+fn progress_reporter<'s>(print_notice: &'s mut dyn FnMut(&str)) -> impl FnMut(u64, u64) + 's {
     let mut last = Instant::now();
     move |done, total| {
-        if last.elapsed() >= PROGRESS_EVERY {
+        if last.elapsed() >= PROGRESS_INTERVAL {
             last = Instant::now();
-            say(&format!("{} of {} MiB", done >> 20, total >> 20));
+            print_notice(&format!("{} of {} MiB", done >> 20, total >> 20));
         }
     }
 }
 
-fn put(out: &mut dyn Write, text: &str) -> Result<(), Failure> {
-    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|e| cannot_write(&e))
+fn write_output(out: &mut dyn Write, text: &str) -> Result<(), Failure> {
+    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| write_error(&error))
 }
 
-fn cannot_write(error: &std::io::Error) -> Failure {
+fn write_error(error: &std::io::Error) -> Failure {
     Failure::Usage(format!("cannot write: {error}"))
 }

@@ -27,7 +27,7 @@ use crate::disk::source::MappedFile;
 use crate::json::object;
 
 /// Znodes with a TTL that a refused export names.
-const TTLS_NAMED_MAX: usize = 10;
+const TTL_PATHS_MAX: usize = 10;
 
 /// Loads one snapshot file, ours or Apache's; of a directory the newest, ours first.
 ///
@@ -35,17 +35,17 @@ const TTLS_NAMED_MAX: usize = 10;
 /// When there is none, or it cannot be loaded.
 pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
     if path.is_dir() {
-        return load_snapshot(&newest(path)?, config);
+        return load_snapshot(&newest_snapshot(path)?, config);
     }
     let mut load = Loading::new(config, None);
     let loaded = match packing_of(path)? {
-        None => load_ours(path, &mut load),
+        None => load_native(path, &mut load),
         Some(packing) => {
             let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
             let digits = name.as_deref().and_then(|name| name.split('.').nth(1));
-            let named = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
+            let zxid_from_name = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
             read_snapshot(path, packing, &mut load).and_then(|summary| {
-                let zxid = named.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
+                let zxid = zxid_from_name.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
                 load.snapshot_end(zxid)
             })
         }
@@ -70,7 +70,7 @@ pub(super) fn packing_of(path: &Path) -> Result<Option<Packing>> {
     })
 }
 
-fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), String> {
+fn load_native(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), String> {
     let file = MappedFile::open(path).map_err(|error| error.to_string())?;
     let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
     let zxid = reader.zxid();
@@ -78,14 +78,14 @@ fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), Str
     load.snapshot_end(zxid)
 }
 
-fn newest(dir: &Path) -> Result<std::path::PathBuf> {
-    for ours in [dir.join("zk-agent"), dir.to_owned()] {
-        if let Some((_, path)) = list_snapshots(&ours)?.pop() {
+fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
+    for native_dir in [dir.join("zk-agent"), dir.to_owned()] {
+        if let Some((_, path)) = list_snapshots(&native_dir)?.pop() {
             return Ok(path);
         }
     }
-    for apaches in [dir.join("version-2"), dir.to_owned()] {
-        let mut files = ApacheFiles::list(&apaches).context("list", &apaches)?;
+    for zookeeper_dir in [dir.join("version-2"), dir.to_owned()] {
+        let mut files = ApacheFiles::list(&zookeeper_dir).context("list", &zookeeper_dir)?;
         if let Some((_, path, _)) = files.snapshots.pop() {
             return Ok(path);
         }
@@ -113,9 +113,9 @@ pub enum Show {
 ///
 /// # Errors
 /// An error while writing.
-pub fn show(state: &Recovered, what: Show, data: Data, out: &mut dyn Write) -> io::Result<()> {
+pub fn show(state: &Recovered, view: Show, data: Data, out: &mut dyn Write) -> io::Result<()> {
     let tree = &state.tree;
-    if what == Show::Summary {
+    if view == Show::Summary {
         writeln!(out, "zxid={}", tree.last_zxid())?;
         writeln!(out, "znodes={}", tree.len())?;
         writeln!(out, "ephemerals={}", tree.ephemeral_count())?;
@@ -126,7 +126,7 @@ pub fn show(state: &Recovered, what: Show, data: Data, out: &mut dyn Write) -> i
         return out.flush();
     }
     walk(tree, &mut |number, depth| {
-        let line = if what == Show::Json {
+        let line = if view == Show::Json {
             znode_json(tree, number, data)
         } else {
             let name = if number == ROOT { "/" } else { tree.name(number) };
@@ -231,12 +231,14 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
             remedy: "name the dataDir of a server that has run".into(),
         });
     };
+
     let mut dir = DataDir::open(data_dir, log_dir, identity.server_id, identity.created_ms)?;
     let mut load = Loading::new(config, None);
-    let found = recover(&mut dir, &mut load)?;
+    let recovery = recover(&mut dir, &mut load)?;
     let state = load.loader.finish();
-    let endangered = if ttls == Ttls::Known { None } else { ttls_of(&state.tree) };
-    if let (Ttls::Refused, Some(detail)) = (ttls, endangered.as_ref()) {
+
+    let ttl_warning = if ttls == Ttls::Known { None } else { describe_ttl_znodes(&state.tree) };
+    if let (Ttls::Refused, Some(detail)) = (ttls, ttl_warning.as_ref()) {
         return Err(DiskError::Refused {
             detail: format!("nothing is exported: {detail}"),
             remedy: "start Apache's server with -Dzookeeper.extendedTypesEnabled=true and confirm \
@@ -257,29 +259,32 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
                     .into(),
         });
     }
-    let zxid = found.last;
+
+    let zxid = recovery.last;
     let txn = find_txn(dir.logs(), zxid)?;
     let target = Export::create(out, zxid).context("export to", out)?;
     let file = target.snapshot_file().context("create a snapshot in", out)?;
     write_state(&state, false, &file).context("write a snapshot in", out)?;
     let server_id = (identity.server_id > 0).then_some(identity.server_id);
-    let finished = target.finish(&file, txn.as_deref(), found.epochs, server_id);
+    let finished = target.finish(&file, txn.as_deref(), recovery.epochs, server_id);
     finished.context("export to", out)?;
-    let (znodes, sessions) = (state.tree.len(), state.sessions.len());
-    Ok(Exported { zxid, znodes, sessions, member: server_id, ttls: endangered })
+    let znodes = state.tree.len();
+    let sessions = state.sessions.len();
+    Ok(Exported { zxid, znodes, sessions, member: server_id, ttls: ttl_warning })
 }
 
 /// A line about the znodes with a TTL, if there are any. By default Apache's server takes the owner
 /// of such a znode for a session id, finds no such session, and deletes the znode.
-fn ttls_of(tree: &DataTree) -> Option<String> {
+fn describe_ttl_znodes(tree: &DataTree) -> Option<String> {
     let has_ttl = |number: &u32| matches!(tree.kind(*number), Kind::Ttl(_));
-    let mut paths: Vec<String> = tree.reapable().filter(has_ttl).map(|n| tree.path(n)).collect();
+    let mut paths: Vec<String> =
+        tree.reapable().filter(has_ttl).map(|number| tree.path(number)).collect();
     if paths.is_empty() {
         return None;
     }
     paths.sort();
     let count = paths.len();
-    paths.truncate(TTLS_NAMED_MAX);
+    paths.truncate(TTL_PATHS_MAX);
     let more = if count > paths.len() { ", ..." } else { "" };
     Some(format!(
         "{count} znodes have a TTL, and Apache's server deletes them when it starts without extended \
@@ -306,12 +311,16 @@ fn find_txn(logs: &Path, zxid: Zxid) -> Result<Option<Vec<u8>>> {
 ///
 /// # Errors
 /// An error while writing.
-pub(super) fn write_state(state: &Recovered, sections: bool, file: impl Write) -> io::Result<()> {
+pub(super) fn write_state(
+    state: &Recovered,
+    with_digest: bool,
+    file: impl Write,
+) -> io::Result<()> {
     let tree = &state.tree;
     let sessions: Vec<_> =
         state.sessions.iter().map(|(id, timeout_ms)| (*id, *timeout_ms)).collect();
     let mut writer = ApacheSnapshotWriter::begin(BufWriter::new(file));
     tree.export(&sessions, |bytes| writer.encoded(bytes))?;
-    writer.finish(tree.last_zxid(), sections.then_some(tree.digest() as i64))?;
+    writer.finish(tree.last_zxid(), with_digest.then_some(tree.digest() as i64))?;
     Ok(())
 }

@@ -19,7 +19,7 @@ use crate::service::logging::say;
 /// What a backup's name begins with.
 pub const PREFIX: &str = "zk-";
 /// Attempts to read files that a running server changes meanwhile.
-const ATTEMPTS: u32 = 5;
+const ATTEMPTS_MAX: u32 = 5;
 
 /// A state that was read.
 pub struct Stored {
@@ -34,7 +34,10 @@ pub struct Stored {
 impl Stored {
     /// Refuses the state unless it is all that was stored.
     pub(crate) fn whole(mut self) -> Result<Stored> {
-        self.lack.take().map_or(Ok(self), Err)
+        match self.lack.take() {
+            Some(error) => Err(error),
+            None => Ok(self),
+        }
     }
 }
 
@@ -43,14 +46,18 @@ impl Stored {
 /// # Errors
 /// When they cannot be read or contradict themselves.
 pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
-    let (before, mut end) = (whole::stored_zxid(folders)?, through);
-    for _ in 1..ATTEMPTS {
+    let initial_zxid = whole::stored_zxid(folders)?;
+    let mut end = through;
+    for _ in 1..ATTEMPTS_MAX {
         if let Ok(stored) = read(folders, end, config) {
             return Ok(stored);
         }
         // The end of a log that grows looks damaged, so the next attempt stops before it.
         std::thread::sleep(crate::disk::log::writer::IDLE);
-        end = through.or(Some(whole::stored_zxid(folders)?).filter(|now| *now != before));
+        let stored_zxid = whole::stored_zxid(folders)?;
+        if through.is_none() {
+            end = if stored_zxid == initial_zxid { None } else { Some(stored_zxid) };
+        }
     }
     read(folders, end, config)
 }
@@ -82,6 +89,7 @@ fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Sto
             remedy: "try again; if it fails again, check the data with zk-agent verify".into(),
         });
     }
+
     let needed = if through.is_some_and(|through| stored > through) { zxid } else { stored };
     let lack =
         whole::check_folders(folders).and_then(|()| whole::check_end(folders, zxid, needed, false));
@@ -119,20 +127,21 @@ pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
 
 /// The newest backup in a folder of backups; any other path as it is.
 pub fn newest_backup(path: &Path) -> PathBuf {
-    let own = Folders::new(path, None);
+    let paths = Folders::new(path, None);
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let names = Vec::from_iter(names.filter(|name| is_backup(name)));
     let Some(newest) = names.iter().max() else { return path.to_owned() };
-    if own.data.exists() || own.apache_data.exists() {
+    if paths.data.exists() || paths.apache_data.exists() {
         return path.to_owned();
     }
+
     // A lower zxid is right after a reset of the ensemble, and wrong after a jump of the clock.
     let zxid_of = |name: &str| u64::from_str_radix(name.rsplit('-').next()?, 16).ok();
-    let further = names.iter().filter(|name| zxid_of(name) > zxid_of(newest));
-    if let Some(further) = further.max_by_key(|name| zxid_of(name)) {
+    let higher = names.iter().filter(|name| zxid_of(name) > zxid_of(newest));
+    if let Some(higher) = higher.max_by_key(|name| zxid_of(name)) {
         say(&format!(
-            "warning: {newest} is used, but {further} has a higher zxid; name it to use it"
+            "warning: {newest} is used, but {higher} has a higher zxid; name it to use it"
         ));
     }
     path.join(newest)
@@ -140,17 +149,17 @@ pub fn newest_backup(path: &Path) -> PathBuf {
 
 /// Whether it is the name of a backup: `zk-20260706T100101Z-` and digits.
 pub(super) fn is_backup(name: &str) -> bool {
-    let Some((stamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
+    let Some((timestamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
     else {
         return false;
     };
-    let shape = |(at, byte): (usize, u8)| match at {
+    let is_expected_byte = |(index, byte): (usize, u8)| match index {
         8 => byte == b'T',
         15 => byte == b'Z',
         _ => byte.is_ascii_digit(),
     };
-    stamp.len() == 16
-        && stamp.bytes().enumerate().all(shape)
+    timestamp.len() == 16
+        && timestamp.bytes().enumerate().all(is_expected_byte)
         && !zxid.is_empty()
         && zxid.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

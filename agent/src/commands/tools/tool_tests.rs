@@ -36,7 +36,7 @@ fn session_txn(zxid: i64) -> Vec<u8> {
 }
 
 /// A data directory with txns 1 to 30, a snapshot at 10 and one segment for each ten.
-fn written() -> TempDir {
+fn populated_dir() -> TempDir {
     let test = tempfile::tempdir().unwrap();
     for ten in 0..3 {
         let (_dir, recovery, _) = recover_all(test.path()).unwrap();
@@ -84,7 +84,7 @@ fn findings(test: &TempDir) -> (bool, Vec<String>) {
 
 #[test]
 fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
-    let test = written();
+    let test = populated_dir();
     let show = |path: &std::path::Path, options: &DumpOptions| {
         let mut out = Vec::new();
         let count = dump(path, options, &mut out, &mut |done, total| assert!(done <= total));
@@ -115,10 +115,10 @@ fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
 
 #[test]
 fn verify_finds_damage_in_every_kind_of_file() {
-    let test = written();
+    let test = populated_dir();
     assert_eq!(findings(&test), (true, vec![]));
-    let ours = test.path().join("zk-agent");
-    let snapshot = crate::disk::directory::layout::snapshot_path(&ours, Zxid(10));
+    let agent_dir = test.path().join("zk-agent");
+    let snapshot = crate::disk::directory::layout::snapshot_path(&agent_dir, Zxid(10));
     let good = fs::read(&snapshot).unwrap();
     fs::write(&snapshot, &good[..good.len() - 1]).unwrap();
     assert_eq!(findings(&test), (true, vec![]), "the log holds it all");
@@ -128,10 +128,10 @@ fn verify_finds_damage_in_every_kind_of_file() {
     assert!(lines[0].contains("snapshot-") && lines[1].contains("holds no snapshot"), "{lines:?}");
     fs::rename(&aside, segment(&test, 1)).unwrap();
     fs::write(&snapshot, good).unwrap();
-    fs::write(ours.join("identity"), b"x").unwrap();
+    fs::write(agent_dir.join("identity"), b"x").unwrap();
     let (_, lines) = findings(&test);
     assert!(lines.len() == 1 && lines[0].contains("crc"), "{lines:?}");
-    fs::remove_file(ours.join("identity")).unwrap();
+    fs::remove_file(agent_dir.join("identity")).unwrap();
     damage(&test, 2, 3);
     let (_, lines) = findings(&test);
     assert!(lines.len() == 1 && lines[0].contains("--cut 4336"), "{lines:?}");
@@ -144,7 +144,7 @@ fn verify_finds_damage_in_every_kind_of_file() {
 /// Method: the same damage, to what is needed and to what other files hold too.
 #[test]
 fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
-    let test = written();
+    let test = populated_dir();
     let show = || run("verify", &test.path().display().to_string());
     let skipped = |file: &str| {
         let lines = show().unwrap();
@@ -173,12 +173,14 @@ fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
 
 #[test]
 fn a_cut_makes_a_damaged_log_start_again() {
-    let test = written();
+    let test = populated_dir();
     let offset = damage(&test, 2, 3);
-    let Err(DiskError::Corrupt { offset: said, last_good, .. }) = recover_all(test.path()) else {
+    let Err(DiskError::Corrupt { offset: reported_offset, last_good, .. }) =
+        recover_all(test.path())
+    else {
         panic!("the damage must be refused");
     };
-    assert_eq!((said, last_good), (offset, Zxid(13)));
+    assert_eq!((reported_offset, last_good), (offset, Zxid(13)));
     assert!(matches!(cut(&segment(&test, 2), offset + 4), Err(DiskError::Refused { .. })));
     assert!(matches!(
         cut(&test.path().join("zk-agent/identity"), 0),
@@ -199,21 +201,21 @@ fn a_cut_makes_a_damaged_log_start_again() {
 
 /// Runs a tool; returns its output, or its exit code and error.
 fn run(tool: &str, line: &str) -> Result<String, String> {
-    run_aloud(tool, line, None, &mut Vec::new())
+    run_with_notices(tool, line, None, &mut Vec::new())
 }
 
-fn run_aloud(
+fn run_with_notices(
     tool: &str,
     line: &str,
-    place: Option<PathBuf>,
-    said: &mut Vec<String>,
+    default_dir: Option<PathBuf>,
+    notices: &mut Vec<String>,
 ) -> Result<String, String> {
     let mut out = Vec::new();
-    let mut say = |line: &str| said.push(line.to_owned());
+    let mut print_notice = |line: &str| notices.push(line.to_owned());
     let words = [tool].into_iter().chain(line.split_whitespace()).map(Into::into);
-    let parsed = parse(words).map_err(|mistake| format!("78 {mistake}"))?;
+    let parsed = parse(words).map_err(|error| format!("78 {error}"))?;
     let Command::Tool(tool, arguments) = parsed else { panic!("{parsed:?}") };
-    match super::run::run(tool, arguments, place, &mut out, &mut say) {
+    match super::run::run(tool, arguments, default_dir, &mut out, &mut print_notice) {
         Ok(()) => Ok(String::from_utf8(out).unwrap()),
         Err(failure) => Err(format!("{} {failure}", failure.exit_code())),
     }
@@ -240,8 +242,8 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     assert!(a.ends_with("\"ephemeral_owner\":\"0x0100000000000001\"}"), "{a}");
     assert!(run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err().starts_with("78 "));
     drop(recover_all(test.path()).unwrap());
-    let said = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap();
-    assert!(said.starts_with("exported zxid=0x100000002 znodes=5 sessions=1 to"), "{said}");
+    let output = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap();
+    assert!(output.starts_with("exported zxid=0x100000002 znodes=5 sessions=1 to"), "{output}");
     let again = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err();
     assert!(again.contains("not empty"), "{again}");
     let read = |bytes: &[u8]| {
@@ -255,7 +257,9 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     // The open list has the id -1 with us; Apache's server gave the one of /a another.
     let (mut summary, mut state) = read(&golden);
     // The sections after the znodes are for servers with digests alone.
-    (summary.digest, summary.last_zxid, summary.acls) = (None, None, 1);
+    summary.digest = None;
+    summary.last_zxid = None;
+    summary.acls = 1;
     state.acls.retain(|(id, _)| *id == 1);
     state.znodes[1].2 = -1;
     assert_eq!(read(&exported), (summary, state));
@@ -280,8 +284,9 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     fs::write(version2.join("snapshot.5"), writer.finish(Zxid(5), None).unwrap()).unwrap();
     drop(recover_all(test.path()).unwrap());
     let dir = test.path().display();
-    let export =
-        |line: &str, said: &mut _| run_aloud("export", line, Some(test.path().to_owned()), said);
+    let export = |line: &str, notices: &mut _| {
+        run_with_notices("export", line, Some(test.path().to_owned()), notices)
+    };
     let refused = export(&format!("{dir}/out"), &mut Vec::new()).unwrap_err();
     assert!(refused.starts_with("78 nothing is exported: 12 znodes have a TTL"), "{refused}");
     assert!(refused.contains("/t00, /t01") && refused.contains("/t09, ...;"), "{refused}");
@@ -290,12 +295,12 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     for (line, warnings) in
         [(format!("--extended-types {dir}/a"), 0), (format!("--data-dir {dir} {dir}/b"), 1)]
     {
-        let mut said = Vec::new();
-        let done = export(&line, &mut said).unwrap();
+        let mut notices = Vec::new();
+        let done = export(&line, &mut notices).unwrap();
         assert!(done.starts_with("exported zxid=0x5 znodes=16 "), "{done}");
         // The export of a member has a warning of its own.
-        said.retain(|line| line.contains("/t00, /t01"));
-        assert_eq!(said.len(), warnings, "{said:?}");
+        notices.retain(|line| line.contains("/t00, /t01"));
+        assert_eq!(notices.len(), warnings, "{notices:?}");
     }
 }
 
@@ -338,17 +343,20 @@ fn a_member_is_exported_with_a_warning() {
         let found = recover(&mut dir, &mut Collect::default()).unwrap();
         LogWriter::start(found.log, true, no_wake()).unwrap().close().unwrap();
         drop(dir);
-        let (dir, mut said) = (test.path().display(), Vec::new());
-        run_aloud("export", &format!("--data-dir {dir} {dir}/out"), None, &mut said).unwrap();
-        assert_eq!(said.len(), lines, "{said:?}");
-        let told = |line: &String| line.contains("server 3") && line.contains("the newest zxid");
-        assert!(said.iter().all(told), "{said:?}");
+        let dir = test.path().display();
+        let mut notices = Vec::new();
+        run_with_notices("export", &format!("--data-dir {dir} {dir}/out"), None, &mut notices)
+            .unwrap();
+        assert_eq!(notices.len(), lines, "{notices:?}");
+        let is_member_warning =
+            |line: &String| line.contains("server 3") && line.contains("the newest zxid");
+        assert!(notices.iter().all(is_member_warning), "{notices:?}");
     }
 }
 
 #[test]
 fn arguments_are_verified_and_verify_tells_by_its_exit_code() {
-    let test = written();
+    let test = populated_dir();
     let dir = test.path().display();
     assert!(run("verify", &dir.to_string()).unwrap().lines().all(|line| line.starts_with("good")));
     damage(&test, 2, 3);
@@ -380,7 +388,8 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let mut log = Log::start_at(LogPosition { current: None, ..recovery.log });
     log.writer.append(Zxid(1), &session_txn(1));
     log.writer.close().unwrap();
-    let (dir, to) = (test.path(), &test.path().join("backups"));
+    let dir = test.path();
+    let to = &test.path().join("backups");
     let make = |now_ms, keep| {
         let wanted = Wanted { data_dir: dir, log_dir: dir, through: None, to, keep, now_ms };
         backup(&wanted, None, &zk_core::Config::default())
@@ -397,26 +406,30 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
 /// advises a cut otherwise.
 #[test]
 fn harm_that_is_older_than_the_snapshot_is_passed_over() {
-    let harms: [fn(&TempDir); 3] = [
+    let faults: [fn(&TempDir); 3] = [
         |test| fs::remove_file(segment(test, 2)).unwrap(),
         |test| fs::write(segment(test, 2), [7; 5000]).unwrap(),
         |test| _ = damage(test, 2, 3),
     ];
-    for (harm, zxid) in harms.into_iter().flat_map(|it| [13, 20, 25].map(|zxid| (it, zxid))) {
-        let test = written();
+    for (inject_fault, zxid) in
+        faults.into_iter().flat_map(|fault| [13, 20, 25].map(|zxid| (fault, zxid)))
+    {
+        let test = populated_dir();
         let (dir, ..) = recover_all(test.path()).unwrap();
         let file = SnapshotFile::create(dir.data(), Zxid(zxid), dir.identity().cluster);
         file.unwrap().finish().unwrap();
         drop(dir);
-        harm(&test);
+        inject_fault(&test);
         let shown = dump(test.path(), &DumpOptions::default(), &mut Vec::new(), &mut |_, _| ());
-        let mut said = shown.unwrap_err().to_string();
-        let good = verify(test.path(), None, &mut |it| said += &it.line, &mut |_, _| ()).unwrap();
+        let mut output = shown.unwrap_err().to_string();
+        let good =
+            verify(test.path(), None, &mut |finding| output += &finding.line, &mut |_, _| ())
+                .unwrap();
         let started = recover_all(test.path());
-        assert_eq!((good, started.is_ok()), (zxid >= 20, zxid >= 20), "{zxid}: {said}");
+        assert_eq!((good, started.is_ok()), (zxid >= 20, zxid >= 20), "{zxid}: {output}");
         let Ok((_dir, recovery, state)) = started else { continue };
-        assert!(said.contains("not needed") && !said.contains("--cut"), "{said}");
-        assert!(state.txns.iter().map(|it| it.0.0).eq(zxid + 1..=30));
+        assert!(output.contains("not needed") && !output.contains("--cut"), "{output}");
+        assert!(state.txns.iter().map(|txn| txn.0.0).eq(zxid + 1..=30));
         let log = Log::start(recovery);
         log.writer.purge(Release { through: Zxid(zxid), ..Release::default() });
         let began = std::time::Instant::now();
@@ -431,7 +444,8 @@ fn harm_that_is_older_than_the_snapshot_is_passed_over() {
 /// Method: one or two random files are removed, shortened, damaged, or replaced with another server's.
 #[test]
 fn verify_and_a_start_agree_on_damaged_directories() {
-    let [model, foreign] = [written(), written()];
+    let model = populated_dir();
+    let foreign = populated_dir();
     let names = crate::disk::files::names(&model.path().join("zk-agent")).unwrap();
     let mut refusals = 0;
     let seeds = crate::search_size::search_size(12, 60);
@@ -440,16 +454,16 @@ fn verify_and_a_start_agree_on_damaged_directories() {
         let test = tempfile::tempdir().unwrap();
         let path = |dir: &TempDir, name: &str| dir.path().join("zk-agent").join(name);
         fs::create_dir(path(&test, "")).unwrap();
-        let harmed = [(); 2].map(|()| &names[rng.below(names.len() as u64) as usize]);
+        let damaged = [(); 2].map(|()| &names[rng.below(names.len() as u64) as usize]);
         for name in &names {
             let mut bytes = fs::read(path(&model, name)).unwrap();
-            if harmed.contains(&name) && !bytes.is_empty() {
-                let at = (4096 + rng.below(850) as usize) % bytes.len();
+            if damaged.contains(&name) && !bytes.is_empty() {
+                let offset = (4096 + rng.below(850) as usize) % bytes.len();
                 match rng.below(5) {
                     0 => continue,
-                    1 => bytes.truncate(at),
+                    1 => bytes.truncate(offset),
                     2 => bytes = fs::read(path(&foreign, name)).unwrap_or(bytes),
-                    _ => bytes[at] ^= 1,
+                    _ => bytes[offset] ^= 1,
                 }
             }
             fs::write(path(&test, name), bytes).unwrap();
@@ -459,7 +473,7 @@ fn verify_and_a_start_agree_on_damaged_directories() {
         let last = salvage(&Folders::new(test.path(), None), &mut salvaged).ok();
         let base = salvaged.snapshot.unwrap_or_default();
         assert!(
-            salvaged.txns.iter().map(|it| it.0.0).eq(base.0 + 1..=last.unwrap_or(base).0),
+            salvaged.txns.iter().map(|txn| txn.0.0).eq(base.0 + 1..=last.unwrap_or(base).0),
             "seed {seed}"
         );
         let started = recover_all(test.path()).map(|(_, recovery, _)| recovery.last);

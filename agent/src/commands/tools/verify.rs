@@ -63,80 +63,86 @@ pub struct Finding {
 pub fn verify(
     data_dir: &Path,
     log_dir: Option<&Path>,
-    tell: &mut dyn FnMut(Finding),
+    on_finding: &mut dyn FnMut(Finding),
     progress: &mut Progress<'_>,
 ) -> Result<bool> {
-    let mut check = Check { tell, progress, total: 0, done: 0, good: true };
+    let mut verifier =
+        DirectoryVerifier { on_finding, progress, total_bytes: 0, done_bytes: 0, is_good: true };
     let dirs = Folders::named(data_dir, log_dir);
-    let needs_apaches = check.ours(&dirs)?;
-    check.apaches(&dirs, needs_apaches)?;
-    (check.progress)(check.total, check.total);
-    Ok(check.good)
+    let needs_zookeeper_files = verifier.check_native_files(&dirs)?;
+    verifier.check_zookeeper_files(&dirs, needs_zookeeper_files)?;
+    (verifier.progress)(verifier.total_bytes, verifier.total_bytes);
+    Ok(verifier.is_good)
 }
 
-struct Check<'c> {
-    tell: &'c mut dyn FnMut(Finding),
+struct DirectoryVerifier<'c> {
+    on_finding: &'c mut dyn FnMut(Finding),
     progress: &'c mut Progress<'c>,
-    total: u64,
-    done: u64,
-    good: bool,
+    total_bytes: u64,
+    done_bytes: u64,
+    is_good: bool,
 }
 
-impl Check<'_> {
-    fn say(&mut self, good: bool, line: String) {
-        self.good &= good;
-        let verdict = if good { Verdict::Good } else { Verdict::Bad };
-        (self.tell)(Finding { verdict, line, summary: None });
+impl DirectoryVerifier<'_> {
+    fn report(&mut self, is_good: bool, line: String) {
+        self.is_good &= is_good;
+        let verdict = if is_good { Verdict::Good } else { Verdict::Bad };
+        (self.on_finding)(Finding { verdict, line, summary: None });
     }
 
     /// Reports an intact file, and optionally what it contains.
-    fn say_intact(&mut self, path: &Path, contents: Option<&str>) {
+    fn report_intact(&mut self, path: &Path, contents: Option<&str>) {
         let path = path.display();
         let (line, summary) = match contents {
             Some(contents) => (format!("{path}: good, {contents}"), format!("{path}: {contents}")),
             None => (format!("{path}: good"), path.to_string()),
         };
-        (self.tell)(Finding { verdict: Verdict::Good, line, summary: Some(summary) });
+        (self.on_finding)(Finding { verdict: Verdict::Good, line, summary: Some(summary) });
     }
 
     /// Reports damaged files, once it is known whether the history needs them.
-    fn say_damaged(&mut self, needed: bool, lines: Vec<String>) {
+    fn report_damaged(&mut self, needed: bool, lines: Vec<String>) {
         for line in lines {
             if needed {
-                self.say(false, line);
+                self.report(false, line);
             } else {
                 let line = format!("{line}; not needed, a start skips it");
-                (self.tell)(Finding { verdict: Verdict::PassedOver, line, summary: None });
+                (self.on_finding)(Finding { verdict: Verdict::PassedOver, line, summary: None });
             }
         }
     }
 
-    fn add<'p>(&mut self, paths: impl Iterator<Item = &'p PathBuf>) {
-        self.total += paths.filter_map(|path| path.metadata().ok()).map(|it| it.len()).sum::<u64>();
+    fn add_to_total<'p>(&mut self, paths: impl Iterator<Item = &'p PathBuf>) {
+        self.total_bytes += paths
+            .filter_map(|path| path.metadata().ok())
+            .map(|metadata| metadata.len())
+            .sum::<u64>();
     }
 
     fn file_done(&mut self, path: &Path) {
-        self.done += path.metadata().map_or(0, |meta| meta.len());
-        (self.progress)(self.done, self.total);
+        self.done_bytes += path.metadata().map_or(0, |meta| meta.len());
+        (self.progress)(self.done_bytes, self.total_bytes);
     }
 
     /// True when a start would read Apache's files too.
-    fn ours(&mut self, dirs: &Folders) -> Result<bool> {
+    fn check_native_files(&mut self, dirs: &Folders) -> Result<bool> {
         if !dirs.data.is_dir() && list_segments(&dirs.logs)?.is_empty() {
             return Ok(true);
         }
-        self.small_files(dirs);
+        self.check_metadata_files(dirs);
         let Ok(identity) = lost_files::identity(dirs) else { return Ok(false) };
-        let refusal = if self.good { startup_refusal(dirs)? } else { None };
+        let refusal = if self.is_good { startup_error(dirs)? } else { None };
+
         let mut damaged = Vec::new();
         for past in list_past(dirs)? {
-            self.snapshots(&past.snapshots, identity.cluster, &mut damaged);
-            self.segments(&SegmentSet::of_files(&past.segments)?, &mut damaged)?;
+            self.check_snapshots(&past.snapshots, identity.cluster, &mut damaged);
+            self.check_segments(&SegmentSet::of_files(&past.segments)?, &mut damaged)?;
         }
         let set = SegmentSet::list(&dirs.logs)?;
         let snapshots = list_snapshots(&dirs.data)?;
-        let newest = self.snapshots(&snapshots, identity.cluster, &mut damaged);
-        self.segments(&set, &mut damaged)?;
+        let newest = self.check_snapshots(&snapshots, identity.cluster, &mut damaged);
+        self.check_segments(&set, &mut damaged)?;
+
         if let Some(refusal) = refusal {
             let cause = refusal.cause();
             damaged.retain(|line| *line != cause);
@@ -145,9 +151,10 @@ impl Check<'_> {
             } else {
                 refusal.to_string()
             });
-            self.say_damaged(true, damaged);
+            self.report_damaged(true, damaged);
             return Ok(false);
         }
+
         if let (Some(began), Some((oldest, _))) = (set.began(), snapshots.first()) {
             let is_from_start = began == identity.imported_zxid.unwrap_or(Zxid::ZERO);
             match set.index_above(*oldest) {
@@ -157,48 +164,49 @@ impl Check<'_> {
                         "the history begins at {oldest}: the state that the older log continues is \
                          missing, or a purge has not finished"
                     );
-                    self.say(true, line);
+                    self.report(true, line);
                 }
                 Some(_) => {}
             }
         }
-        self.say_damaged(false, damaged);
+
+        self.report_damaged(false, damaged);
         if let Some(base) = newest {
-            self.say(true, format!("the log goes on from the snapshot at {base}"));
+            self.report(true, format!("the log goes on from the snapshot at {base}"));
         }
         let is_unused = snapshots.is_empty() && set.began().is_none();
         Ok(newest.is_none() && (identity.imported_zxid.is_some() || is_unused))
     }
 
-    fn small_files(&mut self, dirs: &Folders) {
+    fn check_metadata_files(&mut self, dirs: &Folders) {
         let identity = dirs.identity_path();
         let epochs = dirs.epochs_path();
         for (path, exists) in [
-            (&identity, Identity::load(&identity).map(|found| found.is_some())),
-            (&epochs, load_epochs(&epochs).map(|found| found.is_some())),
+            (&identity, Identity::load(&identity).map(|loaded| loaded.is_some())),
+            (&epochs, load_epochs(&epochs).map(|loaded| loaded.is_some())),
         ] {
             match exists {
-                Ok(true) => self.say_intact(path, None),
-                Ok(false) => self.say(true, format!("{}: absent", path.display())),
-                Err(error) => self.say(false, error.to_string()),
+                Ok(true) => self.report_intact(path, None),
+                Ok(false) => self.report(true, format!("{}: absent", path.display())),
+                Err(error) => self.report(false, error.to_string()),
             }
         }
     }
 
     /// Returns the newest intact one.
-    fn snapshots(
+    fn check_snapshots(
         &mut self,
         files: &[(Zxid, PathBuf)],
         cluster: u128,
         damaged: &mut Vec<String>,
     ) -> Option<Zxid> {
-        self.add(files.iter().map(|(_, path)| path));
+        self.add_to_total(files.iter().map(|(_, path)| path));
         let mut newest = None;
         for (zxid, path) in files {
             match self.count_pieces(path, *zxid, cluster) {
                 Ok(pieces) => {
                     newest = Some(*zxid);
-                    self.say_intact(path, Some(&format!("{pieces} pieces")));
+                    self.report_intact(path, Some(&format!("{pieces} pieces")));
                 }
                 Err(_) if is_purged(path) => {}
                 Err(error) => damaged.push(format!("{}: {error}", path.display())),
@@ -218,13 +226,13 @@ impl Check<'_> {
         let mut pieces = 0;
         while reader.next_piece()?.is_some() {
             pieces += 1;
-            (self.progress)(self.done + reader.progress().0, self.total);
+            (self.progress)(self.done_bytes + reader.progress().0, self.total_bytes);
         }
         Ok(pieces)
     }
 
-    fn segments(&mut self, set: &SegmentSet, damaged: &mut Vec<String>) -> Result<()> {
-        self.add(set.segments.iter().map(|segment| &segment.path));
+    fn check_segments(&mut self, set: &SegmentSet, damaged: &mut Vec<String>) -> Result<()> {
+        self.add_to_total(set.segments.iter().map(|segment| &segment.path));
         for (index, segment) in set.segments.iter().enumerate() {
             let mut first_gap = None;
             let read = set.read_one(index, &mut |item| {
@@ -238,8 +246,8 @@ impl Check<'_> {
                 (Ok(_), Some(gap)) => damaged.push(DiskError::from(gap).cause()),
                 (Ok(_), None) => {
                     let first = segment.first.map(|first| format!("txns from {} on", first.zxid));
-                    let holds = first.as_deref().unwrap_or("no txns");
-                    self.say_intact(&segment.path, Some(holds));
+                    let contents = first.as_deref().unwrap_or("no txns");
+                    self.report_intact(&segment.path, Some(contents));
                 }
             }
             self.file_done(&segment.path);
@@ -247,49 +255,53 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn apaches(&mut self, dirs: &Folders, needed: bool) -> Result<()> {
+    fn check_zookeeper_files(&mut self, dirs: &Folders, needed: bool) -> Result<()> {
         let files = import::list(&dirs.apache_data, &dirs.apache_logs)?;
         if files.is_empty() {
             return Ok(());
         }
-        self.add(files.snapshots.iter().map(|(_, path, _)| path));
-        self.add(files.logs.iter().map(|(_, path)| path));
+        self.add_to_total(files.snapshots.iter().map(|(_, path, _)| path));
+        self.add_to_total(files.logs.iter().map(|(_, path)| path));
+
         let mut damaged = Vec::new();
         for (_, path, packing) in &files.snapshots {
-            match read_snapshot(path, *packing, &mut Discard) {
+            match read_snapshot(path, *packing, &mut DiscardingReplay) {
                 Ok(summary) => {
-                    self.say_intact(path, Some(&format!("{} znodes", summary.znodes)));
+                    self.report_intact(path, Some(&format!("{} znodes", summary.znodes)));
                 }
                 Err(detail) => damaged.push(format!("{}: {detail}", path.display())),
             }
             self.file_done(path);
         }
         for (_, path) in &files.logs {
-            let (good, line) = self.apache_log(path)?;
-            if good {
-                self.say_intact(path, Some(&line));
+            let (is_good, line) = self.check_zookeeper_log(path)?;
+            if is_good {
+                self.report_intact(path, Some(&line));
             } else {
                 damaged.push(format!("{}: {line}", path.display()));
             }
             self.file_done(path);
         }
-        match import::import(&dirs.apache_data, &dirs.apache_logs, &mut Discard) {
+
+        match import::import(&dirs.apache_data, &dirs.apache_logs, &mut DiscardingReplay) {
             Ok(imported) => {
-                self.say_damaged(false, damaged);
+                self.report_damaged(false, damaged);
                 let Some(imported) = imported else { return Ok(()) };
-                imported.notes.into_iter().for_each(|note| self.say(true, note));
-                self.say(true, format!("version-2 makes {HISTORY_END}{}", imported.last));
+                for note in imported.notes {
+                    self.report(true, note);
+                }
+                self.report(true, format!("version-2 makes {HISTORY_END}{}", imported.last));
             }
             Err(error @ DiskError::Io { .. }) => return Err(error),
             Err(error) => {
                 damaged.push(error.to_string());
-                self.say_damaged(needed, damaged);
+                self.report_damaged(needed, damaged);
             }
         }
         Ok(())
     }
 
-    fn apache_log(&mut self, path: &Path) -> Result<(bool, String)> {
+    fn check_zookeeper_log(&mut self, path: &Path) -> Result<(bool, String)> {
         let file = MappedFile::open(path).context("open", path)?;
         let mut reader = match LogReader::new(&file).context("read", path)? {
             Ok(reader) => reader,
@@ -297,12 +309,12 @@ impl Check<'_> {
         };
         let mut txns = 0u64;
         loop {
-            let at = reader.progress().0;
-            (self.progress)(self.done + at, self.total);
+            let offset = reader.progress().0;
+            (self.progress)(self.done_bytes + offset, self.total_bytes);
             match reader.next_record().context("read", path)? {
                 Next::Record(_) => txns += 1,
                 Next::End => return Ok((true, format!("{txns} txns"))),
-                Next::Bad(detail) => return Ok((false, format!("offset {at}: {detail}"))),
+                Next::Bad(detail) => return Ok((false, format!("offset {offset}: {detail}"))),
             }
         }
     }
@@ -313,7 +325,7 @@ fn is_purged(path: &Path) -> bool {
 }
 
 /// Why a start would refuse these files. Of a running server's log, only the durable part is judged.
-fn startup_refusal(dirs: &Folders) -> Result<Option<DiskError>> {
+fn startup_error(dirs: &Folders) -> Result<Option<DiskError>> {
     let mut attempts = 0;
     loop {
         attempts += 1;
@@ -330,7 +342,7 @@ fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
     let committed = provenance::load(&dirs.data)?.provenance.unwrap_or_default().floor;
     let stored = stored_zxid(dirs)?;
     let through = is_running.then_some(stored.max(committed));
-    let (last, _) = recover::read(dirs, through, &mut Discard)?;
+    let (last, _) = recover::read(dirs, through, &mut DiscardingReplay)?;
     check_folders(dirs)?;
     check_end(dirs, last, stored, false)?;
     if last < committed && !dirs.logs.join(WAS_CUT).exists() {
@@ -341,9 +353,9 @@ fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
 }
 
 /// Decodes txns and keeps nothing.
-struct Discard;
+struct DiscardingReplay;
 
-impl Replay for Discard {
+impl Replay for DiscardingReplay {
     fn txn(&mut self, _: Zxid, bytes: &[u8]) -> std::result::Result<(), String> {
         zk_core::txn::Txn::decode(bytes).map(|_| ()).map_err(|error| error.to_string())
     }

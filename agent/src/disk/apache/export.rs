@@ -28,7 +28,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 pub struct ApacheSnapshotWriter<W> {
     out: W,
     buffer: Vec<u8>,
-    summed: usize,
+    checksummed_bytes: usize,
     adler: Adler32,
 }
 
@@ -43,11 +43,11 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         sessions: impl ExactSizeIterator<Item = (i64, i32)>,
     ) -> io::Result<ApacheSnapshotWriter<W>> {
         let mut writer = ApacheSnapshotWriter::begin(out);
-        writer.buffer.put_int(count(sessions.len()));
+        writer.buffer.put_int(table_length(sessions.len()));
         for (id, timeout_ms) in sessions {
             writer.buffer.put_long(id);
             writer.buffer.put_int(timeout_ms);
-            writer.flush_some()?;
+            writer.flush_if_full()?;
         }
         Ok(writer)
     }
@@ -57,7 +57,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         let mut buffer = MAGIC.to_vec();
         buffer.put_int(VERSION);
         buffer.put_long(DBID);
-        ApacheSnapshotWriter { out, buffer, summed: 0, adler: Adler32::new() }
+        ApacheSnapshotWriter { out, buffer, checksummed_bytes: 0, adler: Adler32::new() }
     }
 
     /// Writes bytes that are in the snapshot's form already.
@@ -66,7 +66,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     /// An error while writing.
     pub fn encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.buffer.extend_from_slice(bytes);
-        self.flush_some()
+        self.flush_if_full()
     }
 
     /// Writes the ACL table: ids, which are positive, and lists as jute `vector<ACL>`. The list
@@ -78,11 +78,11 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         &mut self,
         lists: impl ExactSizeIterator<Item = (i64, &'a [u8])>,
     ) -> io::Result<()> {
-        self.buffer.put_int(count(lists.len()));
+        self.buffer.put_int(table_length(lists.len()));
         for (id, list) in lists {
             self.buffer.put_long(id);
             self.buffer.extend_from_slice(list);
-            self.flush_some()?;
+            self.flush_if_full()?;
         }
         Ok(())
     }
@@ -102,7 +102,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         self.buffer.put_buffer(data);
         self.buffer.put_long(acl_id);
         stat.encode(&mut self.buffer);
-        self.flush_some()
+        self.flush_if_full()
     }
 
     /// Writes the end and the sections.
@@ -130,26 +130,26 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     }
 
     fn seal(&mut self) {
-        self.adler.write(&self.buffer[self.summed..]);
+        self.adler.write(&self.buffer[self.checksummed_bytes..]);
         let sum = self.adler.finish();
-        self.summed = self.buffer.len();
+        self.checksummed_bytes = self.buffer.len();
         self.buffer.put_long(i64::from(sum));
         self.buffer.put_string("/");
     }
 
-    fn flush_some(&mut self) -> io::Result<()> {
+    fn flush_if_full(&mut self) -> io::Result<()> {
         if self.buffer.len() >= BUFFER_BYTES {
-            self.adler.write(&self.buffer[self.summed..]);
+            self.adler.write(&self.buffer[self.checksummed_bytes..]);
             self.out.write_all(&self.buffer)?;
             self.buffer.clear();
-            self.summed = 0;
+            self.checksummed_bytes = 0;
         }
         Ok(())
     }
 }
 
-fn count(n: usize) -> i32 {
-    i32::try_from(n).expect("a table has fewer than 2^31 entries")
+fn table_length(entries: usize) -> i32 {
+    i32::try_from(entries).expect("a table has fewer than 2^31 entries")
 }
 
 /// A directory being exported. If the export is dropped unfinished, its files are removed.
@@ -207,16 +207,18 @@ impl Export {
             let mut log = Vec::new();
             put_header(&mut log);
             put_record(&mut log, txn);
-            put_file(&self.dir.join(format!("log.{:x}", self.zxid.0)), &log)?;
+            write_if_changed(&self.dir.join(format!("log.{:x}", self.zxid.0)), &log)?;
         }
+
         let current = epochs.current.max(self.zxid.epoch());
         let accepted = epochs.accepted.max(current);
-        put_file(&self.dir.join("currentEpoch"), current.to_string().as_bytes())?;
-        put_file(&self.dir.join("acceptedEpoch"), accepted.to_string().as_bytes())?;
+        write_if_changed(&self.dir.join("currentEpoch"), current.to_string().as_bytes())?;
+        write_if_changed(&self.dir.join("acceptedEpoch"), accepted.to_string().as_bytes())?;
         let parent = self.dir.parent().expect("version-2 is below the directory");
         if let Some(id) = server_id {
-            put_file(&parent.join("myid"), format!("{id}\n").as_bytes())?;
+            write_if_changed(&parent.join("myid"), format!("{id}\n").as_bytes())?;
         }
+
         publish(snapshot, &self.snapshot_path()).map_err(io_error)?;
         self.is_finished = true;
         Ok(())
@@ -236,9 +238,9 @@ impl Drop for Export {
     }
 }
 
-fn put_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write_if_changed(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // An existing `myid` may be a link or a mount point.
-    if fs::read(path).is_ok_and(|found| found.trim_ascii() == bytes.trim_ascii()) {
+    if fs::read(path).is_ok_and(|existing| existing.trim_ascii() == bytes.trim_ascii()) {
         return Ok(());
     }
     files::write(path, |file| file.write_all(bytes)).map_err(io_error)

@@ -21,9 +21,9 @@ use super::names::ApacheFiles;
 use super::snapshot::{looks_complete, read_snapshot};
 
 /// Snapshots that are tried, as in Apache's server.
-const CANDIDATES_MAX: usize = 100;
+const SNAPSHOT_ATTEMPTS_MAX: usize = 100;
 /// Txns that are remembered, to recognise duplicates.
-const REMEMBERED: usize = 1 << 16;
+const RECENT_TXNS_MAX: usize = 1 << 16;
 /// Size of a txn header; the type is at offset 28.
 const TXN_HEADER_BYTES: usize = 32;
 const ERROR_TYPE: i32 = -1;
@@ -57,28 +57,40 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
     if files.is_empty() {
         return Ok(None);
     }
+
     let mut notes = Vec::new();
     for path in &files.strange {
         notes.push(format!("{} is not read, though Apache's server would", path.display()));
     }
     let snapshot = load_snapshot(&files, replay, &mut notes)?;
-    check_whole(&files, snapshot, data, logs)?;
+    check_complete(&files, snapshot, data, logs)?;
     if snapshot == Some(Zxid::ZERO) && files.logs.is_empty() {
         notes.push(format!(
             "{} holds no log; if that server had data, check dataLogDir",
             logs.display()
         ));
     }
+
     let base = snapshot.unwrap_or(Zxid::ZERO);
-    let (seen, repeats) = (VecDeque::new(), 0);
-    let mut logs = Logs { replay, notes, last: base, txns: 0, seen, repeats, lethal: 0 };
+    let mut logs = LogImporter {
+        replay,
+        notes,
+        last: base,
+        txns: 0,
+        recent: VecDeque::new(),
+        duplicates: 0,
+        closes_without_paths: 0,
+    };
     logs.read_all(&files.logs, base)?;
-    let Logs { last, txns, mut notes, lethal, repeats, .. } = logs;
-    if repeats > 0 {
-        notes.push(format!("{repeats} txns of the logs are there more than once"));
+
+    let LogImporter { last, txns, mut notes, closes_without_paths, duplicates, .. } = logs;
+    if duplicates > 0 {
+        notes.push(format!("{duplicates} txns of the logs are there more than once"));
     }
-    if lethal > 0 {
-        notes.push(format!("{lethal} closeSession txns without a list, but with a digest"));
+    if closes_without_paths > 0 {
+        notes.push(format!(
+            "{closes_without_paths} closeSession txns without a list, but with a digest"
+        ));
     }
     if snapshot.is_none() && txns == 0 {
         notes.push("there are logs without a txn and no snapshot: nothing to read".into());
@@ -89,13 +101,13 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
 
 /// Refuses files that show that their other folder is missing or empty. A single snapshot shows nothing:
 /// it may be a backup.
-fn check_whole(
+fn check_complete(
     files: &ApacheFiles,
     snapshot: Option<Zxid>,
     data: &Path,
     logs: &Path,
 ) -> Result<()> {
-    let (lacking, what, otherwise) = match (snapshot, files.logs.first()) {
+    let (incomplete_dir, description, extra_advice) = match (snapshot, files.logs.first()) {
         (Some(newest), None) => {
             // A member gets one snapshot from its leader, but more only with txns in between.
             let is_own = |zxid: Zxid| zxid < newest && (zxid.counter() > 0 || newest.epoch() == 0);
@@ -119,11 +131,11 @@ fn check_whole(
     };
     Err(DiskError::History {
         detail: format!(
-            "{} holds no {what}, but the other files of Apache's server need one",
-            lacking.display()
+            "{} holds no {description}, but the other files of Apache's server need one",
+            incomplete_dir.display()
         ),
         remedy: format!(
-            "mount dataDir and dataLogDir, and set them as that server had them{otherwise}"
+            "mount dataDir and dataLogDir, and set them as that server had them{extra_advice}"
         ),
     })
 }
@@ -141,18 +153,19 @@ pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
     if same {
         return Ok(files);
     }
-    let mut others = ApacheFiles::list(logs).context("list", logs)?;
-    let (wrong, what) = match (files.logs.first(), others.snapshots.first()) {
+
+    let mut log_dir_files = ApacheFiles::list(logs).context("list", logs)?;
+    let (misplaced, description) = match (files.logs.first(), log_dir_files.snapshots.first()) {
         (Some((_, path)), _) => (path, "a log in the data directory"),
         (None, Some((_, path, _))) => (path, "a snapshot in the log directory"),
         (None, None) => {
-            files.logs = others.logs;
-            files.strange.append(&mut others.strange);
+            files.logs = log_dir_files.logs;
+            files.strange.append(&mut log_dir_files.strange);
             return Ok(files);
         }
     };
     Err(DiskError::History {
-        detail: format!("{} is {what}", wrong.display()),
+        detail: format!("{} is {description}", misplaced.display()),
         remedy: "set dataDir and dataLogDir as Apache's server had them".into(),
     })
 }
@@ -162,15 +175,16 @@ fn load_snapshot(
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
 ) -> Result<Option<Zxid>> {
-    for (zxid, path, packing) in files.snapshots.iter().rev().take(CANDIDATES_MAX) {
+    for (zxid, path, packing) in files.snapshots.iter().rev().take(SNAPSHOT_ATTEMPTS_MAX) {
         let complete = looks_complete(path, *packing).context("read", path)?;
         let loaded = if complete {
             read_snapshot(path, *packing, replay).and_then(|summary| {
                 // A digest from before the snapshot's zxid does not describe its contents.
-                if let Some((at, _)) = summary.digest.filter(|(at, _)| at >= zxid)
-                    && at > Zxid::ZERO
+                if let Some((digest_zxid, _)) =
+                    summary.digest.filter(|(digest_zxid, _)| digest_zxid >= zxid)
+                    && digest_zxid > Zxid::ZERO
                 {
-                    replay.compare_digests_from(at);
+                    replay.compare_digests_from(digest_zxid);
                 }
                 replay.snapshot_end(*zxid)
             })
@@ -185,9 +199,10 @@ fn load_snapshot(
             }
         }
     }
+
     // A history from the very first txn needs no snapshot.
-    let whole = files.logs.first().is_some_and(|(first, _)| first.counter() <= 1);
-    if files.snapshots.is_empty() && (whole || files.logs.is_empty()) {
+    let starts_at_first_txn = files.logs.first().is_some_and(|(first, _)| first.counter() <= 1);
+    if files.snapshots.is_empty() && (starts_at_first_txn || files.logs.is_empty()) {
         return Ok(None);
     }
     Err(DiskError::History {
@@ -200,93 +215,96 @@ fn load_snapshot(
     })
 }
 
-struct Logs<'r> {
+struct LogImporter<'r> {
     replay: &'r mut dyn Replay,
     notes: Vec<String>,
     last: Zxid,
     txns: u64,
     /// The newest txns, ascending: zxid and [`mark`].
-    seen: VecDeque<(Zxid, u32)>,
-    repeats: u64,
-    lethal: u64,
+    recent: VecDeque<(Zxid, u32)>,
+    duplicates: u64,
+    closes_without_paths: u64,
 }
 
 /// A fingerprint of a txn. It ignores the body of a multi: Apache's leader sends the parts of a
 /// failed one either unchanged or marked as errors, depending on timing.
-fn mark(txn: &[u8], kind: i32) -> u32 {
+fn fingerprint(txn: &[u8], kind: i32) -> u32 {
     let length = txn.len() as u32;
     let bytes = if kind == MULTI_TYPE { &txn[..TXN_HEADER_BYTES] } else { txn };
     crc32c::crc32c_append(length, bytes)
 }
 
-impl Logs<'_> {
+impl LogImporter<'_> {
     /// All files that may hold something above `base`: those named above it, and one before.
     fn read_all(&mut self, logs: &[(Zxid, PathBuf)], base: Zxid) -> Result<()> {
         let above = logs.partition_point(|(first, _)| *first <= base);
         let from = above.saturating_sub(1);
         for (index, (_, path)) in logs.iter().enumerate().skip(from) {
-            self.read_one(path, index + 1 == logs.len())?;
+            self.read_log(path, index + 1 == logs.len())?;
         }
         Ok(())
     }
 
-    fn read_one(&mut self, path: &Path, newest: bool) -> Result<()> {
+    fn read_log(&mut self, path: &Path, is_newest: bool) -> Result<()> {
         let file = MappedFile::open(path).context("open", path)?;
         let size = file.size().context("read", path)?;
-        if size == 0 || (newest && unwritten(&file, size).context("read", path)?) {
+        if size == 0 || (is_newest && lacks_header(&file, size).context("read", path)?) {
             self.notes.push(format!("{} is empty", path.display()));
             return Ok(());
         }
+
         let mut reader = LogReader::new(&file).context("read", path)?.map_err(|detail| {
-            let (last_good, detail) = (self.last, detail.to_owned());
+            let last_good = self.last;
+            let detail = detail.to_owned();
             DiskError::Corrupt { path: path.to_owned(), offset: 0, last_good, detail }
         })?;
         loop {
             match reader.next_record().context("read", path)? {
-                Next::Record(record) => self.take(path, &record)?,
+                Next::Record(record) => self.replay_record(path, &record)?,
                 Next::End => return Ok(()),
                 Next::Bad(detail) => {
                     let (offset, _) = reader.progress();
-                    return self.on_bad(path, offset, newest, detail, &mut reader);
+                    return self.on_invalid_record(path, offset, is_newest, detail, &mut reader);
                 }
             }
         }
     }
 
     /// A bad record is accepted only at the very end of the log, where it was never acknowledged.
-    fn on_bad(
+    fn on_invalid_record(
         &mut self,
         path: &Path,
         offset: u64,
-        newest: bool,
+        is_newest: bool,
         detail: &str,
         reader: &mut LogReader<'_>,
     ) -> Result<()> {
         let later = reader.find_later().context("read", path)?;
-        if newest && later.is_none() {
+        if is_newest && later.is_none() {
             self.notes.push(format!(
                 "{} ends at offset {offset} in an unfinished record ({detail}), which is left out",
                 path.display()
             ));
             return Ok(());
         }
-        let behind = match later {
-            Some((at, zxid)) => format!("txn {zxid} follows it at offset {at}"),
+
+        let evidence = match later {
+            Some((later_offset, zxid)) => format!("txn {zxid} follows it at offset {later_offset}"),
             None => "this is not the newest log".into(),
         };
         Err(DiskError::Corrupt {
             path: path.to_owned(),
             offset,
             last_good: self.last,
-            detail: format!("{detail}, and {behind}"),
+            detail: format!("{detail}, and {evidence}"),
         })
     }
 
-    fn take(&mut self, path: &Path, record: &LogRecord<'_>) -> Result<()> {
+    fn replay_record(&mut self, path: &Path, record: &LogRecord<'_>) -> Result<()> {
         let LogRecord { offset, zxid, txn } = *record;
         let kind = i32::from_be_bytes(txn[28..32].try_into().expect("a txn has a header"));
         if zxid <= self.last {
-            return self.take_again(path, record, kind);
+            return self.on_repeated_zxid(path, record, kind);
         }
         if self.last.next() != Some(zxid) && zxid.epoch() <= self.last.epoch() {
             return Err(DiskError::History {
@@ -300,34 +318,37 @@ impl Logs<'_> {
                     .into(),
             });
         }
+
         if kind == CLOSE_SESSION_TYPE && txn.len() == TXN_HEADER_BYTES + 12 {
-            self.lethal += 1;
+            self.closes_without_paths += 1;
         }
         self.replay.txn(zxid, txn).map_err(|detail| DiskError::Replay {
             path: path.to_owned(),
             detail: format!("txn {zxid} at offset {offset}: {detail}"),
         })?;
+
         self.last = zxid;
         self.txns += 1;
-        if self.seen.len() == REMEMBERED {
-            self.seen.pop_front();
+        if self.recent.len() == RECENT_TXNS_MAX {
+            self.recent.pop_front();
         }
-        self.seen.push_back((zxid, mark(txn, kind)));
+        self.recent.push_back((zxid, fingerprint(txn, kind)));
         Ok(())
     }
 
     /// Handles a zxid that was seen already, or that the snapshot covers.
-    fn take_again(&mut self, path: &Path, record: &LogRecord<'_>, kind: i32) -> Result<()> {
+    fn on_repeated_zxid(&mut self, path: &Path, record: &LogRecord<'_>, kind: i32) -> Result<()> {
         if self.txns == 0 {
             return Ok(());
         }
         let LogRecord { offset, zxid, txn } = *record;
         // Followers up to 3.8.3 log txns twice when they restart a synchronisation. Leaders from
         // 3.9.0 on give the error txn of a malformed request the previous zxid.
-        let known = self.seen.binary_search_by_key(&zxid, |(zxid, _)| *zxid);
-        let same = known.is_ok_and(|at| self.seen[at].1 == mark(txn, kind));
-        let error_again = zxid == self.last && kind == ERROR_TYPE;
-        if !same && !error_again {
+        let position = self.recent.binary_search_by_key(&zxid, |(zxid, _)| *zxid);
+        let is_duplicate =
+            position.is_ok_and(|index| self.recent[index].1 == fingerprint(txn, kind));
+        let reuses_zxid = zxid == self.last && kind == ERROR_TYPE;
+        if !is_duplicate && !reuses_zxid {
             return Err(DiskError::Corrupt {
                 path: path.to_owned(),
                 offset,
@@ -335,13 +356,13 @@ impl Logs<'_> {
                 detail: format!("txn {zxid} is out of order after {}", self.last),
             });
         }
-        self.repeats += 1;
+        self.duplicates += 1;
         Ok(())
     }
 }
 
 /// Whether a crash left the file before its header was written.
-fn unwritten(file: &MappedFile, size: u64) -> io::Result<bool> {
+fn lacks_header(file: &MappedFile, size: u64) -> io::Result<bool> {
     let mut header = [0u8; HEADER_BYTES as usize];
     let bytes = HEADER_BYTES.min(size) as usize;
     file.read_at(0, &mut header[..bytes])?;
@@ -351,16 +372,16 @@ fn unwritten(file: &MappedFile, size: u64) -> io::Result<bool> {
 /// Reads `acceptedEpoch` and `currentEpoch` by Apache's rules. Where Apache's server would refuse
 /// them, the txns supply the epoch.
 fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epochs> {
-    let proved = last.epoch();
+    let txn_epoch = last.epoch();
     let accepted = read_epoch(&data.join("acceptedEpoch"))?;
-    let mut current = read_epoch(&data.join("currentEpoch"))?.unwrap_or(proved);
-    if current < proved {
+    let mut current = read_epoch(&data.join("currentEpoch"))?.unwrap_or(txn_epoch);
+    if current < txn_epoch {
         let unfinished = read_epoch(&data.join("currentEpoch.tmp"))?;
         let updating = data.join("updatingEpoch").exists();
-        let raised = unfinished.filter(|epoch| *epoch >= proved).unwrap_or(proved);
-        if unfinished.is_none() && !updating && accepted.is_some_and(|a| a < proved) {
+        let raised = unfinished.filter(|epoch| *epoch >= txn_epoch).unwrap_or(txn_epoch);
+        if unfinished.is_none() && !updating && accepted.is_some_and(|epoch| epoch < txn_epoch) {
             notes.push(format!(
-                "acceptedEpoch and currentEpoch are below the epoch {proved} of the newest txn"
+                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the newest txn"
             ));
         }
         notes.push(format!("currentEpoch raised from {current} to {raised} by the log"));

@@ -16,23 +16,23 @@ use super::snapshot::tests::golden;
 
 const START: i64 = 0x1_0000_0002;
 
-struct Version2 {
+struct ZooKeeperDir {
     test: TempDir,
     dir: PathBuf,
 }
 
-impl Version2 {
-    fn new() -> Version2 {
+impl ZooKeeperDir {
+    fn new() -> ZooKeeperDir {
         let test = tempfile::tempdir().unwrap();
         let dir = test.path().join("version-2");
         fs::create_dir_all(&dir).unwrap();
-        Version2 { test, dir }
+        ZooKeeperDir { test, dir }
     }
 
-    fn with_snapshot() -> Version2 {
-        let made = Version2::new();
-        fs::write(made.dir.join(format!("snapshot.{START:x}")), golden(true)).unwrap();
-        made
+    fn with_snapshot() -> ZooKeeperDir {
+        let fixture = ZooKeeperDir::new();
+        fs::write(fixture.dir.join(format!("snapshot.{START:x}")), golden(true)).unwrap();
+        fixture
     }
 
     fn log(&self, name: i64, txns: &[Vec<u8>]) -> PathBuf {
@@ -52,7 +52,9 @@ impl Version2 {
 pub fn log_of(txns: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     put_header(&mut bytes);
-    txns.iter().for_each(|txn| put_record(&mut bytes, txn));
+    for txn in txns {
+        put_record(&mut bytes, txn);
+    }
     bytes.resize(8192, 0);
     bytes
 }
@@ -79,16 +81,16 @@ fn zxids(state: &Collect) -> Vec<i64> {
 
 #[test]
 fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
-    let empty = Version2::new();
+    let empty = ZooKeeperDir::new();
     let mut state = Collect::default();
     assert_eq!(import(&empty.dir, &empty.dir, &mut state).unwrap(), None);
-    let made = Version2::with_snapshot();
-    made.log(START - 5, &[txn(START - 5), txn(START - 4)]);
-    made.log(START - 1, &[txn(START - 1), txn(START), txn(START + 1)]);
-    made.log(START + 2, &[txn(START + 2), txn(START + 3)]);
-    made.log(0x2_0000_0001, &[txn(0x2_0000_0001)]);
-    fs::write(made.dir.join("snapshot.100000009.tmp"), b"side file").unwrap();
-    let (imported, state) = made.import().unwrap();
+    let fixture = ZooKeeperDir::with_snapshot();
+    fixture.log(START - 5, &[txn(START - 5), txn(START - 4)]);
+    fixture.log(START - 1, &[txn(START - 1), txn(START), txn(START + 1)]);
+    fixture.log(START + 2, &[txn(START + 2), txn(START + 3)]);
+    fixture.log(0x2_0000_0001, &[txn(0x2_0000_0001)]);
+    fs::write(fixture.dir.join("snapshot.100000009.tmp"), b"side file").unwrap();
+    let (imported, state) = fixture.import().unwrap();
     assert_eq!(zxids(&state), [1, 2, 3, 0x2_0000_0001 - START]);
     assert_eq!((imported.snapshot, state.snapshot), (Some(Zxid(START)), Some(Zxid(START))));
     assert_eq!(state.digest, Some(Zxid(START)));
@@ -98,109 +100,109 @@ fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
 
 #[test]
 fn an_older_snapshot_is_taken_when_the_newest_cannot_be_read() {
-    let made = Version2::with_snapshot();
+    let fixture = ZooKeeperDir::with_snapshot();
     let mut damaged = golden(true);
     damaged[300] ^= 1;
-    fs::write(made.dir.join(format!("snapshot.{:x}", START + 1)), damaged).unwrap();
-    fs::write(made.dir.join(format!("snapshot.{:x}", START + 2)), b"").unwrap();
-    made.log(START + 1, &[txn(START + 1), txn(START + 2)]);
-    let (imported, state) = made.import().unwrap();
+    fs::write(fixture.dir.join(format!("snapshot.{:x}", START + 1)), damaged).unwrap();
+    fs::write(fixture.dir.join(format!("snapshot.{:x}", START + 2)), b"").unwrap();
+    fixture.log(START + 1, &[txn(START + 1), txn(START + 2)]);
+    let (imported, state) = fixture.import().unwrap();
     assert_eq!((imported.snapshot, zxids(&state)), (Some(Zxid(START)), vec![1, 2]));
     assert_eq!(state.znodes.len(), 5);
     assert_eq!(imported.notes.len(), 2, "{:?}", imported.notes);
-    fs::remove_file(made.dir.join(format!("snapshot.{START:x}"))).unwrap();
-    assert!(matches!(made.import(), Err(DiskError::History { .. })));
+    fs::remove_file(fixture.dir.join(format!("snapshot.{START:x}"))).unwrap();
+    assert!(matches!(fixture.import(), Err(DiskError::History { .. })));
 }
 
 #[test]
 fn a_history_from_the_first_txn_needs_no_snapshot() {
-    let made = Version2::new();
-    made.log(1, &[txn(1), txn(2)]);
-    let (imported, _) = made.import().unwrap();
+    let fixture = ZooKeeperDir::new();
+    fixture.log(1, &[txn(1), txn(2)]);
+    let (imported, _) = fixture.import().unwrap();
     assert_eq!((imported.last, imported.snapshot, imported.txns), (Zxid(2), None, 2));
-    let late = Version2::new();
+    let late = ZooKeeperDir::new();
     late.log(5, &[txn(5)]);
     assert!(matches!(late.import(), Err(DiskError::History { .. })));
 }
 
 #[test]
 fn gaps_and_going_back_are_refused_and_harmless_repeats_are_said() {
-    let made = Version2::with_snapshot();
-    made.log(START + 1, &[txn(START + 1), txn(START + 3)]);
-    let error = made.import().unwrap_err().to_string();
+    let fixture = ZooKeeperDir::with_snapshot();
+    fixture.log(START + 1, &[txn(START + 1), txn(START + 3)]);
+    let error = fixture.import().unwrap_err().to_string();
     assert!(error.contains("missing"), "{error}");
-    made.log(START + 1, &[txn(START + 1), txn(START + 2), typed(START + 1, 1, 9)]);
-    assert!(matches!(made.import(), Err(DiskError::Corrupt { .. })));
-    made.log(START + 1, &[txn(START + 1), typed(START + 1, -10, 9)]);
-    assert!(matches!(made.import(), Err(DiskError::Corrupt { .. })));
-    made.log(START + 1, &[txn(START + 1), txn(START + 1), typed(START + 1, -1, -5)]);
-    let (imported, state) = made.import().unwrap();
+    fixture.log(START + 1, &[txn(START + 1), txn(START + 2), typed(START + 1, 1, 9)]);
+    assert!(matches!(fixture.import(), Err(DiskError::Corrupt { .. })));
+    fixture.log(START + 1, &[txn(START + 1), typed(START + 1, -10, 9)]);
+    assert!(matches!(fixture.import(), Err(DiskError::Corrupt { .. })));
+    fixture.log(START + 1, &[txn(START + 1), txn(START + 1), typed(START + 1, -1, -5)]);
+    let (imported, state) = fixture.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1], 1));
     // A follower 3.8.0 that began again to catch up.
     let repeated = [1, 2, 3, 1, 2, 3, 4].map(|number| txn(START + number));
-    made.log(START + 1, &repeated);
-    let (imported, state) = made.import().unwrap();
+    fixture.log(START + 1, &repeated);
+    let (imported, state) = fixture.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1, 2, 3, 4], 1));
     assert!(imported.notes[0].starts_with("3 txns"), "{:?}", imported.notes);
 }
 
 #[test]
 fn a_torn_end_is_left_out_and_damage_before_it_is_refused() {
-    let made = Version2::with_snapshot();
+    let fixture = ZooKeeperDir::with_snapshot();
     let record = 13 + 36;
-    let path = made.log(START + 1, &[txn(START + 1), txn(START + 2), txn(START + 3)]);
+    let path = fixture.log(START + 1, &[txn(START + 1), txn(START + 2), txn(START + 3)]);
     let mut bytes = fs::read(&path).unwrap();
     bytes[16 + 2 * record + 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    let (imported, state) = made.import().unwrap();
+    let (imported, state) = fixture.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1, 2], 1));
     // The same in a log that is not the newest.
-    made.log(START + 4, &[txn(START + 4)]);
-    assert!(matches!(made.import(), Err(DiskError::Corrupt { .. })));
-    fs::remove_file(made.dir.join(format!("log.{:x}", START + 4))).unwrap();
+    fixture.log(START + 4, &[txn(START + 4)]);
+    assert!(matches!(fixture.import(), Err(DiskError::Corrupt { .. })));
+    fs::remove_file(fixture.dir.join(format!("log.{:x}", START + 4))).unwrap();
     // And with a good record after it.
     bytes[16 + record + 20] ^= 1;
     bytes[16 + 2 * record + 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    let error = made.import().unwrap_err().to_string();
+    let error = fixture.import().unwrap_err().to_string();
     assert!(error.contains("follows it"), "{error}");
 }
 
 #[test]
 fn a_log_without_a_header_is_an_unfinished_one_only_at_the_end() {
-    let made = Version2::with_snapshot();
-    made.log(START + 1, &[txn(START + 1)]);
+    let fixture = ZooKeeperDir::with_snapshot();
+    fixture.log(START + 1, &[txn(START + 1)]);
     for contents in [&b""[..], &[0u8; 10], &[0u8; 4096]] {
-        fs::write(made.dir.join(format!("log.{:x}", START + 2)), contents).unwrap();
-        let (imported, state) = made.import().unwrap();
+        fs::write(fixture.dir.join(format!("log.{:x}", START + 2)), contents).unwrap();
+        let (imported, state) = fixture.import().unwrap();
         assert_eq!((zxids(&state), imported.notes.len()), (vec![1], 1));
     }
-    fs::write(made.dir.join(format!("log.{:x}", START + 2)), b"ZKSN....more than a header")
+    fs::write(fixture.dir.join(format!("log.{:x}", START + 2)), b"ZKSN....more than a header")
         .unwrap();
-    assert!(matches!(made.import(), Err(DiskError::Corrupt { .. })));
+    assert!(matches!(fixture.import(), Err(DiskError::Corrupt { .. })));
 }
 
 #[test]
 fn epochs_are_raised_only_by_proof() {
-    let made = Version2::with_snapshot();
-    let write = |name: &str, text: &str| fs::write(made.dir.join(name), text).unwrap();
+    let fixture = ZooKeeperDir::with_snapshot();
+    let write = |name: &str, text: &str| fs::write(fixture.dir.join(name), text).unwrap();
     write("acceptedEpoch", "5");
     write("currentEpoch", "4\n");
-    assert_eq!(made.import().unwrap().0.epochs, Epochs { accepted: 5, current: 4 });
+    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 5, current: 4 });
     write("currentEpoch", "0");
-    assert_eq!(made.import().unwrap().0.epochs, Epochs { accepted: 5, current: 1 });
+    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 5, current: 1 });
     write("currentEpoch.tmp", "3");
-    assert_eq!(made.import().unwrap().0.epochs, Epochs { accepted: 5, current: 3 });
+    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 5, current: 3 });
     write("acceptedEpoch", "");
-    assert_eq!(made.import().unwrap().0.epochs, Epochs { accepted: 3, current: 3 });
+    assert_eq!(fixture.import().unwrap().0.epochs, Epochs { accepted: 3, current: 3 });
     write("acceptedEpoch", "five");
-    assert!(matches!(made.import(), Err(DiskError::Identity { .. })));
+    assert!(matches!(fixture.import(), Err(DiskError::Identity { .. })));
 }
 
 #[test]
 fn files_in_the_wrong_directory_are_refused() {
-    let data = Version2::with_snapshot();
-    let logs = Version2::new();
+    let data = ZooKeeperDir::with_snapshot();
+    let logs = ZooKeeperDir::new();
     logs.log(START + 1, &[txn(START + 1)]);
     let run = |data: &Path, logs: &Path| import(data, logs, &mut Collect::default());
     assert_eq!(run(&data.dir, &logs.dir).unwrap().unwrap().last, Zxid(START + 1));
@@ -211,39 +213,42 @@ fn files_in_the_wrong_directory_are_refused() {
 /// it, never; and a change to them in between is noticed.
 #[test]
 fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
-    let made = Version2::with_snapshot();
-    made.log(START + 1, &[txn(START + 1)]);
-    let (dir, recovery, state) = recover_all(made.test.path()).unwrap();
+    let fixture = ZooKeeperDir::with_snapshot();
+    fixture.log(START + 1, &[txn(START + 1)]);
+    let (dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
     assert!(recovery.wants_snapshot);
     assert_eq!((recovery.last, state.znodes.len()), (Zxid(START + 1), 5));
     let mut log = Log::start(recovery);
     log.write(START + 2..=START + 4, 50);
     drop((log, dir));
-    let (dir, recovery, state) = recover_all(made.test.path()).unwrap();
+    let (dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
     assert_eq!((recovery.last, zxids(&state)), (Zxid(START + 4), vec![1, 2, 3, 4]));
     assert!(recovery.wants_snapshot);
     let cluster = dir.identity().cluster;
     drop((dir, recovery));
-    made.log(START + 2, &[txn(START + 2)]);
-    let error = recover_all(made.test.path()).unwrap_err().to_string();
+    fixture.log(START + 2, &[txn(START + 2)]);
+    let error = recover_all(fixture.test.path()).unwrap_err().to_string();
     assert!(error.contains("now it ends at"), "{error}");
-    let ours = made.test.path().join("zk-agent");
-    let mut file =
-        super::super::snapshots::snapshot::SnapshotFile::create(&ours, Zxid(START + 4), cluster)
-            .unwrap();
+    let agent_dir = fixture.test.path().join("zk-agent");
+    let mut file = super::super::snapshots::snapshot::SnapshotFile::create(
+        &agent_dir,
+        Zxid(START + 4),
+        cluster,
+    )
+    .unwrap();
     file.piece(b"all of it").unwrap();
     file.finish().unwrap();
-    let (_dir, recovery, state) = recover_all(made.test.path()).unwrap();
+    let (_dir, recovery, state) = recover_all(fixture.test.path()).unwrap();
     assert_eq!((recovery.snapshot, state.txns.len()), (Some(Zxid(START + 4)), 0));
     assert!(recovery.notes[0].contains("not part of this state"), "{:?}", recovery.notes);
 }
 
 #[test]
 fn files_that_need_their_other_folder_are_refused() {
-    let without_log = Version2::with_snapshot();
+    let without_log = ZooKeeperDir::with_snapshot();
     fs::write(without_log.dir.join(format!("snapshot.{:x}", START + 1)), golden(true)).unwrap();
     assert!(without_log.import().unwrap_err().cause().contains("holds no log"));
-    let without_snapshot = Version2::new();
+    let without_snapshot = ZooKeeperDir::new();
     without_snapshot.log(0x5_0000_0001, &[txn(0x5_0000_0001)]);
     assert!(without_snapshot.import().unwrap_err().cause().contains("holds no snapshot"));
 }
@@ -252,9 +257,10 @@ fn files_that_need_their_other_folder_are_refused() {
 #[test]
 fn a_replaced_history_never_falls_back_on_the_import() {
     use crate::disk::recovery::rewrite::{received_path, replace_history};
-    let made = Version2::with_snapshot();
-    let (mut dir, ..) = recover_all(made.test.path()).unwrap();
-    let (received, cluster) = (received_path(dir.data()), dir.identity().cluster);
+    let fixture = ZooKeeperDir::with_snapshot();
+    let (mut dir, ..) = recover_all(fixture.test.path()).unwrap();
+    let received = received_path(dir.data());
+    let cluster = dir.identity().cluster;
     crate::disk::snapshots::snapshot::SnapshotFile::create_as(received, Zxid(START), cluster)
         .unwrap()
         .finish()
@@ -264,5 +270,5 @@ fn a_replaced_history_never_falls_back_on_the_import() {
     fs::write(crate::disk::directory::layout::snapshot_path(dir.data(), Zxid(START)), "damaged")
         .unwrap();
     drop(dir);
-    assert!(recover_all(made.test.path()).unwrap_err().is_damage());
+    assert!(recover_all(fixture.test.path()).unwrap_err().is_damage());
 }

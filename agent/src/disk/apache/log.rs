@@ -46,7 +46,7 @@ pub enum Next<'a> {
 /// Reads one log file.
 pub struct LogReader<'a> {
     window: Window<'a>,
-    at: u64,
+    position: u64,
 }
 
 impl<'a> LogReader<'a> {
@@ -63,12 +63,12 @@ impl<'a> LogReader<'a> {
             }
             Some(_) => {}
         }
-        Ok(Ok(LogReader { window, at: HEADER_BYTES }))
+        Ok(Ok(LogReader { window, position: HEADER_BYTES }))
     }
 
     /// Offset of the next record, and bytes of the file.
     pub fn progress(&self) -> (u64, u64) {
-        (self.at, self.window.size())
+        (self.position, self.window.size())
     }
 
     /// The next record. After `End` or `Bad` the position does not move.
@@ -76,15 +76,17 @@ impl<'a> LogReader<'a> {
     /// # Errors
     /// An error while reading.
     pub fn next_record(&mut self) -> io::Result<Next<'_>> {
-        let offset = self.at;
+        let offset = self.position;
         let (sum, length) = match self.window.view(offset, RECORD_HEAD_BYTES)? {
             None => return Ok(Next::End),
-            Some(head) => head_of(head),
+            Some(head) => decode_record_header(head),
         };
         if length == 0 {
             return Ok(Next::End);
         }
-        let Some(bytes) = usize::try_from(length).ok().filter(|n| *n >= TXN_BYTES_MIN) else {
+
+        let Some(bytes) = usize::try_from(length).ok().filter(|length| *length >= TXN_BYTES_MIN)
+        else {
             return Ok(Next::Bad("the length of the record is invalid"));
         };
         let Some(record) = self.window.view(offset, RECORD_HEAD_BYTES + bytes + 1)? else {
@@ -97,7 +99,8 @@ impl<'a> LogReader<'a> {
         if sum != checksum(txn) {
             return Ok(Next::Bad("the checksum of the record does not match"));
         }
-        self.at = offset + record.len() as u64;
+
+        self.position = offset + record.len() as u64;
         Ok(Next::Record(LogRecord { offset, zxid: zxid_of(txn), txn }))
     }
 
@@ -106,29 +109,29 @@ impl<'a> LogReader<'a> {
     /// # Errors
     /// An error while reading.
     pub fn find_later(&mut self) -> io::Result<Option<(u64, Zxid)>> {
-        let start = self.at;
-        let mut at = start + 1;
-        while let Some(head) = self.window.view(at, RECORD_HEAD_BYTES)? {
-            let (sum, length) = head_of(head);
+        let start = self.position;
+        let mut position = start + 1;
+        while let Some(head) = self.window.view(position, RECORD_HEAD_BYTES)? {
+            let (sum, length) = decode_record_header(head);
             // The upper half of the checksum is always 0, and a record has a header.
             if length >= TXN_BYTES_MIN as i32 && sum > 0 && sum <= i64::from(u32::MAX) {
-                self.at = at;
+                self.position = position;
                 let found = match self.next_record()? {
                     Next::Record(record) => Some((record.offset, record.zxid)),
                     _ => None,
                 };
-                self.at = start;
+                self.position = start;
                 if found.is_some() {
                     return Ok(found);
                 }
             }
-            at += 1;
+            position += 1;
         }
         Ok(None)
     }
 }
 
-fn head_of(head: &[u8]) -> (i64, i32) {
+fn decode_record_header(head: &[u8]) -> (i64, i32) {
     let sum = i64::from_be_bytes(head[..8].try_into().expect("eight bytes"));
     (sum, i32::from_be_bytes(head[8..12].try_into().expect("four bytes")))
 }
@@ -178,12 +181,12 @@ mod tests {
 
     fn records(bytes: &Vec<u8>) -> Result<Vec<(Zxid, Vec<u8>)>, &'static str> {
         let mut reader = LogReader::new(bytes).unwrap()?;
-        let mut found = Vec::new();
+        let mut decoded = Vec::new();
         loop {
             match reader.next_record().unwrap() {
-                Next::Record(record) => found.push((record.zxid, record.txn.to_vec())),
-                Next::End => return Ok(found),
-                Next::Bad(why) => return Err(why),
+                Next::Record(record) => decoded.push((record.zxid, record.txn.to_vec())),
+                Next::End => return Ok(decoded),
+                Next::Bad(reason) => return Err(reason),
             }
         }
     }
@@ -193,16 +196,16 @@ mod tests {
         let golden = unhex(GOLDEN);
         let mut padded = golden.clone();
         padded.resize(1 << 16, 0);
-        let found = records(&padded).unwrap();
-        let zxids: Vec<i64> = found.iter().map(|record| record.0.counter().into()).collect();
+        let decoded = records(&padded).unwrap();
+        let zxids: Vec<i64> = decoded.iter().map(|record| record.0.counter().into()).collect();
         assert_eq!(zxids, [1, 2, 3]);
-        let mut again = Vec::new();
-        put_header(&mut again);
-        for (_, txn) in &found {
-            put_record(&mut again, txn);
+        let mut encoded = Vec::new();
+        put_header(&mut encoded);
+        for (_, txn) in &decoded {
+            put_record(&mut encoded, txn);
             zk_core::txn::Txn::decode(txn).unwrap();
         }
-        assert_eq!(again, golden);
+        assert_eq!(encoded, golden);
     }
 
     #[test]
@@ -215,8 +218,8 @@ mod tests {
             // The version and dbid of the header are not checked, as in Apache's reader.
             let ignored = (4..16).contains(&(bit / 8));
             match records(&bad) {
-                Ok(found) if ignored => assert_eq!(found, all),
-                Ok(found) => assert!(found.len() < 3 && all.starts_with(&found), "bit {bit}"),
+                Ok(decoded) if ignored => assert_eq!(decoded, all),
+                Ok(decoded) => assert!(decoded.len() < 3 && all.starts_with(&decoded), "bit {bit}"),
                 Err(_) => assert!(!ignored, "bit {bit}"),
             }
         }

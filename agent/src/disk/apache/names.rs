@@ -32,7 +32,7 @@ pub struct ApacheFiles {
 
 /// The kind of file that a name means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Name {
+enum ParsedFileName {
     Log(Zxid),
     Snapshot(Zxid, Packing),
     Strange,
@@ -55,10 +55,12 @@ impl ApacheFiles {
             let entry = entry?;
             let path = entry.path();
             match parse(&entry.file_name().to_string_lossy()) {
-                Name::Log(zxid) => files.logs.push((zxid, path)),
-                Name::Snapshot(zxid, packing) => files.snapshots.push((zxid, path, packing)),
-                Name::Strange => files.strange.push(path),
-                Name::Other => {}
+                ParsedFileName::Log(zxid) => files.logs.push((zxid, path)),
+                ParsedFileName::Snapshot(zxid, packing) => {
+                    files.snapshots.push((zxid, path, packing))
+                }
+                ParsedFileName::Strange => files.strange.push(path),
+                ParsedFileName::Other => {}
             }
         }
         files.logs.sort();
@@ -79,24 +81,26 @@ impl ApacheFiles {
     }
 }
 
-fn parse(name: &str) -> Name {
+fn parse(name: &str) -> ParsedFileName {
     let mut parts = name.split('.');
     let kind = parts.next().unwrap_or_default();
     if kind != "log" && kind != "snapshot" {
-        return Name::Other;
+        return ParsedFileName::Other;
     }
     let Some(zxid) = parts.next().and_then(|digits| u64::from_str_radix(digits, 16).ok()) else {
-        return Name::Other;
+        return ParsedFileName::Other;
     };
     let digits = &name[kind.len() + 1..];
-    let strict = |hex: &str| hex.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
+    let is_lowercase_hex = |hex: &str| hex.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
     let zxid = Zxid(zxid as i64);
     match (kind, parts.next(), parts.next()) {
-        ("log", None, _) if strict(digits) => Name::Log(zxid),
-        ("snapshot", None, _) if strict(digits) => Name::Snapshot(zxid, Packing::Plain),
-        ("snapshot", Some("gz"), None) => Name::Snapshot(zxid, Packing::Gzip),
-        ("snapshot", Some("snappy"), None) => Name::Snapshot(zxid, Packing::Snappy),
-        _ => Name::Strange,
+        ("log", None, _) if is_lowercase_hex(digits) => ParsedFileName::Log(zxid),
+        ("snapshot", None, _) if is_lowercase_hex(digits) => {
+            ParsedFileName::Snapshot(zxid, Packing::Plain)
+        }
+        ("snapshot", Some("gz"), None) => ParsedFileName::Snapshot(zxid, Packing::Gzip),
+        ("snapshot", Some("snappy"), None) => ParsedFileName::Snapshot(zxid, Packing::Snappy),
+        _ => ParsedFileName::Strange,
     }
 }
 
@@ -108,17 +112,17 @@ mod tests {
     fn names_are_taken_strictly() {
         let zxid = Zxid(0x1_0000_0002);
         for (name, expected) in [
-            ("log.100000002", Name::Log(zxid)),
-            ("snapshot.100000002", Name::Snapshot(zxid, Packing::Plain)),
-            ("snapshot.100000002.gz", Name::Snapshot(zxid, Packing::Gzip)),
-            ("snapshot.100000002.snappy", Name::Snapshot(zxid, Packing::Snappy)),
-            ("log.100000002.bak", Name::Strange),
-            ("snapshot.100000002.tmp", Name::Strange),
-            ("log.1A", Name::Strange),
-            ("log.xyz", Name::Other),
-            ("log", Name::Other),
-            ("acceptedEpoch", Name::Other),
-            ("snapshot.100000002.gz.old", Name::Strange),
+            ("log.100000002", ParsedFileName::Log(zxid)),
+            ("snapshot.100000002", ParsedFileName::Snapshot(zxid, Packing::Plain)),
+            ("snapshot.100000002.gz", ParsedFileName::Snapshot(zxid, Packing::Gzip)),
+            ("snapshot.100000002.snappy", ParsedFileName::Snapshot(zxid, Packing::Snappy)),
+            ("log.100000002.bak", ParsedFileName::Strange),
+            ("snapshot.100000002.tmp", ParsedFileName::Strange),
+            ("log.1A", ParsedFileName::Strange),
+            ("log.xyz", ParsedFileName::Other),
+            ("log", ParsedFileName::Other),
+            ("acceptedEpoch", ParsedFileName::Other),
+            ("snapshot.100000002.gz.old", ParsedFileName::Strange),
         ] {
             assert_eq!(parse(name), expected, "{name}");
         }

@@ -80,11 +80,10 @@ pub fn read_snapshot(
 /// # Errors
 /// One line with the offset in the stream.
 pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary, String> {
-    let (stream, data) = (Stream::new(reader), Vec::new());
-    let mut load = Load { stream, replay, data };
+    let mut decoder = SnapshotDecoder { stream: Stream::new(reader), replay, data: Vec::new() };
     let mut summary = Summary::default();
-    load.read(&mut summary).map_err(|error| {
-        let offset = load.stream.position();
+    decoder.read(&mut summary).map_err(|error| {
+        let offset = decoder.stream.position();
         match error.kind() {
             io::ErrorKind::UnexpectedEof => format!("it ends too early, at offset {offset}"),
             _ => format!("{error}, before offset {offset}"),
@@ -93,35 +92,37 @@ pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary
     Ok(summary)
 }
 
-struct Load<'r, R> {
+struct SnapshotDecoder<'r, R> {
     stream: Stream<R>,
     replay: &'r mut dyn Replay,
     data: Vec<u8>,
 }
 
-impl<R: Read> Load<'_, R> {
+impl<R: Read> SnapshotDecoder<'_, R> {
     fn read(&mut self, summary: &mut Summary) -> io::Result<()> {
         if self.stream.take(4)? != MAGIC {
             return Err(invalid("this is not a snapshot: the first four bytes are wrong".into()));
         }
         self.stream.take(12)?;
+
         for _ in 0..self.stream.int()? {
-            let (id, timeout_ms) = (self.stream.long()?, self.stream.int()?);
+            let id = self.stream.long()?;
+            let timeout_ms = self.stream.int()?;
             self.replay.session(id, timeout_ms);
             summary.sessions += 1;
         }
         for _ in 0..self.stream.int()? {
-            self.acl()?;
+            self.read_acl()?;
             summary.acls += 1;
         }
-        while self.znode()? {
+        while self.read_znode()? {
             summary.znodes += 1;
         }
-        self.seal("after the znodes")?;
-        self.sections(summary)
+        self.check_seal("after the znodes")?;
+        self.read_sections(summary)
     }
 
-    fn acl(&mut self) -> io::Result<()> {
+    fn read_acl(&mut self) -> io::Result<()> {
         let id = self.stream.long()?;
         let count = self.stream.int()?;
         if count == -1 {
@@ -144,65 +145,68 @@ impl<R: Read> Load<'_, R> {
     }
 
     /// False at the end mark.
-    fn znode(&mut self) -> io::Result<bool> {
+    fn read_znode(&mut self) -> io::Result<bool> {
         let Some(path) = self.stream.field()? else {
             return Err(invalid("a znode without a path".into()));
         };
         if path == b"/" {
             return Ok(false);
         }
+
         let path = text(path).into_owned();
         let bad_stat = |_| invalid(format!("znode {path}: a stat that cannot be read"));
         self.data.clear();
         let data = self.stream.field()?;
-        let some = data.is_some();
+        let has_data = data.is_some();
         self.data.extend_from_slice(data.unwrap_or_default());
         let acl_id = self.stream.long()?;
         let stat = self.stream.take(StatPersisted::BYTES)?;
         let stat = StatPersisted::decode(&mut Reader::new(stat)).map_err(bad_stat)?;
-        let data = some.then_some(&self.data[..]);
+        let data = has_data.then_some(&self.data[..]);
         self.replay.znode(&path, data, acl_id, &stat).map_err(invalid)?;
         Ok(true)
     }
 
-    fn seal(&mut self, place: &str) -> io::Result<()> {
+    fn check_seal(&mut self, location: &str) -> io::Result<()> {
         let expected = self.stream.sum();
-        let (found, mark) = (self.stream.long()?, self.stream.field()?);
-        if found != expected || mark != Some(b"/") {
-            return Err(invalid(format!("the checksum {place} does not match")));
+        let actual = self.stream.long()?;
+        let marker = self.stream.field()?;
+        if actual != expected || marker != Some(b"/") {
+            return Err(invalid(format!("the checksum {location} does not match")));
         }
         Ok(())
     }
 
     /// The sections have no tags: the remaining length determines which are present.
-    fn sections(&mut self, summary: &mut Summary) -> io::Result<()> {
+    fn read_sections(&mut self, summary: &mut Summary) -> io::Result<()> {
         const DIGEST: usize = DIGEST_BYTES + SEAL_BYTES;
         const LAST: usize = LAST_ZXID_BYTES + SEAL_BYTES;
         const BOTH: usize = DIGEST + LAST;
-        let left = self.stream.rest(BOTH)?.len();
-        let (digest, last) = match left {
+        let remaining = self.stream.rest(BOTH)?.len();
+        let (has_digest, has_last_zxid) = match remaining {
             0 => (false, false),
             LAST => (false, true),
             DIGEST => (true, false),
             BOTH => (true, true),
             _ => {
                 return Err(invalid(format!(
-                    "{left} bytes after the znodes are not a known section"
+                    "{remaining} bytes after the znodes are not a known section"
                 )));
             }
         };
-        if digest {
+
+        if has_digest {
             let zxid = Zxid(self.stream.long()?);
             let version = self.stream.int()?;
             let digest = self.stream.long()?;
-            self.seal("after the digest")?;
+            self.check_seal("after the digest")?;
             if version == DIGEST_VERSION {
                 summary.digest = Some((zxid, digest));
             }
         }
-        if last {
+        if has_last_zxid {
             let zxid = Zxid(self.stream.long()?);
-            self.seal("after the last zxid")?;
+            self.check_seal("after the last zxid")?;
             summary.last_zxid = Some(zxid);
         }
         Ok(())
@@ -221,7 +225,8 @@ pub(crate) mod tests {
         let session = 0x0100_0000_0000_0001;
         let mut writer =
             ApacheSnapshotWriter::new(Vec::new(), [(session, 30_000)].into_iter()).unwrap();
-        let (mut read, mut all) = (Vec::new(), Vec::new());
+        let mut read = Vec::new();
+        let mut all = Vec::new();
         zk_wire::Acl::encode_list(&[zk_wire::Acl::new(1, "world", "anyone")], &mut read);
         zk_wire::Acl::encode_list(&[zk_wire::Acl::new(31, "world", "anyone")], &mut all);
         writer.acls([(1, &read[..]), (2, &all[..])].into_iter()).unwrap();
@@ -259,18 +264,18 @@ pub(crate) mod tests {
 
     #[test]
     fn apaches_snapshot_is_written_alike() {
-        let of_38 = golden(false);
-        assert_eq!(of_38.len(), 583);
+        let version_38 = golden(false);
+        assert_eq!(version_38.len(), 583);
         let seal = |bytes: &[u8], end: usize| {
-            let at = bytes.len() - end;
-            u64::from_be_bytes(bytes[at..at + 8].try_into().unwrap())
+            let start = bytes.len() - end;
+            u64::from_be_bytes(bytes[start..start + 8].try_into().unwrap())
         };
-        assert_eq!(format!("{:x}", seal(&of_38, 13)), "f03f4c2d");
-        assert_eq!(format!("{:x}", seal(&of_38, 13 + 33)), "7fea473f");
-        let of_39 = golden(true);
-        assert_eq!(of_39.len(), 604);
-        assert_eq!(of_39[583..591], Zxid::new(1, 2).0.to_be_bytes());
-        assert_eq!(format!("{:x}", seal(&of_39, 13)), "4cdb4e08");
+        assert_eq!(format!("{:x}", seal(&version_38, 13)), "f03f4c2d");
+        assert_eq!(format!("{:x}", seal(&version_38, 13 + 33)), "7fea473f");
+        let version_39 = golden(true);
+        assert_eq!(version_39.len(), 604);
+        assert_eq!(version_39[583..591], Zxid::new(1, 2).0.to_be_bytes());
+        assert_eq!(format!("{:x}", seal(&version_39, 13)), "4cdb4e08");
     }
 
     #[test]

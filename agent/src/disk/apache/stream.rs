@@ -24,8 +24,8 @@ const GZIP_MAGIC: &[u8; 2] = b"\x1f\x8b";
 pub struct Stream<R> {
     inner: R,
     buffer: Vec<u8>,
-    at: usize,
-    summed: usize,
+    offset: usize,
+    checksummed_bytes: usize,
     adler: Adler32,
     consumed: u64,
 }
@@ -34,7 +34,7 @@ impl<R: Read> Stream<R> {
     /// Starts at the first byte.
     pub fn new(inner: R) -> Stream<R> {
         let adler = Adler32::new();
-        Stream { inner, buffer: Vec::new(), at: 0, summed: 0, adler, consumed: 0 }
+        Stream { inner, buffer: Vec::new(), offset: 0, checksummed_bytes: 0, adler, consumed: 0 }
     }
 
     /// Bytes read so far, unpacked.
@@ -44,8 +44,8 @@ impl<R: Read> Stream<R> {
 
     /// The Adler-32 of everything read so far.
     pub fn sum(&mut self) -> i64 {
-        self.adler.write(&self.buffer[self.summed..self.at]);
-        self.summed = self.at;
+        self.adler.write(&self.buffer[self.checksummed_bytes..self.offset]);
+        self.checksummed_bytes = self.offset;
         i64::from(self.adler.finish())
     }
 
@@ -54,22 +54,23 @@ impl<R: Read> Stream<R> {
     /// # Errors
     /// `UnexpectedEof` when there are fewer.
     pub fn take(&mut self, bytes: usize) -> io::Result<&[u8]> {
-        while self.buffer.len() - self.at < bytes {
+        while self.buffer.len() - self.offset < bytes {
             if self.fill(bytes)? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        self.at += bytes;
+        self.offset += bytes;
         self.consumed += bytes as u64;
-        Ok(&self.buffer[self.at - bytes..self.at])
+        Ok(&self.buffer[self.offset - bytes..self.offset])
     }
 
     /// Reads more into the buffer, which grows with the bytes read, never with an announced length.
     fn fill(&mut self, wanted: usize) -> io::Result<usize> {
-        if self.at == self.buffer.len() || self.buffer.len() >= CHUNK_BYTES {
+        if self.offset == self.buffer.len() || self.buffer.len() >= CHUNK_BYTES {
             self.sum();
-            self.buffer.drain(..self.at);
-            (self.at, self.summed) = (0, 0);
+            self.buffer.drain(..self.offset);
+            self.offset = 0;
+            self.checksummed_bytes = 0;
         }
         let more = CHUNK_BYTES.max(self.buffer.len().min(wanted));
         self.inner.by_ref().take(more as u64).read_to_end(&mut self.buffer)
@@ -98,10 +99,12 @@ impl<R: Read> Stream<R> {
     pub fn field(&mut self) -> io::Result<Option<&[u8]>> {
         match self.int()? {
             -1 => Ok(None),
-            length => match usize::try_from(length).ok().filter(|n| *n <= FIELD_BYTES_MAX) {
-                Some(bytes) => self.take(bytes).map(Some),
-                None => Err(invalid(format!("a length of {length}"))),
-            },
+            length => {
+                match usize::try_from(length).ok().filter(|bytes| *bytes <= FIELD_BYTES_MAX) {
+                    Some(bytes) => self.take(bytes).map(Some),
+                    None => Err(invalid(format!("a length of {length}"))),
+                }
+            }
         }
     }
 
@@ -110,9 +113,9 @@ impl<R: Read> Stream<R> {
     /// # Errors
     /// An error while reading; `InvalidData` when more is left.
     pub fn rest(&mut self, max: usize) -> io::Result<Vec<u8>> {
-        while self.buffer.len() - self.at <= max {
+        while self.buffer.len() - self.offset <= max {
             if self.fill(max)? == 0 {
-                let rest = self.buffer[self.at..].to_vec();
+                let rest = self.buffer[self.offset..].to_vec();
                 return Ok(rest);
             }
         }
@@ -148,9 +151,9 @@ pub fn open(path: &Path, packing: Packing) -> io::Result<Box<dyn Read>> {
 /// The stream format of snappy-java: magic, two versions, then length and raw block by turns.
 struct SnappyBlocks<R> {
     inner: R,
-    packed: Vec<u8>,
+    compressed: Vec<u8>,
     block: Vec<u8>,
-    at: usize,
+    offset: usize,
 }
 
 impl<R: Read> SnappyBlocks<R> {
@@ -160,44 +163,45 @@ impl<R: Read> SnappyBlocks<R> {
         if &header[..8] != SNAPPY_MAGIC {
             return Err(invalid("this is not a stream of snappy-java".into()));
         }
-        Ok(SnappyBlocks { inner, packed: Vec::new(), block: Vec::new(), at: 0 })
+        Ok(SnappyBlocks { inner, compressed: Vec::new(), block: Vec::new(), offset: 0 })
     }
 
     /// Unpacks the next block; false at the end.
     fn next_block(&mut self) -> io::Result<bool> {
         let mut length = [0u8; 4];
-        let got = self.inner.read(&mut length)?;
-        if got == 0 {
+        let read_bytes = self.inner.read(&mut length)?;
+        if read_bytes == 0 {
             return Ok(false);
         }
-        self.inner.read_exact(&mut length[got..])?;
+        self.inner.read_exact(&mut length[read_bytes..])?;
         let length = u64::from(u32::from_be_bytes(length));
-        self.packed.clear();
-        if self.inner.by_ref().take(length).read_to_end(&mut self.packed)? as u64 != length {
+        self.compressed.clear();
+        if self.inner.by_ref().take(length).read_to_end(&mut self.compressed)? as u64 != length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let bytes = snap::raw::decompress_len(&self.packed)?;
+
+        let bytes = snap::raw::decompress_len(&self.compressed)?;
         // A block cannot unpack to much more than 21 times its size, whatever it claims.
-        if bytes > BLOCK_BYTES_MAX || bytes > self.packed.len().saturating_mul(32) {
+        if bytes > BLOCK_BYTES_MAX || bytes > self.compressed.len().saturating_mul(32) {
             return Err(invalid(format!("a snappy block of {bytes} bytes")));
         }
         self.block.resize(bytes, 0);
-        snap::raw::Decoder::new().decompress(&self.packed, &mut self.block)?;
-        self.at = 0;
+        snap::raw::Decoder::new().decompress(&self.compressed, &mut self.block)?;
+        self.offset = 0;
         Ok(true)
     }
 }
 
 impl<R: Read> Read for SnappyBlocks<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.at == self.block.len() {
+        while self.offset == self.block.len() {
             if !self.next_block()? {
                 return Ok(0);
             }
         }
-        let bytes = into.len().min(self.block.len() - self.at);
-        into[..bytes].copy_from_slice(&self.block[self.at..self.at + bytes]);
-        self.at += bytes;
+        let bytes = into.len().min(self.block.len() - self.offset);
+        into[..bytes].copy_from_slice(&self.block[self.offset..self.offset + bytes]);
+        self.offset += bytes;
         Ok(bytes)
     }
 }
@@ -219,9 +223,9 @@ pub(super) mod tests {
         let mut out = SNAPPY_MAGIC.to_vec();
         out.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1]);
         for block in bytes.chunks(100) {
-            let packed = snap::raw::Encoder::new().compress_vec(block).unwrap();
-            out.extend_from_slice(&(packed.len() as u32).to_be_bytes());
-            out.extend_from_slice(&packed);
+            let compressed = snap::raw::Encoder::new().compress_vec(block).unwrap();
+            out.extend_from_slice(&(compressed.len() as u32).to_be_bytes());
+            out.extend_from_slice(&compressed);
         }
         out
     }
@@ -242,17 +246,17 @@ pub(super) mod tests {
     fn the_sum_covers_what_was_read_and_no_more() {
         let bytes: Vec<u8> = (0..3_000_000u32).map(|i| (i % 253) as u8).collect();
         let mut stream = Stream::new(&bytes[..]);
-        let mut at = 0;
+        let mut offset = 0;
         for step in [4, 1 << 20, 77, 1_500_000, 12] {
-            assert_eq!(stream.take(step).unwrap(), &bytes[at..at + step]);
-            at += step;
+            assert_eq!(stream.take(step).unwrap(), &bytes[offset..offset + step]);
+            offset += step;
             let mut adler = Adler32::new();
-            adler.write(&bytes[..at]);
+            adler.write(&bytes[..offset]);
             assert_eq!(stream.sum(), i64::from(adler.finish()));
-            assert_eq!(stream.position(), at as u64);
+            assert_eq!(stream.position(), offset as u64);
         }
-        let left = bytes.len() - at;
+        let left = bytes.len() - offset;
         assert!(stream.rest(left - 1).is_err());
-        assert_eq!(stream.rest(left).unwrap(), &bytes[at..]);
+        assert_eq!(stream.rest(left).unwrap(), &bytes[offset..]);
     }
 }
