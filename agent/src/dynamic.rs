@@ -1,15 +1,15 @@
-//! The files of a configuration that changes while the server runs, as Apache's servers keep them.
+//! Writes the dynamic configuration files, with the same names and format as ZooKeeper.
 //!
 //! ```text
-//! zoo.cfg                  the settings; names the dynamic file once there is one
-//! zoo.cfg.bak              the settings as they were when the servers still stood in them
-//! zoo.cfg.dynamic.VERSION  the configuration in force: sorted lines, without a version
-//! zoo.cfg.dynamic.next     one that was proposed, with its version
+//! zoo.cfg                  the configuration file, which points to the dynamic file if one exists
+//! zoo.cfg.bak              a copy of zoo.cfg from before its server lines were removed
+//! zoo.cfg.dynamic.VERSION  the active membership, as sorted lines without a version
+//! zoo.cfg.dynamic.next     a proposed membership, including its version
 //! ```
 //!
-//! Each file is replaced whole and durably, in an order that allows a crash after any of them:
-//! `settings` can load every such state. Only the lines that the dynamic file replaces are removed
-//! from the settings; all others stay as the operator wrote them.
+//! Each file is replaced atomically and synced. The writes are ordered so that the server can still
+//! load its configuration after a crash at any point. Only the lines that the dynamic file replaces
+//! are removed from zoo.cfg. All other lines stay as the operator wrote them.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
@@ -53,22 +53,23 @@ impl From<DiskError> for DynamicFileError {
     }
 }
 
-/// The files beside a file of settings.
+/// A writer for the dynamic configuration files, which are stored next to zoo.cfg.
 #[derive(Debug)]
 pub struct DynamicFiles {
     file: PathBuf,
     my_id: i64,
-    /// The version in the pending file.
+    /// The version of the proposed membership in `zoo.cfg.dynamic.next`.
     pending_version: Option<i64>,
-    /// The backup of the settings is still to be written: the disk was full.
+    /// Whether the backup of zoo.cfg was postponed because the disk was full.
     needs_backup: bool,
 }
 
 impl DynamicFiles {
-    /// Beside `file`, for the server with the id `me`. `proposed`: what the pending file held.
+    /// Creates a writer for the configuration file `file`. `proposed` is the membership that was
+    /// loaded from `zoo.cfg.dynamic.next`, if any.
     ///
     /// # Errors
-    /// When nothing can be written there.
+    /// Fails if the file's directory is not writable.
     pub fn new(file: &Path, my_id: i64, proposed: Option<&Members>) -> io::Result<DynamicFiles> {
         let file = std::path::absolute(file)?;
         let probe = with_suffix(&file, ".dynamic.tmp");
@@ -81,10 +82,8 @@ impl DynamicFiles {
         Ok(DynamicFiles { file, my_id, pending_version, needs_backup: false })
     }
 
-    /// Backs up the settings before the server lines are removed. On a full disk that is done later.
-    ///
-    /// # Errors
-    /// The file and the error.
+    /// Backs up zoo.cfg before its server lines are removed. If the disk is full, the backup is
+    /// postponed until zoo.cfg is about to change.
     pub fn back_up(&mut self) -> Result<(), DiskError> {
         match self.write_backup() {
             Err(error) if error.is_full() => {
@@ -103,10 +102,7 @@ impl DynamicFiles {
         replace(&with_suffix(&self.file, ".bak"), &bytes)
     }
 
-    /// Saves a proposed configuration.
-    ///
-    /// # Errors
-    /// The file and the error.
+    /// Saves a proposed membership in `zoo.cfg.dynamic.next`.
     pub fn propose(&mut self, members: &Members) -> Result<(), DiskError> {
         let text = format_members(members, true);
         replace(&pending_file(&self.file), text.as_bytes())?;
@@ -114,10 +110,11 @@ impl DynamicFiles {
         Ok(())
     }
 
-    /// Saves the configuration in force, and points the settings to it.
+    /// Saves the active membership in a new dynamic file, and points zoo.cfg to that file.
     ///
     /// # Errors
-    /// The file and the error; the next start then finds the same configuration as this one did.
+    /// Fails if a file cannot be read, written or removed. Until zoo.cfg has been replaced, a
+    /// restart loads the previous membership.
     pub fn activate(&mut self, members: &Members) -> Result<(), DynamicFileError> {
         let dynamic = with_suffix(&self.file, &format!(".dynamic.{:x}", members.version));
         if self.needs_backup {
@@ -155,7 +152,7 @@ fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// The lines of a configuration in order, as Apache's servers write them to a file.
+/// Formats a membership as sorted lines, the way ZooKeeper writes it.
 fn format_members(members: &Members, include_version: bool) -> String {
     let mut lines: Vec<&str> = members
         .text
@@ -166,15 +163,16 @@ fn format_members(members: &Members, include_version: bool) -> String {
     lines.join("\n")
 }
 
-/// Whether a key is removed from the settings when there is a dynamic file. `listed`: this server's
-/// line has a client address.
+/// Returns whether the dynamic file replaces `key`. It replaces the client port only if this
+/// server's line includes a client address.
 fn is_replaced_key(key: &str, has_client_address: bool) -> bool {
     is_server_list_key(key)
         || matches!(key, "dynamicConfigFile" | "peerType")
         || (has_client_address && matches!(key, "clientPort" | "clientPortAddress"))
 }
 
-/// The settings without the keys that the dynamic file replaces, and with its name.
+/// Returns the new contents of zoo.cfg, which point to the dynamic file and omit the keys that it
+/// replaces.
 fn rewrite_config(mut settings: Document, dynamic: &Path, has_client_address: bool) -> Vec<u8> {
     settings.remove(|key| is_replaced_key(key, has_client_address));
     settings.set("dynamicConfigFile", &dynamic.to_string_lossy());
@@ -211,7 +209,7 @@ mod tests {
             load(&source).map_err(|refusal| refusal.to_string())
         }
 
-        /// Versions of the configurations in force and on their way, as a start finds them.
+        /// Returns the versions of the active and proposed memberships that a restart would load.
         fn loaded_versions(&self) -> (i64, Option<i64>) {
             let ensemble = self.load().unwrap().core.ensemble.unwrap();
             (ensemble.members.version, ensemble.proposed.map(|members| members.version))
@@ -229,15 +227,15 @@ mod tests {
         Members::parse(&text).unwrap()
     }
 
-    /// Goal: at each step of a reconfig the files lead to a start that knows what is in force, and
-    /// what was proposed as long as that may still be needed (schedule 29 of the protocol).
+    /// Goal: after a restart at any step of a reconfig, the server knows the active membership, and
+    /// also the proposed membership if that may still be needed.
     #[test]
     fn a_start_makes_sense_of_every_subset_of_the_files() {
         let dir = ConfigDir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         assert_eq!(dir.loaded_versions(), (0, None));
         files.propose(&members(0x1_0000_0000)).unwrap();
-        // Nothing has a version yet: the next leader gives one again.
+        // The active membership has no version yet, so the next leader will assign one again.
         assert_eq!(dir.loaded_versions(), (0, None));
         files.activate(&members(0x1_0000_0000)).unwrap();
         assert_eq!(dir.loaded_versions(), (0x1_0000_0000, None));
@@ -248,13 +246,13 @@ mod tests {
         let text = dir.read(".dynamic.next").unwrap();
         assert!(text.starts_with("server.10=c:1:2:observer\nserver.1=a:1:2:"), "{text}");
         assert!(text.ends_with("\nversion=100000005"), "{text}");
-        // The dynamic file is there, the settings do not name it yet.
+        // The dynamic file exists, but zoo.cfg does not point to it yet.
         let dynamic = with_suffix(&dir.file(), ".dynamic.100000005");
         fs::write(&dynamic, format_members(&next, false)).unwrap();
         assert_eq!(dir.loaded_versions(), (0x1_0000_0000, Some(0x1_0000_0005)));
         files.activate(&next).unwrap();
         assert_eq!(dir.loaded_versions(), (0x1_0000_0005, None));
-        // The pending file is still there, but is not newer than the configuration in force.
+        // The pending file still exists, but is not newer than the active membership.
         fs::write(pending_file(&dir.file()), text).unwrap();
         assert_eq!(dir.loaded_versions().0, 0x1_0000_0005);
         fs::write(pending_file(&dir.file()), "server.x=").unwrap();
@@ -285,13 +283,13 @@ mod tests {
             "server.10=c:1:2:observer\nserver.1=a:1:2:participant;0.0.0.0:2181\n\
              server.2=b:1:2:participant"
         );
-        // A second time there is one name in it, the new one.
+        // A second activation replaces the file name instead of adding another.
         files.activate(&members(0x1_0000_0001)).unwrap();
         assert_eq!(dir.read("").unwrap(), expected.replace("100000000", "100000001"));
         assert_eq!(dir.load().unwrap().client_address.port(), 2181);
     }
 
-    /// Method: the temporary file of the copy is a link to `/dev/full`, which answers ENOSPC.
+    /// Method: link the backup's temporary file to `/dev/full`, where writes fail with ENOSPC.
     #[test]
     fn a_full_disk_puts_the_copy_of_the_settings_off_and_never_leaves_it_out() {
         let dir = ConfigDir::new(SETTINGS);

@@ -1,25 +1,22 @@
-//! JSON values, written compactly or in the layout of Apache's admin server.
+//! Builds JSON values and serializes them, either compactly or formatted like the responses of
+//! ZooKeeper's AdminServer.
 
 use std::fmt::Write;
 
-/// A value. Objects keep the order of their fields.
+/// A JSON value. Objects preserve the order of their fields.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
     Null,
-    /// `true` or `false`.
     Flag(bool),
-    /// A whole number.
     Int(i64),
-    /// A number with a decimal point.
+    /// A floating-point number. NaN and infinity are written as `null`.
     Decimal(f64),
-    /// A string.
     Text(String),
-    /// An array.
     List(Vec<Json>),
     Object(Vec<(String, Json)>),
 }
 
-/// An object of `"name": value` pairs; each value is anything that converts to [`Json`].
+/// Builds an object from `"name": value` pairs, where each value converts into [`Json`].
 macro_rules! object {
     ($($name:literal: $value:expr),* $(,)?) => {
         $crate::json::Json::Object(vec![$(($name.to_owned(), $value.into())),*])
@@ -56,24 +53,25 @@ impl<T: Into<Json>> From<Option<T>> for Json {
 }
 
 impl Json {
-    /// An array.
+    /// Builds an array from an iterator.
     pub fn list<T: Into<Json>>(values: impl IntoIterator<Item = T>) -> Json {
         Json::List(values.into_iter().map(Into::into).collect())
     }
 
-    /// An object whose names are data.
+    /// Builds an object whose field names are only known at run time.
     pub fn map<K: ToString, T: Into<Json>>(fields: impl IntoIterator<Item = (K, T)>) -> Json {
         Json::Object(
             fields.into_iter().map(|(name, value)| (name.to_string(), value.into())).collect(),
         )
     }
 
-    /// An id or a zxid as text, because JavaScript's numbers do not hold 64 bits.
+    /// Formats an ID or a zxid as a hex string, because JavaScript numbers cannot represent all
+    /// 64-bit integers.
     pub fn hex(number: i64) -> Json {
         Json::Text(format!("{number:#x}"))
     }
 
-    /// This object with the fields of another one after its own.
+    /// Appends the fields of `more` to this object. Has no effect unless both values are objects.
     pub fn and(mut self, more: Json) -> Json {
         if let (Json::Object(fields), Json::Object(more)) = (&mut self, more) {
             fields.extend(more);
@@ -81,21 +79,22 @@ impl Json {
         self
     }
 
-    /// The text, without spaces.
+    /// Serializes the value without whitespace.
     pub fn compact(&self) -> String {
         let mut out = String::new();
         self.write(&mut out, None);
         out
     }
 
-    /// The text as Jackson indents it.
+    /// Serializes the value with the same indentation as Jackson, ZooKeeper's JSON library.
     pub fn pretty(&self) -> String {
         let mut out = String::new();
         self.write(&mut out, Some(0));
         out
     }
 
-    /// `depth`: of the objects around it; `None` for no spaces.
+    /// Appends the value to `out`. `depth` is the number of enclosing objects, or `None` for
+    /// compact output.
     fn write(&self, out: &mut String, depth: Option<usize>) {
         let space = if depth.is_some() { " " } else { "" };
         let new_line = |out: &mut String, depth: Option<usize>| {

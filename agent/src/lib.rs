@@ -1,7 +1,7 @@
-//! The daemon around the core: it handles disk, sockets, signals and the service manager, and
-//! decides nothing about the protocol.
+//! The server's I/O layer, which handles the disk, sockets, signals and the service manager. All
+//! protocol decisions are made in `zk-core`.
 //!
-//! A module uses only those that are declared above it.
+//! Each module may use only the modules declared above it.
 #![deny(unsafe_code)]
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The names of the log events that have a message ID in the journal.
 //!
-//! A log line begins with its constant. The table of IDs in `service::journal` uses the same
-//! constant, so a reworded event keeps its ID.
+//! Each event's log line starts with one of these constants. The ID table in `service::journal`
+//! uses the same constants, so an event keeps its ID if it is reworded.
 
 pub use zk_core::log_events::*;
 

@@ -1,4 +1,4 @@
-//! The daemon's entry: reads the command line and gives the exit code.
+//! The entry point of `zk-agent`, which dispatches the command and sets the exit code.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -150,7 +150,7 @@ fn run_history(options: &history::Options) -> ExitCode {
     }
 }
 
-/// Without a path, a tool uses the directories of the settings.
+/// Runs a file tool. If no path is given, the tool uses the configured data directories.
 fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
     let mut config = arguments.config.take();
     if config.is_none() && arguments.path.is_none() && !arguments.help {
@@ -188,7 +188,7 @@ fn fail(failure: &Failure) -> ExitCode {
     report_error(failure.exit_code() as u8, &failure.to_string())
 }
 
-/// A closed stdout is not an error.
+/// Prints `text` and returns success, even if standard output has been closed.
 fn print(text: &str) -> ExitCode {
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS

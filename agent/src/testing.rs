@@ -1,4 +1,4 @@
-//! Shared by the unit tests that use real threads and sockets.
+//! Helpers for unit tests that use real threads and sockets.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrIn, sockopt};
 
-/// How long a test waits for anything.
+/// The timeout for every wait in a test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A name with an empty label: its lookup fails without a query to a name server.
+/// A host name with an empty label, which fails to resolve without sending a DNS query.
 pub const UNKNOWN_HOST: &str = "unknown..invalid";
 
-/// Reserves a port on loopback until the socket is dropped. The kernel assigns it to nobody else,
-/// and refuses connections to it until the test binds a listener there.
+/// Reserves a loopback port until the returned socket is dropped. The kernel does not assign the
+/// port to another socket, and refuses connections until the test binds a listener to it.
 pub fn reserve_port() -> (OwnedFd, SocketAddr) {
     let flags = SockFlag::SOCK_CLOEXEC;
     let fd = socket::socket(AddressFamily::Inet, SockType::Stream, flags, None).unwrap();

@@ -1,8 +1,10 @@
-//! Helper threads for work that would keep the loop waiting: files, name lookups, cryptography.
+//! Background threads for work that would block the event loop, such as file I/O, DNS lookups and
+//! cryptography.
 //!
-//! A [`Worker`] is one thread with state of its own, which handles orders in sequence. A [`Pool`]
-//! runs independent closures on several threads. Both wake the loop after each order. The caller
-//! bounds the number of pending orders. Only the log writer has a thread of another kind.
+//! A [`WorkerThread`] is a single thread with its own state that handles requests, called orders,
+//! in sequence. A [`ThreadPool`] runs independent closures on several threads. Both wake the event
+//! loop after each order. Their queues are unbounded, so the caller must limit the number of
+//! pending orders. The log writer manages its own thread.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,35 +13,36 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 use std::{fmt, io};
 
-/// Stack size of each thread in bytes. Pages that are never used cost no memory.
+/// The stack size of each thread. Unused stack pages take no physical memory.
 const STACK_BYTES: usize = 512 << 10;
 const NO_PANIC: &str = "no thread panics while it holds this lock";
 
-/// Wakes the loop, without blocking.
+/// A callback that wakes the event loop without blocking.
 pub type Wake = Arc<dyn Fn() + Send + Sync>;
 
-/// The state and the work of a worker's thread.
+/// The state and behavior of a worker thread.
 pub trait Task: Send + 'static {
-    /// The input of the thread.
+    /// A request that is sent to the thread.
     type Order: Send;
-    /// Its output.
+    /// A result that the thread sends back.
     type Report: Send;
 
-    /// Handles one order.
+    /// Handles one order, and optionally returns a report for the event loop.
     fn on_order(&mut self, order: Self::Order) -> Option<Self::Report>;
 
-    /// When [`Task::on_deadline`] is to run, unless an order is waiting.
+    /// Returns the time at which to call [`Self::on_deadline`]. Queued orders are handled first.
     fn deadline(&self) -> Option<Instant> {
         None
     }
 
-    /// The deadline has passed.
+    /// Runs when the deadline has passed and no order is queued.
     fn on_deadline(&mut self) -> Option<Self::Report> {
         None
     }
 }
 
-/// The handle of a task's thread. Dropping it discards pending orders and waits for the current one.
+/// A handle to a worker thread. Dropping the handle discards the queued orders and waits for the
+/// current order to finish.
 pub struct Worker<T: Task> {
     shared: Arc<WorkerChannel<T>>,
     threads: Vec<JoinHandle<()>>,
@@ -49,7 +52,7 @@ struct WorkerChannel<T: Task> {
     queues: Mutex<WorkerQueues<T>>,
     order_queued: Condvar,
     report_queued: Condvar,
-    /// Lets the loop check for reports in each turn without taking the lock.
+    /// Whether any reports are queued. The event loop checks this flag without taking the lock.
     has_reports: AtomicBool,
 }
 
@@ -60,10 +63,7 @@ struct WorkerQueues<T: Task> {
 }
 
 impl<T: Task> Worker<T> {
-    /// Starts the thread.
-    ///
-    /// # Errors
-    /// When the thread cannot be started.
+    /// Spawns a thread that runs `task`.
     pub fn start(name: &str, task: T, wake: &Wake) -> io::Result<Worker<T>> {
         let queues =
             WorkerQueues { orders: VecDeque::new(), reports: VecDeque::new(), stop: false };
@@ -86,7 +86,7 @@ impl<T: Task> Worker<T> {
         Ok(())
     }
 
-    /// Queues an order.
+    /// Queues an order and wakes the thread.
     pub fn order(&self, order: T::Order) {
         self.shared.lock().orders.push_back(order);
         self.shared.order_queued.notify_one();
@@ -167,8 +167,10 @@ impl<T: Task> WorkerChannel<T> {
     }
 }
 
-/// Threads that run closures which return an `R`. They are started with the first closure. Dropping
-/// the pool does not wait for them: a name server may block for many seconds.
+/// A pool of threads that run closures returning `R`.
+///
+/// Dropping the pool does not wait for its threads, because a DNS lookup can block for many
+/// seconds.
 pub struct Pool<R: Send + 'static> {
     name: &'static str,
     threads: usize,
@@ -189,7 +191,7 @@ impl<R: Send + 'static> Task for ClosureTask<R> {
 }
 
 impl<R: Send + 'static> Pool<R> {
-    /// A pool that has not started its threads yet.
+    /// Creates a pool. Its threads are spawned when the first closure is submitted.
     pub fn new(name: &'static str, threads: usize, wake: &Wake) -> Pool<R> {
         Pool { name, threads, wake: Arc::clone(wake), worker: None, pending: 0 }
     }
@@ -197,7 +199,7 @@ impl<R: Send + 'static> Pool<R> {
     /// Runs `work` on one of the threads.
     ///
     /// # Errors
-    /// When the threads cannot be started.
+    /// Fails if the threads cannot be spawned.
     pub fn run(&mut self, work: impl FnOnce() -> R + Send + 'static) -> io::Result<()> {
         let worker = match &mut self.worker {
             Some(worker) => worker,
@@ -207,6 +209,7 @@ impl<R: Send + 'static> Pool<R> {
                 for _ in 1..self.threads {
                     worker.add_thread(self.name, task(), &self.wake)?;
                 }
+                // Detach the threads, so that dropping the worker does not join them.
                 worker.threads.clear();
                 slot.insert(worker)
             }
@@ -216,7 +219,7 @@ impl<R: Send + 'static> Pool<R> {
         Ok(())
     }
 
-    /// The number of closures whose result has not been taken.
+    /// Returns the number of submitted closures whose results have not been taken yet.
     pub fn pending(&self) -> usize {
         self.pending
     }
@@ -236,8 +239,7 @@ impl<R: Send + 'static> fmt::Debug for Pool<R> {
     }
 }
 
-/// A [`Wake`] for the poll that `waker` belongs to. A failed wake-up costs a second at most, the
-/// longest timeout of the loop.
+/// Wraps `waker` in a [`WakeFn`].
 pub fn wake_of(waker: mio::Waker) -> Wake {
     Arc::new(move || {
         // A failed wakeup delays the event loop by at most one second, its longest timeout.

@@ -1,4 +1,4 @@
-//! `zk-agent backup`: asks the server for its committed zxid, and copies the data up to it.
+//! Implements `zk-agent backup`, which copies a server's data up to its last committed transaction.
 
 use std::io::{IsTerminal, stdout};
 use std::os::unix::fs::MetadataExt;
@@ -19,11 +19,10 @@ use crate::history::Moment;
 use crate::settings::offline::Offline;
 use crate::sys::clock;
 
-/// Makes a backup in `to`, or for `-` on standard output, and returns the lines to print; `say`
-/// gets warnings. It holds the state `before` a moment, or else the newest one.
+/// Writes a backup into the directory `to`, or to standard output if `to` is `-`, and returns the
+/// text to print.
 ///
-/// # Errors
-/// As the other tools.
+/// The backup contains the latest state, unless `before` selects an earlier state.
 pub fn run(
     settings: &Offline,
     to: &Path,
@@ -38,7 +37,8 @@ pub fn run(
         ));
     }
 
-    // A backup contains all data regardless of ACLs, so it must be no more accessible than the log.
+    // A backup contains all data regardless of ACLs, so its file permissions must be at least as
+    // strict as those of the transaction log.
     let inherited_umask = umask(Mode::S_IRWXG | Mode::S_IRWXO);
     if group_can_read_log(settings, to) {
         umask(inherited_umask | Mode::S_IWGRP | Mode::S_IRWXO);
@@ -95,7 +95,7 @@ fn sync_stdout() -> std::io::Result<()> {
     }
 }
 
-/// Whether the group that a backup in `to` will belong to can already read the log.
+/// Returns whether the group that will own a backup in `to` can already read the transaction log.
 fn group_can_read_log(settings: &Offline, to: &Path) -> bool {
     let to = Path::new(".").join(to);
     let Some(existing) = to.ancestors().find_map(|dir| dir.canonicalize().ok()) else {
@@ -115,7 +115,7 @@ fn group_can_read_log(settings: &Offline, to: &Path) -> bool {
             metadata.mode() & execute_bit != 0
         })
     };
-    // A directory that contains both protects the backup as much as the log.
+    // A common ancestor directory restricts access to the backup and the log equally.
     segment
         .metadata()
         .is_ok_and(|metadata| metadata.gid() == group && metadata.mode() & libc::S_IRGRP != 0)

@@ -1,7 +1,9 @@
-//! `zk-agent check-config`: prints the settings of a file, or fails as the start would.
+//! Implements `zk-agent check-config`, which validates a configuration file and prints its
+//! settings.
 //!
-//! Changes nothing and listens nowhere. A file may be checked on another host than its server's, or by a
-//! user who cannot read all that the server can; what cannot be decided then is a warning.
+//! The check changes no files and accepts no connections. It may run on a different host than the
+//! server, or as a user with fewer permissions. Anything that cannot be verified in those cases is
+//! reported as a warning.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
@@ -13,11 +15,13 @@ use crate::settings::ensemble::UNKNOWN_ID;
 use crate::settings::values::Scope;
 use crate::settings::{self, PortKind, Settings, Source, own_id};
 
-/// Returns the settings and then the warnings. `scope`: the faults that count; by default those of
-/// this host, if it has the data directory and is in the list.
+/// Validates the configuration, and returns its settings followed by any warnings.
+///
+/// `scope` selects which problems are errors. By default, problems specific to this host are errors
+/// only if the host has the data directory and is part of the membership.
 ///
 /// # Errors
-/// Why the start would fail.
+/// Returns the reason why the server would fail to start.
 pub fn run(source: &Source, scope: Option<Scope>) -> Result<String, String> {
     let load = |scope| {
         let checked = settings::load(&Source { only_checks: Some(scope), ..source.clone() });
@@ -44,7 +48,7 @@ pub fn run(source: &Source, scope: Option<Scope>) -> Result<String, String> {
     Ok(format!("{settings}{}", warnings.collect::<String>()))
 }
 
-/// The ports for clients and HTTP without which the server does not start, by their keys.
+/// Returns the key and address of each client or HTTP port that the server must bind at startup.
 fn required_ports(settings: &Settings) -> Vec<(&'static str, SocketAddr)> {
     const SECURE: &str = "secureClientPort";
     let main = if settings.client_kind == PortKind::Secure { SECURE } else { "clientPort" };
@@ -78,7 +82,8 @@ fn check_distinct(ports: &[(&str, SocketAddr)]) -> Result<(), String> {
     Ok(())
 }
 
-/// The port itself may be held by the running server, so only the address is tried.
+/// Checks that `address` belongs to this host. The port is not tested, because the running server
+/// may be using it.
 fn check_local_address(key: &str, mut address: SocketAddr) -> Result<(), String> {
     let configured = address;
     address.set_port(0);

@@ -1,6 +1,7 @@
-//! Asks a running server how far its log is committed, for the commands that read its files.
+//! Asks a running server for its last committed zxid, on behalf of commands that read its files.
 //!
-//! Only the server that holds the data directory is trusted. Another one may have the configured port.
+//! A different server may be listening on the configured port, so the response is trusted only if
+//! it comes from the server that uses the data directory.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
@@ -17,13 +18,15 @@ use crate::settings::SecureSettings;
 use crate::settings::offline::Offline;
 use crate::sys::file::is_locked;
 
-/// How long a server may take to answer.
+/// The timeout for connecting to the server, and for each read.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest answer that is read, in bytes.
+/// The maximum size of a response.
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
-/// Returns the newest transaction that the directory's server has applied, and therefore committed.
-/// Waits until the log contains it. Returns `None` if that server is not serving on the configured port.
+/// Returns the zxid of the last transaction that the server has applied, which is known to be
+/// committed, and waits for that transaction to reach the log.
+///
+/// Returns `None` if the data directory's server is not serving on the configured port.
 pub fn committed(settings: &Offline) -> Option<Zxid> {
     let folders = Folders::new(&settings.data_dir, Some(&settings.log_dir));
     if !is_served_on_port(settings, &folders) {
@@ -34,7 +37,8 @@ pub fn committed(settings: &Offline) -> Option<Zxid> {
     Some(applied)
 }
 
-/// Reports a good backup to the server for its metric. Call it only after [`committed`] has succeeded.
+/// Notifies the server of a successful backup, so that it can update its backup metric. Call this
+/// only after [`committed_zxid`] has confirmed the server's identity.
 pub fn report_backup(settings: &Offline) {
     if let Some(directory) = DirectoryId::read(&Folders::new(&settings.data_dir, None)) {
         // A lost report only makes the latest backup appear older.
@@ -52,7 +56,8 @@ fn is_served_on_port(settings: &Offline, folders: &Folders) -> bool {
         Some(served) => {
             DirectoryId::read(folders).is_some_and(|directory| directory.public_id() == served)
         }
-        // An older release, which keeps running during an upgrade, does not name its directory.
+        // An older release, which may still be running during an upgrade, does not report its
+        // directory.
         None => true,
     }
 }
@@ -73,14 +78,16 @@ fn query(settings: &Offline, request: &[u8]) -> Option<String> {
     Some(response)
 }
 
-/// Asks a server that accepts only TLS, using the server's own certificate as the client's.
+/// Queries a server that accepts only TLS, presenting the server's own certificate as the client
+/// certificate.
 fn query_over_tls(
     secure: &SecureSettings,
     mut socket: TcpStream,
     request: &[u8],
 ) -> Option<String> {
     let mut tls = secure.stores.open().ok()?.tls;
-    // The trust store is for clients: the issuer of our own certificate may be in the key store only.
+    // The trust store is meant for verifying clients, so the issuer of the server's certificate may
+    // only be in the key store.
     tls.trusted.extend(tls.chain.iter().cloned());
     let mut connection = Client::new(&tls).ok()?.open("localhost").ok()?;
     let is_complete = connection.shake_hands(&mut socket).ok()?;

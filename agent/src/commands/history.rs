@@ -1,5 +1,6 @@
-//! `zk-agent history`: prints the changes of a znode, or its past state. zkctl runs it too, so it has
-//! zkctl's exit codes.
+//! Implements `zk-agent history`, which prints a znode's changes or its earlier state.
+//!
+//! zkctl runs this command as a subprocess, so it uses zkctl's exit codes.
 
 use std::cell::Cell;
 use std::io::{self, BufWriter, IsTerminal, Write, stderr, stdout};
@@ -26,15 +27,15 @@ use crate::settings::offline::Offline;
 use crate::sys::clock;
 use crate::sys::file::{is_locked, lower_thread_priority};
 
-/// Steps of `nice` below the server.
+/// The niceness of a search, which keeps it from taking CPU time away from the server.
 const NICE: i32 = 10;
-/// How long an undelete waits for a member that lags.
+/// How long an undelete waits for a lagging member to catch up.
 const LAG_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     pub config: Option<PathBuf>,
-    /// The directory to read, in place of those of any settings.
+    /// The data directory to read instead of the configured directories.
     pub data_dir: Option<PathBuf>,
     pub query: Query,
     pub output: Output,
@@ -47,12 +48,15 @@ pub enum Output {
     Json,
     Data,
     Export,
-    /// For `zkctl undelete`: a line about the moment, the znodes above the path, and then the export.
-    /// The session of the query is one that has just written: files that lack it are refused.
+    /// The input for `zkctl undelete`: a header line that describes the point in time, the path's
+    /// ancestors, and then the exported subtree.
+    ///
+    /// In this mode, the query's session is one that has just made a write. The command fails if
+    /// the files do not contain that write.
     Undelete,
 }
 
-/// Runs the command.
+/// Prints the changes or the earlier state that `options` selects.
 pub fn run(options: &Options, settings: &Offline) -> Result<(), Failure> {
     let query = &options.query;
     for moment in [query.since, query.before].into_iter().flatten() {
@@ -119,7 +123,7 @@ fn print_state(options: &Options, settings: &Offline, out: &mut dyn Write) -> Re
     flush_output(written, out)
 }
 
-/// The whole state before a moment, for a backup.
+/// Loads the entire state as it was before `moment`, for use in a backup.
 pub fn state_before(settings: &Offline, moment: Moment) -> Result<Stored, HistoryError> {
     warn_if_in_future(moment);
     let read = |history: &History<'_>| {
@@ -141,7 +145,7 @@ fn find_state(history: &History<'_>, moment: Moment) -> Result<Zxid, HistoryErro
     Ok(zxid)
 }
 
-/// Such a time usually has the wrong zone.
+/// Warns about a time in the future, which usually means that the time zone is wrong.
 fn warn_if_in_future(moment: Moment) {
     let now_ms = clock::now().wall_ms;
     if matches!(moment, Moment::Time(ms) if ms > now_ms) {
@@ -153,8 +157,8 @@ fn folders(settings: &Offline) -> Folders {
     Folders::named(&settings.data_dir, Some(&settings.log_dir))
 }
 
-/// Waits until the server has applied a txn of this session. Then its files are of the same ensemble, and
-/// have all earlier txns.
+/// Waits until the server has applied a transaction from `session`. This proves that its files
+/// belong to the same ensemble as the session, and contain all earlier transactions.
 fn wait_for_txn(settings: &Offline, session: i64) -> Result<(), HistoryError> {
     let folders = &folders(settings);
     let started = Instant::now();
@@ -173,7 +177,8 @@ fn wait_for_txn(settings: &Offline, session: i64) -> Result<(), HistoryError> {
     }
 }
 
-/// Searches up to the txn that the server has applied, and shows the progress on a terminal.
+/// Runs a search up to the server's last applied transaction, and shows its progress if standard
+/// error is a terminal.
 fn search<T>(
     settings: &Offline,
     work: impl FnOnce(Search<'_>) -> Result<T, HistoryError>,
@@ -211,7 +216,8 @@ fn search<T>(
     result
 }
 
-/// The tree before the moment of the query, or else before the newest deletions; and a description of that.
+/// Loads the tree as it was before `query.before`, or by default before the latest run of
+/// deletions. Also returns a JSON header that describes that point in time.
 fn load_past_tree(
     history: &History<'_>,
     query: &Query,
@@ -283,7 +289,8 @@ fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "history begins {}", Moment::Time(list.begins_ms))
 }
 
-/// A reader that has left is no error.
+/// Flushes the output and reports any write error. A broken pipe is ignored, because it only means
+/// that the reader has exited.
 fn flush_output(written: io::Result<()>, out: &mut dyn Write) -> Result<(), Failure> {
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),

@@ -1,4 +1,7 @@
-//! The command line of `zk-agent`: one parser for all commands.
+//! Parses the command line of `zk-agent`.
+//!
+//! The `SUBCOMMANDS` table drives parsing, the help text and the suggestions for misspelled
+//! commands. A test checks the shell completions against it.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -182,10 +185,10 @@ exit codes:
 /// A parsed command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Serve.
+    /// Run the server.
     Run {
         config: Option<PathBuf>,
-        /// `-D`.
+        /// The settings from `-D` and `--port`.
         overrides: Vec<(String, String)>,
     },
     CheckConfig {
@@ -197,15 +200,16 @@ pub enum Command {
         file: PathBuf,
         pid: i32,
     },
-    /// Serve with settings from the environment.
+    /// Run the server with settings from environment variables.
     Container,
     /// Check the health of the server in this container.
     ContainerHealth,
-    /// Wait for the list of a container; with a host, only until that may be removed.
+    /// Wait until the voters match `$ZOO_SERVERS` or, if a host is given, until that host can be
+    /// removed.
     AwaitList(Option<String>),
-    /// One of the offline tools, with its arguments.
+    /// Run a tool that accepts the path of any data file or directory.
     Tool(Tool, Arguments),
-    /// A command on the directories of these settings.
+    /// Run a job on the directories that the given configuration file specifies.
     Offline(Option<PathBuf>, Job),
     History(history::Options),
     Help,
@@ -289,7 +293,8 @@ fn find_subcommand(name: &str) -> Option<&'static Subcommand> {
     SUBCOMMANDS.iter().find(|command| command.name == name)
 }
 
-/// A name of three letters may differ by one edit, a longer one by two.
+/// Returns a known name that is close to `word`. A three-letter name may differ by one edit, and a
+/// longer name by two.
 fn nearest(word: &str, known: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
     known.into_iter().find(|known| (1..=(known.len() / 2).min(2)).contains(&distance(word, known)))
 }
@@ -320,9 +325,9 @@ fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
     Ok(Command::Run { config, overrides })
 }
 
-/// The name and the value after `-D`.
+/// Parses the `name=value` argument of `-D`.
 fn parse_override(parser: &mut Parser) -> Result<(String, String), Error> {
-    // The text is not shown: it may be a password.
+    // The errors omit the argument, because it may contain a password.
     let text = parser.value()?.into_string().map_err(|_| "-D needs UTF-8")?;
     let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
     Ok((name.trim().to_owned(), value.to_owned()))
@@ -485,7 +490,8 @@ fn parse_session_id(text: &str) -> Result<i64, &'static str> {
     id.map(|id| id as i64).map_err(|_| "a session id looks like 0x100000000000001")
 }
 
-/// The commands that change a directory. It must be named.
+/// Parses a command that modifies the data directories. These commands require an explicit
+/// `--config`.
 fn job_command(name: &str, mut job: Job, parser: &mut Parser) -> Result<Command, Error> {
     let mut config = None;
     while let Some(argument) = parser.next()? {
@@ -546,13 +552,13 @@ fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
     Ok(Command::Tool(tool, options))
 }
 
-/// A zxid in hex, with or without `0x`.
+/// Parses a hexadecimal zxid, with or without the `0x` prefix.
 fn parse_zxid(text: &str) -> Result<Zxid, &'static str> {
     let number = i64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
     number.map(Zxid).map_err(|_| "a zxid looks like 0x700000003")
 }
 
-/// What `--version` prints.
+/// Returns the output of `--version`.
 pub fn version_line() -> String {
     format!("zk-agent {} ({})\n", env!("CARGO_PKG_VERSION"), version())
 }

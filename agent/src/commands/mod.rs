@@ -1,6 +1,6 @@
-//! The commands of `zk-agent`: its command line, and everything that it does besides serving.
+//! The command-line parser and the subcommands of `zk-agent`.
 //!
-//! Commands use the server's modules; the server uses no command.
+//! Commands may use the server's modules, but the server never depends on a command.
 
 pub mod config_source;
 pub mod tools;

@@ -1,4 +1,4 @@
-//! The commands that work on the directories of a settings file.
+//! Runs the commands that operate on a server's configured data directories.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use crate::history::Moment;
 use crate::settings::offline::Offline;
 use crate::sys::clock;
 
-/// A command with its options.
+/// A command that operates on the configured data directories, with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
     Backup {
@@ -30,10 +30,7 @@ pub enum Job {
     },
 }
 
-/// Runs it and returns the lines to print; `say` gets warnings.
-///
-/// # Errors
-/// As the other tools.
+/// Runs `job` and returns the text to print. Warnings are passed to `print_notice`.
 pub fn run(
     job: &Job,
     settings: &Offline,

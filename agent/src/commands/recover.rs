@@ -1,7 +1,9 @@
-//! `zk-agent recover`: begins a new history from this server's data or from a backup.
+//! Implements `zk-agent recover`, which starts a new ensemble from this server's data or from a
+//! backup.
 //!
-//! The new directory has the same znodes without sessions and ephemerals, a much higher epoch, and a
-//! new id of the ensemble. The old files are set aside. Nothing changes before the source has loaded.
+//! The new data directory has the same znodes, but no sessions or ephemeral znodes. It gets a much
+//! higher epoch and a new ensemble ID. The old files are set aside, but only after the source has
+//! loaded successfully.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +31,8 @@ use crate::disk::source::MappedFile;
 use crate::json::{Json, object};
 use crate::sys::clock;
 
-/// Elections that the lost members may have held without this server.
+/// The default epoch increase, which allows for elections that the lost members may have held
+/// without this server.
 const EPOCH_INCREMENT: i64 = 1000;
 
 /// The output of `--json`. Every field is null if `--if-empty` skipped the recovery.
@@ -65,7 +68,7 @@ impl RecoverReport {
     }
 }
 
-/// The options of the command.
+/// The command-line options of `zk-agent recover`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     pub from: Option<PathBuf>,
@@ -75,17 +78,19 @@ pub struct Options {
     pub json: bool,
 }
 
-/// Runs the command and returns what it prints; `say` gets warnings.
+/// Recovers the data and returns the text to print. Warnings are passed to `print_notice`.
 ///
 /// # Errors
-/// When a server runs, the source does not load, or the epoch is too low.
+/// Fails if a server is using the directory, the source cannot be loaded, or the requested epoch is
+/// out of range.
 pub fn run(
     folders: &Folders,
     config: &Config,
     options: &Options,
     print_notice: &mut dyn FnMut(&str),
 ) -> Result<String> {
-    // Half an exchange cannot be read, so even a dry run finishes it, as a start would.
+    // The data is unreadable while a directory swap is unfinished, so even a dry run completes the
+    // swap, just as the server would at startup.
     let mut _locks = Vec::new();
     if !options.dry_run || aside::is_unfinished(folders)? {
         _locks = folders.lock()?;
@@ -163,7 +168,7 @@ fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
     })
 }
 
-/// The list in force and the ensemble's id, if this server has stored them and they can be read.
+/// Returns the stored membership and ensemble ID. Missing or unreadable files yield default values.
 fn membership(folders: &Folders) -> (Option<String>, Cluster) {
     let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
     let identity = Identity::load(&folders.identity_path()).ok().flatten();
@@ -187,7 +192,8 @@ fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stor
         return Ok(Stored { recovered: stored::of_file(&from, config)?, txn: None, lack: None });
     }
 
-    // This server's dataDir, and a folder set aside in it, have their log at the same place in dataLogDir.
+    // If the source is this server's dataDir or a directory set aside within it, the log is at the
+    // same relative path under dataLogDir.
     let from = from.canonicalize().context("find", &from)?;
     let relative =
         configured.data_dir.canonicalize().ok().and_then(|dir| from.strip_prefix(dir).ok());
@@ -202,7 +208,8 @@ fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stor
     Ok(stored)
 }
 
-/// The log of a backup holds only its newest txn, which is not replayed. It only dates the backup.
+/// Reads the single transaction in a backup's log. The transaction is not replayed, and is used
+/// only for its timestamp.
 fn txn_of_backup(backup: &Folders, zxid: Zxid) -> Option<Vec<u8>> {
     let (_, path) = ApacheFiles::list(&backup.apache_logs).ok()?.logs.pop()?;
     let file = MappedFile::open(&path).ok()?;
@@ -212,7 +219,7 @@ fn txn_of_backup(backup: &Folders, zxid: Zxid) -> Option<Vec<u8>> {
     }
 }
 
-/// Whether a txn or a snapshot was ever stored there.
+/// Returns whether the directories have ever stored a transaction or a snapshot.
 fn has_data(folders: &Folders) -> Result<bool> {
     let mut found =
         !list_snapshots(&folders.data)?.is_empty() || whole::stored_zxid(folders)? != Zxid::ZERO;
@@ -224,7 +231,7 @@ fn has_data(folders: &Folders) -> Result<bool> {
     Ok(found || is_used || unfinished.is_some())
 }
 
-/// The highest epoch in files that can still be read, also in those that were set aside.
+/// Returns the highest epoch in any readable file, including files that were set aside.
 fn highest_epoch(folders: &Folders) -> i64 {
     let aside = std::fs::read_dir(&folders.data).into_iter().flatten().flatten();
     let dirs = aside
@@ -242,22 +249,24 @@ fn highest_epoch(folders: &Folders) -> i64 {
         .unwrap_or(0)
 }
 
-/// Whether this command has made the directory with that epoch, and no server has started on it. Then
-/// the same command may be repeated.
+/// Returns whether an earlier recovery created the directory with `epoch` and no server has used it
+/// since. In that case, it is safe to repeat the command with the same epoch.
 fn is_unused(folders: &Folders, epoch: i64) -> bool {
     let identity = Identity::load(&folders.identity_path()).ok().flatten();
     identity.is_some_and(|identity| identity.recovered_epoch == Some(epoch))
         && matches!(Extent::load(&folders.data), Ok(Some(Extent { has_log: false, .. })))
 }
 
-/// The time of the newest txn. A snapshot has only that of the newest data.
+/// Returns the time of the last transaction. If only a snapshot is available, falls back to the
+/// latest modification time of any znode.
 fn newest_time_ms(state: &Recovered, txn: Option<&[u8]>) -> i64 {
     let header = txn.and_then(|txn| TxnHeader::decode(&mut Reader::new(txn)).ok());
     let times = state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.stat(number).mtime_ms);
     header.map(|header| header.time_ms).or_else(|| times.max()).unwrap_or(0)
 }
 
-/// Ends all sessions, because nobody knows which locks were given away meanwhile, and forgets the members.
+/// Advances the state to `epoch`, and clears its sessions and membership. The sessions must end
+/// because their locks may have passed to other clients since the data was saved.
 fn begin_epoch(state: &mut Recovered, epoch: i64) {
     let tree = &mut state.tree;
     let zxid = Zxid(epoch << 32);
@@ -274,7 +283,8 @@ fn begin_epoch(state: &mut Recovered, epoch: i64) {
     state.sessions.clear();
 }
 
-/// Writes the new files. Their server id is 0, which any server may take over.
+/// Writes the recovered state to `dir`. The files get server ID 0, so that any server can adopt
+/// them.
 fn write_data_dir(
     state: &mut Recovered,
     old_cluster: Cluster,

@@ -1,4 +1,5 @@
-//! `zk-agent reload`: signals a running server to read its settings again, and waits until it has.
+//! Implements `zk-agent reload`, which tells a running server to reload its configuration and waits
+//! for the result.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -10,9 +11,8 @@ use super::config_source::settings_source;
 use crate::service::reload_result::{file, read};
 use crate::settings;
 
-/// How long a server may take to read its settings: a name server may be slow.
+/// How long to wait for a reload, which can involve slow DNS lookups.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time between two checks for the result.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Validates `config`, then tells the server with process ID `pid` to reload it. Returns the
@@ -33,7 +33,7 @@ pub fn run(config: PathBuf, pid: i32) -> Result<String, String> {
 }
 
 fn signal_and_wait(pid: i32) -> Result<String, String> {
-    // Outside a container that is the init system, which a mistyped number must not signal.
+    // Outside a container, process 1 is the init system, which must not be signaled by mistake.
     let name = |process| std::fs::read(format!("/proc/{process}/comm")).ok();
     if pid == 1 && name("1") != name("self") {
         return Err("process 1 is not zk-agent; give the server's process id".to_owned());

@@ -1,4 +1,4 @@
-//! What a txn has done to znodes.
+//! Extracts the znode changes from a transaction.
 
 use zk_core::txn::{Body, Txn};
 
@@ -10,9 +10,9 @@ pub enum Kind {
     Set,
     Acl,
     Delete,
-    /// An ephemeral went with a session that its client has closed.
+    /// An ephemeral znode was deleted because its client closed the session.
     Closed,
-    /// An ephemeral went with a session that the servers have ended.
+    /// An ephemeral znode was deleted because its session expired.
     Expired,
 }
 
@@ -29,22 +29,23 @@ impl Kind {
     }
 }
 
-/// The change of one znode.
+/// A change to a single znode.
 #[derive(Clone, Copy, Debug)]
 pub struct Change {
     pub kind: Kind,
-    /// The version and the length of new data.
+    /// The version and length of the new data, if the change wrote any.
     pub data: Option<(i32, usize)>,
 }
 
-/// Visits the changes of a txn with their paths, in order. A failed txn has none.
+/// Calls `visit` for each change in `txn`, in order. A failed transaction has no changes.
 pub fn each<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, Change)) {
-    // The servers' own txns have the xid 0. A few clients begin with it too.
+    // Transactions that a server generates have xid 0. A few clients also start counting at 0, so
+    // check the author as well.
     let by_server = || txn.header.cxid == 0 && txn.author().is_none();
     match &txn.body {
         Body::Multi(list) if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {}
         Body::Multi(list) => {
-            // So a session with many ephemerals ends.
+            // When a session with many ephemeral znodes expires, the server deletes them in multis.
             let is_expiry =
                 by_server() && list.iter().all(|(_, body)| matches!(body, Body::Delete(_)));
             for (path, change) in list.iter().filter_map(|(_, body)| single_change(body)) {
@@ -84,7 +85,8 @@ fn single_change<'t>(body: &'t Body<'_>) -> Option<(&'t str, Change)> {
     Some((path, Change { kind, data }))
 }
 
-/// The author of a txn for people: its names and address, or else its session.
+/// Returns a readable description of who made a transaction: the client's identities and address if
+/// they were recorded, or otherwise its session ID.
 pub fn author(txn: &Txn<'_>) -> String {
     match (txn.author().filter(|author| !author.is_empty()), txn.header.session) {
         (Some(author), _) => author.to_owned(),

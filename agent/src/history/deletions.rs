@@ -1,7 +1,9 @@
-//! Finds the newest run of deletions in a subtree: those of one session, without a long pause.
+//! Finds the latest run of deletions in a subtree. A run is a series of deletions that one session
+//! makes without a long pause.
 //!
-//! Deletions that are a matter of routine do not count, so that they hide no accident: those of
-//! ephemerals, those by the servers, and that of a child which a txn creates only to raise a counter.
+//! Routine deletions are ignored, so that they do not hide an accidental one. A deletion is routine
+//! if the znode is ephemeral, if a server deletes it, or if the same transaction created it just to
+//! advance a sequence counter.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::BuildHasher;
@@ -14,7 +16,7 @@ use super::changes::{self, Kind};
 use super::error::Result;
 use super::reader::History;
 
-/// A longer pause ends a run.
+/// The longest pause between two deletions in the same run.
 const PAUSE_MS_MAX: u64 = 10_000;
 
 #[derive(Clone, Debug)]
@@ -22,7 +24,8 @@ pub struct Run {
     pub first: TxnHeader,
     pub last_ms: i64,
     pub author: String,
-    /// Writes in the subtree between its deletions. The state before the run lacks them.
+    /// The number of writes to the subtree during the run. Restoring the earlier state does not
+    /// bring these writes back.
     pub writes_between: u64,
     writes_before: u64,
     /// The first transaction of the latest earlier run that has not been undone.
@@ -31,15 +34,15 @@ pub struct Run {
 
 #[derive(Default)]
 struct DeletionFinder {
-    /// The time of the first txn that was read.
+    /// The timestamp of the first transaction that was read.
     first_ms: Option<i64>,
-    /// The last run of each session that is open, and of the session `newest`.
+    /// The latest run of each open session, and of `newest_session` even if it has closed.
     runs: HashMap<i64, Run>,
     newest_session: i64,
     is_newest_closed: bool,
-    /// The ephemerals of the subtree that were created within the history, and still exist.
+    /// The existing ephemeral znodes in the subtree whose creation is recorded in the history.
     ephemerals: HashSet<String>,
-    /// Writes to its other znodes so far.
+    /// The number of writes so far to all other znodes in the subtree.
     writes: u64,
     missing: MissingZnodes,
 }
@@ -47,9 +50,10 @@ struct DeletionFinder {
 /// The deleted znodes that have not been created again.
 #[derive(Default)]
 struct MissingZnodes {
-    /// The first zxid of the run that deleted each. Paths are hashed, because a queue deletes millions.
+    /// The first zxid of the run that deleted each znode. The keys are path hashes to save memory,
+    /// because a queue can delete millions of znodes.
     run_by_path: HashMap<u64, Zxid>,
-    /// The first transaction of each of these runs, and the number of its znodes that are missing.
+    /// The first transaction of each run, and how many of the run's znodes are still missing.
     runs: BTreeMap<Zxid, (TxnHeader, u64)>,
 }
 
@@ -68,7 +72,7 @@ impl MissingZnodes {
     }
 }
 
-/// `None` if the history has no deletion at or below `root`.
+/// Returns the latest run of deletions at or below `root`, or `None` if the history has none.
 pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
     let mut finder = DeletionFinder::default();
     let mut damage = history.check_beginning().err();
@@ -83,7 +87,7 @@ pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
     }
 
     let run = finder.take_newest();
-    // Damage matters unless the whole run is after it.
+    // Damage can be ignored only if the entire run is known to come after it.
     let is_complete = match (&run, finder.first_ms) {
         (Some(run), Some(first_ms)) => !run.may_precede(first_ms),
         _ => false,
@@ -95,7 +99,7 @@ pub fn newest_run(history: &History<'_>, root: &str) -> Result<Option<Run>> {
 }
 
 impl Run {
-    /// Whether it may have begun before the history.
+    /// Returns whether the run may have started before the beginning of the history.
     pub fn may_be_older(&self, history: &History<'_>) -> bool {
         !history.is_from_first_txn() && self.may_precede(history.begins_ms)
     }

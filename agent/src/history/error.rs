@@ -1,4 +1,4 @@
-//! Why a search of the history has no answer.
+//! The errors that a history search can return.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -22,13 +22,13 @@ pub enum HistoryError {
         zxid: Zxid,
         last: Zxid,
     },
-    /// The files do not give the exact tree before this zxid.
+    /// The exact tree before this zxid cannot be reconstructed from the files.
     Inexact(Zxid),
-    /// The files in this directory lack a txn that the ensemble has just committed.
+    /// The files in this directory are missing a transaction that the ensemble has just committed.
     NotCurrent(PathBuf),
     /// The answer depends on transactions that this server never received.
     InGap(HistoryGap),
-    /// The caller has ended the search.
+    /// The caller canceled the search.
     Stopped,
     Disk(DiskError),
 }
@@ -36,12 +36,12 @@ pub enum HistoryError {
 pub type Result<T> = std::result::Result<T, HistoryError>;
 
 impl HistoryError {
-    /// Whether a segment lacks txns.
+    /// Returns whether the error was caused by damaged or missing data.
     pub fn is_damage(&self) -> bool {
         matches!(self, HistoryError::Disk(error) if error.is_damage())
     }
 
-    /// Whether this user may not read the files.
+    /// Returns whether the user lacks permission to read the files.
     pub fn is_denied(&self) -> bool {
         matches!(self, HistoryError::Disk(DiskError::Io { error, .. })
             if error.kind() == ErrorKind::PermissionDenied)
@@ -81,7 +81,7 @@ impl std::fmt::Display for HistoryError {
                 f.write_str("the search takes too long; give a zxid, not a time")
             }
             HistoryError::Disk(error) if self.is_denied() => write!(f, "{error}; run it with sudo"),
-            // The usual remedy, a cut of the log, would give up all newer txns.
+            // Omit the usual advice to cut the log, which would discard all newer transactions.
             HistoryError::Disk(error) if error.is_damage() => {
                 write!(f, "{}; ask another member, or for another range of zxids", error.cause())
             }

@@ -1,7 +1,7 @@
-//! Lists the newest changes of a znode or a subtree. It needs no tree.
+//! Lists the latest changes to a znode or subtree, without loading the tree.
 //!
-//! Segments are read from the newest to the oldest, until the list is full. A list has whole txns and
-//! no gap, so the next one can go on before it.
+//! Segments are read from newest to oldest until the list is full. A list never splits or skips a
+//! transaction, so the next page can continue exactly where this one stopped.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -16,22 +16,24 @@ use super::moment::Moment;
 use super::reader::{History, Search};
 use crate::json::{Json, object};
 
-/// A list ends with the txn that takes its paths and names above this size.
+/// The size limit for the paths and author names in a list. The transaction that exceeds the limit
+/// is the last one added.
 const TEXT_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
     pub path: String,
-    /// Also the znodes below the path.
+    /// Whether to include the descendants of `path`.
     pub is_recursive: bool,
     pub since: Option<Moment>,
     pub before: Option<Moment>,
     pub session: Option<i64>,
-    /// A list ends with the txn that brings it to this many changes; 1 at least.
+    /// The number of changes to list, at least 1. The list can be longer, because transactions are
+    /// never split.
     pub limit: usize,
 }
 
-/// A txn with its changes that match.
+/// A transaction and its changes that match the query.
 #[derive(Debug)]
 pub struct Entry {
     pub header: TxnHeader,
@@ -41,19 +43,20 @@ pub struct Entry {
 
 #[derive(Debug, Default)]
 pub struct List {
-    /// Oldest first.
+    /// The matching transactions, oldest first.
     pub entries: VecDeque<Entry>,
-    /// Where the search has stopped, if there may be older changes.
+    /// The zxid at which the search stopped, if there may be older changes.
     pub more_before: Option<Zxid>,
-    /// When the history begins, in ms since 1970.
+    /// The Unix time at which the history begins.
     pub begins_ms: i64,
-    /// Sessions whose end does not name their ephemerals, which are therefore missing here.
+    /// The number of closeSession transactions that do not record the deleted ephemeral znodes.
+    /// Those deletions are missing from the list.
     pub unlisted_sessions: u64,
-    /// Gaps in the listed range, and ambiguous times.
+    /// Warnings about gaps in the listed range and about ambiguous times.
     pub warnings: Vec<String>,
-    /// What has ended the list early.
+    /// The error that ended the search early, if any.
     pub error: Option<HistoryError>,
-    /// The changes in `entries`, and the bytes of their texts.
+    /// The number of changes in `entries`, and the total size of their text in bytes.
     pub size: (usize, usize),
 }
 
@@ -92,7 +95,8 @@ impl Entry {
 }
 
 impl List {
-    /// Searches. Once the moments are found, an error only ends the list.
+    /// Lists the changes that match `query`. If an error occurs after the query's range has been
+    /// resolved, returns a partial list that includes the error.
     pub fn of(search: Search<'_>, query: &Query) -> Result<List> {
         let mut list = List::default();
         let mut unread: Option<Range<Zxid>> = None;
@@ -138,13 +142,14 @@ impl List {
             return Ok(());
         }
         match query.since {
-            // It was purged during the search.
+            // The start of the range was purged during the search.
             Some(since) => Err(history.too_early(since)),
             None => history.check_beginning(),
         }
     }
 
-    /// Adds the newest txns of a range, as far as they fit. After an error the list is unchanged.
+    /// Prepends as many of the newest transactions in `range` as fit. On error, the list is
+    /// unchanged.
     fn prepend(&mut self, history: &History<'_>, query: &Query, range: Range<Zxid>) -> Result<()> {
         let mut matching = VecDeque::new();
         let (mut count, mut bytes) = self.size;
@@ -182,7 +187,7 @@ impl List {
         Ok(())
     }
 
-    /// Each change with its txn and its path, oldest first.
+    /// Iterates over the changes, oldest first, each with its transaction and path.
     pub fn changes(&self) -> impl Iterator<Item = (&Entry, &str, Change)> {
         let entries = self.entries.iter();
         entries.flat_map(|entry| {

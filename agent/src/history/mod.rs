@@ -1,7 +1,8 @@
-//! The past of the tree, read from a server's files: who changed a znode, and what it was before.
+//! Reads past changes from a server's files, to show who changed a znode and what it contained
+//! before.
 //!
-//! Nothing here takes a lock or changes a file, so it works beside a running server. No ACL is checked:
-//! the callers admit only those who may see everything.
+//! This module never locks or modifies a file, so it can be used while the server is running. It
+//! does not check ACLs, so callers must restrict access to users who may read all data.
 
 pub mod moment;
 pub mod segments;

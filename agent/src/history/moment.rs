@@ -1,4 +1,4 @@
-//! A point in the history, as an operator names it.
+//! Parses a point in the history, which an operator specifies as a zxid, an age or a time.
 
 use zk_wire::Zxid;
 use zk_wire::duration::with_units;
@@ -9,18 +9,20 @@ const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
 const DAY_MS: i64 = 86_400_000;
-/// A bare number is a Unix time only between this time in 2001 and tomorrow.
+/// The earliest time, in 2001, for which a bare number is accepted as a Unix timestamp.
 const UNIX_TIME_MS_MIN: i64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     Zxid(Zxid),
-    /// In ms since 1970. Clocks jump, so it means the first txn with this time or a later one.
+    /// A Unix time in milliseconds. Because clocks can jump, it refers to the first transaction
+    /// with this timestamp or a later one.
     Time(i64),
 }
 
 impl Moment {
-    /// Parses a zxid, an age before `now_ms`, or a time. The error is the remedy.
+    /// Parses a zxid, an age relative to `now_ms`, or a time. The error tells the user how to
+    /// correct the input.
     pub fn parse(text: &str, now_ms: i64) -> Result<Moment, &'static str> {
         let text = text.trim();
         let moment = match text.strip_prefix("0x") {
@@ -38,7 +40,7 @@ impl Moment {
         })
     }
 
-    /// Whether this txn is at the moment or after it, given that no earlier one was.
+    /// Returns whether a transaction with this zxid and timestamp is at or after the moment.
     pub fn is_reached(self, zxid: Zxid, time_ms: i64) -> bool {
         match self {
             Moment::Zxid(first) => zxid >= first,
@@ -114,11 +116,11 @@ fn with_numeric_date(text: &str) -> Option<String> {
     let words: Vec<&str> = text.split_whitespace().skip_while(is_weekday).collect();
     let is_year = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
     let [year, month, day, time, zone] = match words[..] {
-        // HTTP and mail.
+        // The format of HTTP and email headers.
         [day, month, year, time, zone] if MONTHS.contains(&month) => [year, month, day, time, zone],
-        // Java and date(1).
+        // The default format of Java and date(1).
         [month, day, time, zone, year] if is_year(year) => [year, month, day, time, zone],
-        // Git.
+        // The default format of Git.
         [month, day, time, year, zone] => [year, month, day, time, zone],
         _ => return Some(words.join(" ")),
     };

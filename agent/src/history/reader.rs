@@ -1,4 +1,4 @@
-//! Finds how far a server's files reach back, and reads their txns.
+//! Determines how far back a server's history goes, and reads its transactions.
 
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
@@ -18,34 +18,37 @@ use crate::disk::files::exists;
 use crate::disk::log::writer::IDLE;
 use crate::sys::file::modified_ms;
 
-/// Attempts of a search whose files change meanwhile.
+/// How many times to try a search while the server keeps changing the files.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// Where to search.
+/// The location and limits of a history search.
 #[derive(Clone, Copy)]
 pub struct Search<'a> {
     pub folders: &'a Folders,
-    /// The newest txn that counts. `None` reads the log as far as it is written.
+    /// The last transaction to include, or `None` to read to the end of the log.
     pub through: Option<Zxid>,
-    /// Gets the size of each segment before it is read. False ends the search.
+    /// A callback that receives the size of each segment before it is read, and returns `false` to
+    /// cancel the search.
     pub go_on: &'a dyn Fn(u64) -> bool,
 }
 
-/// The files at one time.
+/// A reader for the history files that existed when it was opened.
 pub struct History<'a> {
     pub(super) search: Search<'a>,
     pub(super) cluster: u128,
-    /// The snapshots that the log continues, oldest first. The empty tree is one without a file.
+    /// The snapshots from which the log can be replayed, oldest first. An entry without a file
+    /// stands for the empty tree.
     pub(super) bases: Vec<(Zxid, Option<PathBuf>)>,
     segments: Vec<Segment>,
     pub(super) gaps: Vec<HistoryGap>,
-    /// Set when a search for a time has met timestamps on the wrong side of it.
+    /// The first zxid at which a search by time saw the timestamps jump back across the requested
+    /// time.
     clock_went_back_at: Cell<Option<Zxid>>,
-    /// Why older segments cannot be read.
+    /// The reason why older segments cannot be read, if they are damaged.
     damage: Option<String>,
-    /// The zxids of the txns that can be read.
+    /// The range of transactions that can be read.
     pub txns: Range<Zxid>,
-    /// A time at which the oldest state was the present one, in ms since 1970.
+    /// The Unix time at which the history begins, when the oldest available state was current.
     pub begins_ms: i64,
 }
 
@@ -58,8 +61,8 @@ fn refusal(detail: String, remedy: &str) -> HistoryError {
 }
 
 impl Search<'_> {
-    /// Runs `work`, and again if the server has changed the files under it. An error that comes twice in
-    /// a row has another cause.
+    /// Runs `work`, and retries after a disk error in case the server changed the files during the
+    /// search. An error that occurs twice in a row is considered permanent.
     pub fn run<T>(self, mut work: impl FnMut(&History<'_>) -> Result<T>) -> Result<T> {
         let mut attempt = || work(&History::open(self)?);
         let mut last_cause = String::new();
@@ -132,14 +135,17 @@ impl<'a> History<'a> {
             begins_ms,
         };
 
-        // A file gets its time when it is finished or copied. Damage is left to the searches that reach it.
+        // A file's modification time shows when it was finished or copied, which can be later than
+        // the next transaction. Read errors are ignored here, and reported by any search that
+        // reaches the damage.
         if let Ok(Some(first)) = history.first_header(history.txns.clone()) {
             history.begins_ms = begins_ms.min(first.time_ms);
         }
         Ok(history)
     }
 
-    /// The zxid of the first txn at or after a moment, or the end of [`History::txns`].
+    /// Returns the zxid of the first transaction at or after `moment`, or the end of the readable
+    /// range if there is none.
     pub fn find(&self, moment: Moment) -> Result<Zxid> {
         let Range { start, end } = self.txns;
         match moment {
@@ -147,7 +153,7 @@ impl<'a> History<'a> {
                 Err(HistoryError::TooLate { zxid, last: Zxid(end.0 - 1) })
             }
             Moment::Zxid(zxid) if zxid >= start => Ok(zxid),
-            // The beginning is printed in whole seconds, and is accepted so.
+            // The start of the history is printed in whole seconds, so compare at that precision.
             Moment::Time(ms) if ms / 1000 >= self.begins_ms / 1000 => self.find_time(ms),
             _ => Err(self.too_early(moment)),
         }
@@ -161,7 +167,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Fails if the history begins where it does because older files are damaged.
+    /// Fails if damage to older files has shortened the history.
     pub(super) fn check_beginning(&self) -> Result<()> {
         match &self.damage {
             Some(detail) => Err(refusal(detail.clone(), "ask another member")),
@@ -169,7 +175,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Whether the two newest segments have a txn of this session.
+    /// Returns whether the two newest segments contain a transaction from `session`.
     pub fn has_recent_txn_of(&self, session: i64) -> Result<bool> {
         for part in self.parts().into_iter().rev().take(2) {
             let mut is_found = false;
@@ -181,7 +187,7 @@ impl<'a> History<'a> {
         Ok(false)
     }
 
-    /// Whether no txn was ever given up.
+    /// Returns whether the history goes back to the very first transaction.
     pub(super) fn is_from_first_txn(&self) -> bool {
         self.txns.start == Zxid(1)
     }
@@ -198,13 +204,13 @@ impl<'a> History<'a> {
         })
     }
 
-    /// The zxid at which the txns from this time on begin.
+    /// Returns the zxid that separates the transactions before `time_ms` from the later ones.
     ///
-    /// A clock may have been wrong for a while, so this is the position that contradicts the fewest
-    /// timestamps. Damage matters only next to that position.
+    /// The clock may have been wrong for a while, so the search picks the position that contradicts
+    /// the fewest timestamps. Damage is an error only if it is adjacent to that position.
     fn find_time(&self, time_ms: i64) -> Result<Zxid> {
-        // The first txn after the best position so far, and by how many the later timestamps outnumber
-        // the earlier ones since.
+        // `candidate` is the first transaction after the best position so far. From there on,
+        // `lead` counts how many more timestamps were after `time_ms` than before it.
         let mut candidate = None;
         let mut lead = 0u64;
         let mut damage = None;
@@ -237,7 +243,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// As [`History::find`], but refuses a time whose state this server has not seen.
+    /// Resolves `moment` like [`Self::find`], but fails if it is a time within a gap in this
+    /// server's history.
     pub fn find_state(&self, moment: Moment) -> Result<Zxid> {
         let zxid = self.find(moment)?;
         let Moment::Time(time_ms) = moment else { return Ok(zxid) };
@@ -261,7 +268,7 @@ impl<'a> History<'a> {
         Ok(first)
     }
 
-    /// What the reader of a result about these txns must know.
+    /// Returns the warnings to show with a result that covers `txns`.
     pub fn warnings(&self, txns: &Range<Zxid>) -> Vec<String> {
         let gaps = self.gaps.iter().filter(|gap| gap.overlaps(txns)).map(ToString::to_string);
         let clock = self.clock_went_back_at.get().map(|zxid| {
@@ -273,7 +280,7 @@ impl<'a> History<'a> {
         gaps.chain(clock).collect()
     }
 
-    /// Divides [`History::txns`] by segments, oldest first.
+    /// Splits the readable range at the segment boundaries, and returns the parts oldest first.
     pub(super) fn parts(&self) -> Vec<Range<Zxid>> {
         let Range { start, end } = self.txns;
         let mut bounds = vec![start];
@@ -287,7 +294,7 @@ impl<'a> History<'a> {
         bounds.windows(2).map(|pair| pair[0]..pair[1]).collect()
     }
 
-    /// Visits the txns of a range, oldest first.
+    /// Calls `visit` with each decoded transaction in `range`, oldest first.
     pub(super) fn each(&self, range: Range<Zxid>, mut visit: impl FnMut(&Txn<'_>)) -> Result<()> {
         self.read(range, &mut |_, bytes| {
             visit(&Txn::decode(bytes).map_err(|error| error.to_string())?);
@@ -295,7 +302,7 @@ impl<'a> History<'a> {
         })
     }
 
-    /// The same for their bytes.
+    /// Calls `visit` with the bytes of each transaction in `range`, oldest first.
     pub(super) fn read(&self, range: Range<Zxid>, visit: &mut Visit<'_>) -> Result<()> {
         for segment in &self.segments {
             let end = segment.end.map_or(self.txns.end, next_zxid);

@@ -1,6 +1,8 @@
-//! The snapshots and segments that make up the history, including those from before a leader's snapshot.
+//! Lists the snapshots and log segments that make up the history, including the files from before
+//! the server last received a snapshot from the leader.
 //!
-//! A segment must hold all txns up to where the next one begins, so none is ever left out unnoticed.
+//! Each segment must contain all transactions up to the start of the next segment, so a missing
+//! transaction is always detected.
 
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
@@ -13,15 +15,16 @@ use crate::disk::directory::past::list_past;
 use crate::disk::error::{DiskError, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 
-/// Gets the zxid and the bytes of a txn. An error describes what is wrong with them.
+/// A callback that receives a transaction's zxid and bytes, and returns an error if the transaction
+/// is invalid.
 pub type Visit<'v> = dyn FnMut(Zxid, &[u8]) -> std::result::Result<ControlFlow<()>, String> + 'v;
 
-/// A segment with txns.
+/// A log segment that contains at least one transaction.
 pub struct Segment {
     pub file: ListedSegment,
-    /// The state before its first txn.
+    /// The zxid of the state that precedes the segment's first transaction.
     pub after: Zxid,
-    /// Its last txn. `None` for the segment that is being written.
+    /// The segment's last transaction, or `None` if the segment is still being written.
     pub end: Option<Zxid>,
 }
 
@@ -29,7 +32,7 @@ pub struct Segment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryGap {
     pub after: Zxid,
-    /// The zxid of that snapshot.
+    /// The zxid of the snapshot that the leader sent.
     pub through: Zxid,
 }
 
@@ -50,18 +53,18 @@ impl std::fmt::Display for HistoryGap {
     }
 }
 
-/// All lists are ordered oldest first.
+/// The files and gaps that make up the history. All lists are ordered oldest first.
 #[derive(Default)]
 pub struct HistoryFiles {
     pub snapshots: Vec<(Zxid, PathBuf)>,
     pub segments: Vec<Segment>,
     pub gaps: Vec<HistoryGap>,
-    /// Why older segments cannot be read.
+    /// The reason why older segments cannot be read, if they are damaged.
     pub damage: Option<String>,
 }
 
 impl HistoryFiles {
-    /// Lists the files, back to the first one that cannot be read.
+    /// Lists the history files, going back in time until a file cannot be read.
     pub fn list(folders: &Folders, cluster: u128) -> Result<HistoryFiles> {
         let mut files = HistoryFiles::default();
         let current = SegmentSet::list(&folders.logs)?;
@@ -85,7 +88,7 @@ impl HistoryFiles {
         self.snapshots.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid)
     }
 
-    /// The state that the oldest segment continues.
+    /// Returns the zxid of the state that precedes the oldest segment.
     pub fn began(&self) -> Zxid {
         self.segments.first().map_or(self.newest_snapshot(), |segment| segment.after)
     }
@@ -99,7 +102,7 @@ impl HistoryFiles {
             } else if age > 0
                 && let Err(error) = last_zxid_in(&file)
             {
-                // Only the newest file is usually empty.
+                // Normally only the newest segment is empty. This older one is unreadable.
                 damage = Some(error);
                 break;
             }
@@ -112,7 +115,8 @@ impl HistoryFiles {
     }
 }
 
-/// The newest txn of a file. Fails if a record is damaged that later ones prove to have been durable.
+/// Returns the last zxid in a segment. Fails if a record is damaged and later records prove that it
+/// had been synced.
 fn last_zxid_in(file: &ListedSegment) -> Result<Option<Zxid>> {
     let mut last = None;
     let read = file.visit(None, &mut |item| {
@@ -127,7 +131,7 @@ fn last_zxid_in(file: &ListedSegment) -> Result<Option<Zxid>> {
 }
 
 impl Segment {
-    /// Its newest txn, or the first one that is damaged.
+    /// Returns the zxid of the segment's last transaction, or of its first damaged transaction.
     pub fn last(&self) -> Result<Zxid> {
         match last_zxid_in(&self.file) {
             Err(DiskError::Corrupt { last_good, .. }) => Ok(Zxid(last_good.0.saturating_add(1))),
@@ -135,7 +139,8 @@ impl Segment {
         }
     }
 
-    /// Visits these txns, all of which it must hold. Damage before or after them does not matter.
+    /// Calls `visit` for each transaction in `txns`, all of which must be in this segment. Damage
+    /// outside that range is ignored.
     pub fn read(&self, txns: Range<Zxid>, visit: &mut Visit<'_>) -> Result<ControlFlow<()>> {
         let wanted_last = Zxid(txns.end.0 - 1);
         let mut last = Zxid(txns.start.0 - 1);

@@ -1,4 +1,5 @@
-//! Builds the whole state as it was before a txn. That takes the memory of one tree.
+//! Reconstructs the state as it was before a given transaction. This needs enough memory for a full
+//! copy of the tree.
 
 use std::ops::ControlFlow;
 
@@ -15,7 +16,8 @@ use crate::disk::recovery::loading::Loading;
 use crate::disk::recovery::recover::load_one;
 use crate::disk::{DiskError, Replay};
 
-/// Returns the state with today's epochs, and its newest txn if that was read.
+/// Returns the state before `zxid`, and the last transaction that was replayed to build it, if any.
+/// The state has the server's current epochs.
 pub fn before(
     history: &History<'_>,
     zxid: Zxid,
@@ -33,7 +35,8 @@ pub fn before(
     let epochs = load_epochs(&history.search.folders.epochs_path())?.unwrap_or_default();
     let state = Recovered { epochs, ..load.loader.finish() };
 
-    // A database from an Apache leader may hold effects of the txns that follow it.
+    // A snapshot from a ZooKeeper leader is fuzzy, so it may include the effects of later
+    // transactions.
     let is_exact = match txn.as_deref().and_then(|txn| Txn::decode(txn).ok()?.digest) {
         Some(digest) if config.digest_enabled => digest == state.tree.digest(),
         _ => is_older(&state.tree, zxid),
@@ -41,7 +44,7 @@ pub fn before(
     if is_exact { Ok((state, txn)) } else { Err(HistoryError::Inexact(zxid)) }
 }
 
-/// Loads the newest base before `zxid` that can be read.
+/// Loads the newest readable snapshot before `zxid`, and returns the snapshot's zxid.
 fn load_base(history: &History<'_>, zxid: Zxid, load: &mut Loading<'_>) -> Result<Zxid> {
     let mut failure = history.too_early(Moment::Zxid(zxid));
     for (base, path) in history.bases.iter().rev().filter(|(base, _)| *base < zxid) {
@@ -53,7 +56,7 @@ fn load_base(history: &History<'_>, zxid: Zxid, load: &mut Loading<'_>) -> Resul
     Err(failure)
 }
 
-/// Whether no znode of a client shows a change by this txn or a later one.
+/// Returns whether every znode other than `/zookeeper/config` was last changed before `zxid`.
 fn is_older(tree: &DataTree, zxid: Zxid) -> bool {
     let mut is_older = true;
     tree.walk(|path, number| {

@@ -1,8 +1,8 @@
-//! Copies the data of a running or stopped server into a directory that a server can start from.
+//! Copies the data of a running or stopped server into a backup that a server can start from.
 //!
-//! Only reads, takes no lock, and stops at a committed zxid. It starts again if files are purged
-//! meanwhile. The copy is read back and compared before it gets its final name, so that name means
-//! it is complete.
+//! The source is read without a lock, up to a committed zxid. If the server purges files in the
+//! meantime, the read is retried. The copy is read back and verified before it gets its final name,
+//! so a backup with that name is always complete.
 
 use std::fs;
 use std::io::{self, Write};
@@ -22,48 +22,48 @@ use crate::disk::files::create_dirs;
 use crate::disk::recovery::restore;
 use crate::sys::file::{space, sync_dir};
 
-/// The prefix of a directory that is incomplete, or about to be removed.
+/// The name prefix of a backup that is still being written or is being removed.
 const UNFINISHED_PREFIX: &str = ".unfinished-";
 
-/// A backup of a past state has another prefix, so that it is never taken for the newest one.
+/// The name prefix of a backup of an earlier state. It differs from the usual prefix so that such a
+/// backup is never mistaken for the latest one.
 const PAST_PREFIX: &str = "past-";
 
-/// What to copy, and where to.
+/// The source, destination and retention settings of a backup.
 #[derive(Clone, Debug)]
 pub struct Wanted<'a> {
-    /// As in zoo.cfg.
     pub data_dir: &'a Path,
-    /// As in zoo.cfg.
     pub log_dir: &'a Path,
-    /// The newest txn that is known to be committed; `None` copies the whole log.
+    /// The last transaction that is known to be committed, or `None` to copy the entire log.
     pub through: Option<Zxid>,
-    /// Where backups are.
+    /// The directory that contains the backups.
     pub to: &'a Path,
-    /// Backups that stay, at least 1; `None` for all.
+    /// The number of backups to keep (at least 1), or `None` to keep all of them.
     pub keep: Option<usize>,
-    /// Goes into the name, in ms since 1970.
+    /// The current Unix time, which becomes part of the backup's name.
     pub now_ms: i64,
 }
 
-/// A finished backup.
+/// A summary of a completed backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    /// The directory, for `dataDir`.
+    /// The backup's directory, which can be used as a `dataDir`.
     pub path: PathBuf,
-    /// The newest txn in it.
+    /// The last transaction in the backup.
     pub zxid: Zxid,
     pub znodes: usize,
     /// Older backups that were removed.
     pub removed: Vec<PathBuf>,
-    /// The server id, if the server was a member of an ensemble.
+    /// The server ID, if the server was a member of an ensemble.
     pub member: Option<i64>,
 }
 
-/// Makes a backup of the newest state or of a `past` one, and removes the oldest ones beyond `keep`.
+/// Backs up the latest state, or `past` if it is given, and then removes the oldest backups in
+/// excess of `options.keep`.
 ///
 /// # Errors
-/// When the files cannot be read or contradict themselves, or the copy cannot be written or read back;
-/// older backups stay then.
+/// Fails if the source is unreadable or inconsistent, or if the copy cannot be written and read
+/// back. Older backups are kept in that case.
 pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Result<Backup> {
     let prefix = if past.is_some() { PAST_PREFIX } else { PREFIX };
     let (Stored { recovered, txn, .. }, member) = load_source(options, past, config)?;
@@ -75,7 +75,7 @@ pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Re
     let path = options.to.join(&name);
     let znodes = recovered.tree.len();
     if path.is_dir() {
-        // A backup of the same second and the same zxid must hold this state already.
+        // An existing backup with the same timestamp and zxid should already contain this state.
         check_copy(&path, recovered, || load_snapshot(&path, config))?;
     } else {
         check_space(options, &recovered)?;
@@ -98,7 +98,7 @@ pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Re
     Ok(Backup { path, zxid, znodes, removed, member })
 }
 
-/// Removes the directory of a backup that failed before it got its final name.
+/// A guard that removes the staging directory if the backup fails before it is renamed.
 struct UnfinishedBackup<'a>(&'a Path);
 
 impl Drop for UnfinishedBackup<'_> {
@@ -121,7 +121,8 @@ impl Write for ByteCounter {
     }
 }
 
-/// Refuses a backup that would fill the server's own volume, which would cost the server its history.
+/// Rejects a backup that would fill the server's own volume, because the server would then purge
+/// its history to free disk space.
 fn check_space(options: &Wanted<'_>, state: &Recovered) -> Result<()> {
     let device = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
     if ![options.data_dir, options.log_dir].map(device).contains(&device(options.to)) {
@@ -142,10 +143,8 @@ fn check_space(options: &Wanted<'_>, state: &Recovered) -> Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, reason)).context("write a backup to", options.to)
 }
 
-/// Writes a backup to `out` as one file, like that of `zkctl backup`. It is checked in memory first.
-///
-/// # Errors
-/// As [`backup`].
+/// Writes a backup to `out` as a single file, in the same format as `zkctl backup`. The backup is
+/// verified in memory before anything is written.
 pub fn stream(
     options: &Wanted<'_>,
     past: Option<Stored>,
@@ -165,13 +164,13 @@ pub fn stream(
     Ok(Backup { path: path.to_owned(), zxid, znodes, removed: Vec::new(), member })
 }
 
-/// Reads the backup in `dir`, and compares it with the state that it must hold.
+/// Loads the backup with `load`, and checks that it matches `original`.
 fn check_copy(
     dir: &Path,
     original: Recovered,
     load: impl FnOnce() -> Result<Recovered>,
 ) -> Result<()> {
-    // This drops each state, so only one tree is in memory at a time.
+    // The closure consumes each state, so that only one tree is in memory at a time.
     let summary = |state: Recovered| (state.tree.digest(), state.tree.len(), state.sessions.len());
     let expected = summary(original);
     if summary(load()?) != expected {
@@ -187,7 +186,7 @@ fn refusal(detail: String, remedy: &str) -> DiskError {
     DiskError::Refused { detail, remedy: remedy.to_owned() }
 }
 
-/// Returns the state, and the server's id if it is a member.
+/// Returns the state to back up, and the server's ID if it is an ensemble member.
 fn load_source(
     options: &Wanted<'_>,
     past: Option<Stored>,
@@ -216,7 +215,7 @@ fn names(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Removes the oldest backups, and never the one that was just made.
+/// Removes all but the newest `keep` backups. `new_backup` is never removed.
 fn prune(dir: &Path, keep: usize, new_backup: &str) -> Result<Vec<PathBuf>> {
     let all = names(dir).context("list", dir)?;
     let backups: Vec<&String> = all.iter().filter(|name| is_backup(name)).collect();
@@ -226,7 +225,8 @@ fn prune(dir: &Path, keep: usize, new_backup: &str) -> Result<Vec<PathBuf>> {
             continue;
         }
         let path = dir.join(name);
-        // Half a backup must not look like one, should this be interrupted.
+        // Rename first, so that an interrupted removal does not leave a partial backup under a
+        // valid name.
         let renamed = dir.join(format!("{UNFINISHED_PREFIX}{}-{name}", std::process::id()));
         fs::rename(&path, &renamed).context("remove", &path)?;
         fs::remove_dir_all(&renamed).context("remove", &renamed)?;
@@ -235,7 +235,8 @@ fn prune(dir: &Path, keep: usize, new_backup: &str) -> Result<Vec<PathBuf>> {
     Ok(removed)
 }
 
-/// Removes unfinished directories of processes that have ended; another backup may be running.
+/// Removes the unfinished backups of processes that have exited. A backup that another process is
+/// still writing is left alone.
 fn clear_unfinished(dir: &Path) {
     for name in names(dir).unwrap_or_default() {
         let pid = name.strip_prefix(UNFINISHED_PREFIX).and_then(|rest| rest.split('-').next());
@@ -272,7 +273,7 @@ mod tests {
         fs::create_dir_all(dir.join("a-2019")).unwrap();
         fs::create_dir_all(dir.join(format!("{UNFINISHED_PREFIX}4294967294-x"))).unwrap();
         clear_unfinished(dir);
-        // A clock that went back: the one just made is the oldest by its name.
+        // Simulate a clock that went backward, so that the new backup sorts as the oldest.
         let removed = prune(dir, 2, &name(1)).unwrap();
         assert_eq!(removed, [dir.join(name(2)), dir.join(name(3))]);
         assert_eq!(names(dir).unwrap(), ["a-2019".to_owned(), name(1), name(4), name(5)]);

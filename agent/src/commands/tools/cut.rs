@@ -1,4 +1,5 @@
-//! Discards the end of a damaged log. Only the operator does that, never the server.
+//! Implements `zk-agent log --cut`, which discards the end of a damaged transaction log. The server
+//! never does this on its own.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -13,14 +14,15 @@ use crate::disk::log::segment::RECORDS_START;
 use crate::disk::recovery::recover::wipe;
 use crate::sys::file::{sync_dir, try_lock};
 
-/// Wipes a segment from an offset on and sets the later segments aside as `cut-log-...`, so that
-/// the log ends there. The segment itself is copied first; at offset 0 it is set aside instead.
+/// Truncates the log at `offset` in the segment `path`, and returns the files that were set aside.
 ///
-/// Returns what was set aside. The txns from there on are lost unless a snapshot holds them.
+/// The segment is copied and then wiped from `offset` onward, and later segments are renamed to
+/// `cut-log-...`. If `offset` is 0, the segment itself is renamed too. The removed transactions are
+/// lost unless a snapshot contains them.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while a server runs; [`DiskError::Refused`] when the file is not one of
-/// our segments or no record can begin at the offset.
+/// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if the file is
+/// not a zk-agent segment or no record can start at `offset`.
 pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let refuse = |detail: String| DiskError::Refused {
         detail,
@@ -37,7 +39,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
         return Err(DiskError::Locked { path: lock });
     };
 
-    // Without this file a start would refuse the shorter log.
+    // Without this marker file, the server would reject the shortened log at startup.
     let write_marker = || replace(&dir.join(WAS_CUT), b"");
     let mut moved = Vec::new();
     let mut to_move = &segments[index..];
@@ -57,7 +59,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
         write_marker()?;
     }
 
-    // The newest is moved first, so that an interruption leaves no hole.
+    // Move the newest segment first, so that an interruption leaves no gap in the log.
     for (_, segment) in to_move.iter().rev() {
         let target = unused_name(segment);
         fs::rename(segment, &target).context("rename", segment)?;
@@ -67,7 +69,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     Ok(moved)
 }
 
-/// A name for the copy of a segment that does not replace the copy from an earlier cut.
+/// Returns a path for setting `segment` aside that does not overwrite a file from an earlier cut.
 fn unused_name(segment: &Path) -> PathBuf {
     let name = segment.file_name().expect("a listed file has a name").to_string_lossy();
     let mut target = segment.with_file_name(format!("cut-{name}"));

@@ -1,4 +1,4 @@
-//! A txn in words and as JSON.
+//! Formats transactions as text or JSON.
 
 use zk_core::txn::{Body, CreateTxn, Txn};
 use zk_wire::wording::printable;
@@ -7,16 +7,16 @@ use zk_wire::{Acl, Op, Zxid};
 use crate::json::{Json, object, quoted};
 use crate::sys::date::Date;
 
-/// Whether to show what clients stored, which may be secret.
+/// The way in which znode data, which may be confidential, is displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Data {
-    /// Only how many bytes.
+    /// Show only the length.
     Length,
-    /// The bytes as hex digits.
+    /// Show the bytes in hexadecimal.
     Hex,
 }
 
-/// One line of text, without its end.
+/// Formats a transaction as one line of text, without a trailing newline.
 pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     let txn = match Txn::decode(bytes) {
         Ok(txn) => txn,
@@ -48,7 +48,7 @@ pub fn text_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     line
 }
 
-/// One object, without a line end.
+/// Formats a transaction as a JSON object, without a trailing newline.
 pub fn json_line(zxid: Zxid, bytes: &[u8], data: Data) -> String {
     let txn = match Txn::decode(bytes) {
         Ok(txn) => txn,
@@ -144,7 +144,7 @@ pub fn acl_json(entries: &[Acl]) -> Json {
     }))
 }
 
-/// A time in ms since 1970 as `2026-11-23T07:38:34.912Z`.
+/// Formats a Unix time in the form `2026-11-23T07:38:34.912Z`.
 pub fn utc(time_ms: i64) -> String {
     Date::from_ms(time_ms).seconds().replace('Z', &format!(".{:03}Z", time_ms.rem_euclid(1000)))
 }

@@ -1,4 +1,4 @@
-//! The txns of a log, one line each: our segments and Apache's files alike.
+//! Prints a zk-agent or ZooKeeper transaction log, one transaction per line.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -18,12 +18,11 @@ use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 use crate::disk::source::MappedFile;
 use crate::history::{Moment, changes};
 
-/// What to show, and how.
+/// The selection and output format of the transactions to print.
 #[derive(Clone, Debug)]
 pub struct DumpOptions {
-    /// One JSON object a line instead of words.
+    /// Whether to print JSON objects instead of text.
     pub json: bool,
-    /// Whether to show what clients stored.
     pub data: Data,
     /// The first zxid to show.
     pub from: Zxid,
@@ -32,24 +31,25 @@ pub struct DumpOptions {
     pub filter: Filter,
 }
 
-/// Which txns to show.
+/// A filter that selects transactions by path and time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// Those that change this znode or one below it.
+    /// If set, only transactions that change this znode or one of its descendants match.
     pub path: Option<String>,
     pub since: Option<Moment>,
     pub before: Option<Moment>,
 }
 
 impl Filter {
-    /// A txn that cannot be decoded passes, so that it is reported.
+    /// Returns whether a transaction matches. One that cannot be decoded always matches, so that
+    /// the error is reported.
     fn passes(&self, zxid: Zxid, bytes: &[u8]) -> bool {
         if *self == Filter::default() {
             return true;
         }
         let Ok(txn) = Txn::decode(bytes) else { return true };
         let is_reached = |moment: Moment| moment.is_reached(zxid, txn.header.time_ms);
-        // Each transaction is judged by itself, because the times in a log can go backward.
+        // Check every transaction individually, because timestamps in a log can go backward.
         if self.before.is_some_and(is_reached) || !self.since.is_none_or(is_reached) {
             return false;
         }
@@ -73,17 +73,18 @@ impl Default for DumpOptions {
     }
 }
 
-/// Receives progress: bytes done and bytes in all.
+/// A progress callback, which receives the bytes processed so far and the total bytes.
 pub type Progress<'p> = dyn FnMut(u64, u64) + 'p;
 
-/// Writes the txns of a log to `out`; returns how many.
+/// Prints the transactions of a log to `out`, and returns how many were printed.
 ///
-/// - `path`: a segment, a log file of Apache's server, or a directory: a `dataDir` or
-///   `dataLogDir`, our directory in it, or a `version-2`. Of a data directory with both kinds, ours
-///   are shown.
+/// `path` can be a zk-agent segment, a ZooKeeper log file, a `dataDir` or `dataLogDir`, or their
+/// `zk-agent` or `version-2` subdirectory. If a directory has logs in both formats, the zk-agent
+/// log is printed.
 ///
 /// # Errors
-/// When something cannot be read or written, or is damaged; the intact txns were shown then.
+/// Fails on an I/O error or a damaged log. Intact transactions are printed before the damage is
+/// reported.
 pub fn dump(
     path: &Path,
     options: &DumpOptions,
@@ -116,7 +117,8 @@ pub fn dump(
     Ok(shown)
 }
 
-/// The damage may be older than the snapshots. A cut would then give up txns for nothing.
+/// Removes the advice to cut the log from a corruption error. The damage may predate the snapshots,
+/// in which case a cut would discard transactions unnecessarily.
 fn without_cut_advice(error: DiskError) -> DiskError {
     let DiskError::Corrupt { .. } = error else { return error };
     let remedy =
@@ -124,7 +126,7 @@ fn without_cut_advice(error: DiskError) -> DiskError {
     DiskError::Damaged { detail: error.cause(), remedy: remedy.into() }
 }
 
-/// Whether the files are ours, and which.
+/// Returns whether the log at `path` is in zk-agent's format, and the files that it consists of.
 fn find_log_files(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
     if !path.is_dir() {
         return Ok((is_native_segment(path).context("read", path)?, vec![path.to_owned()]));
@@ -178,7 +180,8 @@ impl LogPrinter<'_> {
         writeln!(self.out, "{}", line(zxid, txn, self.options.data))
     }
 
-    /// Shows all intact transactions. The first gap in the requested range is the error.
+    /// Prints all intact transactions, then returns an error for the first gap in the requested
+    /// range, if any.
     fn print_segments(&mut self, set: &SegmentSet) -> Result<()> {
         let mut from = self.options.from;
         if let Some(Moment::Zxid(since)) = self.options.filter.since {

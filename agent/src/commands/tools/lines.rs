@@ -1,4 +1,4 @@
-//! Znodes as the JSON lines of `zkctl export`, which `zkctl import` reads.
+//! Writes znodes in the JSON Lines format that `zkctl export` produces and `zkctl import` reads.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -11,16 +11,17 @@ use zk_wire::{Acl, perms};
 use crate::json::{Json, object};
 use crate::service::logging::say;
 
-/// Ends a failed export with the line that `zkctl export` uses, which every import refuses.
+/// Ends a failed export with the same error line as `zkctl export`, so that importing the partial
+/// output fails.
 pub fn mark_incomplete() {
     if !io::stdout().is_terminal() {
-        // The error that ended the export is the one to report.
+        // Ignore a write error here, so that the original error is reported.
         let _ = writeln!(io::stdout(), r#"{{"error":"this export is incomplete"}}"#);
     }
 }
 
-/// Writes a subtree, parents first and siblings by name, without ephemerals. The servers' own znodes are
-/// no part of `/`.
+/// Writes a subtree with parents before their children and siblings sorted by name. Ephemeral
+/// znodes are skipped, and an export of `/` omits `/zookeeper`.
 pub fn write_subtree(tree: &DataTree, root: u32, out: &mut dyn Write) -> io::Result<()> {
     let reserved = tree.find("/zookeeper");
     let mut stack = vec![root];
@@ -33,7 +34,7 @@ pub fn write_subtree(tree: &DataTree, root: u32, out: &mut dyn Write) -> io::Res
     out.flush()
 }
 
-/// Writes one znode, unless it is an ephemeral.
+/// Writes one znode, unless it is ephemeral.
 pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Result<()> {
     let mode = match tree.kind(number) {
         Kind::Ephemeral(_) => return Ok(()),
@@ -54,7 +55,7 @@ pub fn write_znode(tree: &DataTree, number: u32, out: &mut dyn Write) -> io::Res
     let entries = tree.acls.list(tree.node(number).acl);
     let acl = object! { "acl": Json::list(entries.iter().map(format_entry)) };
 
-    // The stored cversion counts only creations.
+    // The stored cversion counts only child creations, so it equals the sequence counter.
     let stat = tree.node(number).persisted();
     if stat.cversion < 0 {
         let path = printable(&tree.path(number));

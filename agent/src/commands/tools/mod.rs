@@ -1,6 +1,7 @@
-//! The offline tools: they print, verify, export, copy and cut the files of a data directory.
+//! Tools that print, verify, export, back up and truncate the files in a data directory.
 //!
-//! Only [`cut`] changes the directory, and `export`, which recovers it as a start does.
+//! Only two tools modify the directory: [`cut`], and `export`, which runs the same recovery as the
+//! server does at startup.
 
 pub mod describe;
 pub mod lines;

@@ -1,4 +1,4 @@
-//! Runs a tool with its parsed options and prints the result.
+//! Runs the `log`, `snapshot`, `verify` and `export` commands and prints their results.
 
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::disk::directory::folders::Folders;
 use crate::disk::error::DiskError;
 use crate::history::HistoryError;
 
-/// What `--help` of a tool prints.
+/// The help text that all file tools share.
 pub const HELP: &str = "\
 usage: zk-agent log [--json] [--data] [--from ZXID] [--to ZXID]
                     [--path ZNODE] [--since MOMENT] [--before MOMENT] [PATH]
@@ -47,29 +47,28 @@ options:
                     warning if --data-dir is given.
 ";
 
-/// Time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Why a tool ended without success.
+/// An error that ends a command.
 #[derive(Debug)]
 pub enum Failure {
-    /// The arguments are invalid, for this reason.
+    /// The arguments are invalid.
     Usage(String),
-    /// The files cannot be used.
+    /// A data file cannot be read, written or used.
     Disk(DiskError),
     /// `verify` found damage and has printed it.
     Found,
-    /// A search of the history has no answer.
+    /// A history search failed.
     History(HistoryError),
-    /// The znode that was asked for does not exist, as this line explains.
+    /// The requested znode does not exist.
     NoZnode(String),
 }
 
 impl Failure {
-    /// The exit code of the process.
     pub fn exit_code(&self) -> i32 {
         match self {
-            // The server ends with 1 there, so that systemd tries again.
+            // The server exits with code 1 if the directory is locked, so that systemd restarts it.
+            // A tool does not need that.
             Failure::Usage(_) | Failure::Disk(DiskError::Locked { .. }) => {
                 crate::disk::EXIT_REFUSED
             }
@@ -105,20 +104,20 @@ impl From<HistoryError> for Failure {
     }
 }
 
-/// The tools that work on a data directory.
+/// A command that works directly on data files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
-    /// Writes an Apache snapshot.
+    /// Writes the data in ZooKeeper's format.
     Export,
-    /// Prints txns.
+    /// Prints the transaction log.
     Log,
     /// Prints a snapshot.
     Snapshot,
-    /// Checks files.
+    /// Checks the integrity of the files.
     Verify,
 }
 
-/// The options of a tool; [`HELP`] describes them.
+/// The command-line options of a file tool. See [`HELP`] for their meaning.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Arguments {
     pub config: Option<PathBuf>,
@@ -140,12 +139,8 @@ pub struct Arguments {
 
 /// Runs one of `log`, `snapshot`, `verify` and `export`.
 ///
-/// - `default_dir`: the data directory when none is named.
-/// - `out`: gets the result.
-/// - `say`: gets progress lines and warnings.
-///
-/// # Errors
-/// See [`Failure`]; its line is for the operator.
+/// `default_dir` is the data directory to use if the options do not specify one. The result is
+/// written to `out`, while progress and warnings are passed to `print_notice`.
 pub fn run(
     tool: Tool,
     arguments: Arguments,
@@ -231,8 +226,8 @@ fn run_export(
 ) -> Result<(), Failure> {
     let usage = |line: &str| Failure::Usage(line.to_owned());
     let target = arguments.path.ok_or_else(|| usage("export needs a directory to write to"))?;
-    // An export by a server's settings is a rollback, which must lose no znode. One by `--data-dir`
-    // may be for inspection only.
+    // Exporting a configured server is a rollback, which must not lose any znodes. An export with
+    // `--data-dir` may be meant only for inspection, so a warning is enough.
     let ttls = match (arguments.extended_types, &arguments.data_dir) {
         (true, _) => Ttls::Known,
         (false, Some(_)) => Ttls::Named,
@@ -258,7 +253,8 @@ fn run_export(
     )
 }
 
-/// Only the leader knows which txns are committed; no disk records it.
+/// Returns the warning for an export of a member's data. Only the leader knows for certain which
+/// transactions are committed.
 fn uncommitted_warning(member: i64, zxid: Zxid) -> String {
     format!(
         "warning: server {member} was a member of an ensemble: its newest txns up to {zxid} may not \
@@ -271,7 +267,8 @@ fn is_file(path: &Path) -> bool {
     path == Path::new("-") || (path.exists() && !path.is_dir())
 }
 
-/// A finding of `verify`. Scripts know the words that a pipe gets.
+/// Formats one result of `verify`. Scripts depend on the labels in piped output, so only a terminal
+/// gets the more readable labels.
 fn format_finding(verdict: Verdict, text: &str, summary: Option<&str>) -> String {
     let (for_scripts, for_people) = match verdict {
         Verdict::Good => (VERIFIED_GOOD, "ok"),
@@ -328,7 +325,7 @@ fn run_verify(
     if good && !(arguments.strict && has_damage) { Ok(()) } else { Err(Failure::Found) }
 }
 
-/// Reports progress every few seconds.
+/// Returns a callback that prints the progress every few seconds.
 fn progress_reporter<'s>(print_notice: &'s mut dyn FnMut(&str)) -> impl FnMut(u64, u64) + 's {
     let mut last = Instant::now();
     move |done, total| {

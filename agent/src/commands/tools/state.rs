@@ -1,4 +1,4 @@
-//! Loads a whole state from files, without a server, to print it or to export it for Apache's server.
+//! Loads a server's state from its files in order to print it or export it in ZooKeeper's format.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
@@ -26,13 +26,11 @@ use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
 use crate::json::object;
 
-/// Znodes with a TTL that a refused export names.
+/// The maximum number of TTL znodes to list in an error or warning.
 const TTL_PATHS_MAX: usize = 10;
 
-/// Loads one snapshot file, ours or Apache's; of a directory the newest, ours first.
-///
-/// # Errors
-/// When there is none, or it cannot be loaded.
+/// Loads a zk-agent or ZooKeeper snapshot. If `path` is a directory, loads its newest snapshot,
+/// preferring zk-agent's format.
 pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
     if path.is_dir() {
         return load_snapshot(&newest_snapshot(path)?, config);
@@ -54,9 +52,9 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
     Ok(load.loader.finish())
 }
 
-/// How a snapshot of Apache's format is packed; `None` for one of our format.
+/// Detects the compression of a ZooKeeper snapshot. Returns `None` for a zk-agent snapshot.
 pub(super) fn packing_of(path: &Path) -> Result<Option<Packing>> {
-    // A pipe can be read only once.
+    // A pipe can be read only once, so its magic bytes cannot be inspected in advance.
     if !path.metadata().context("open", path)?.is_file() {
         return Ok(Some(Packing::Plain));
     }
@@ -99,20 +97,17 @@ fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
     })
 }
 
-/// How a state is shown.
+/// The output format of `zk-agent snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Show {
     Summary,
-    /// The paths, indented.
+    /// An indented tree of znode names and data sizes.
     Tree,
-    /// One object for each znode, a line each.
+    /// One JSON object per line for each znode.
     Json,
 }
 
-/// Writes a state to `out`, siblings by name.
-///
-/// # Errors
-/// An error while writing.
+/// Prints `state` to `out`, with sibling znodes sorted by name.
 pub fn show(state: &Recovered, view: Show, data: Data, out: &mut dyn Write) -> io::Result<()> {
     let tree = &state.tree;
     if view == Show::Summary {
@@ -138,7 +133,8 @@ pub fn show(state: &Recovered, view: Show, data: Data, out: &mut dyn Write) -> i
     out.flush()
 }
 
-/// Visits every znode, parents first, with its depth.
+/// Calls `visit` with every znode and its depth. Parents come first, and siblings are sorted by
+/// name.
 fn walk(tree: &DataTree, visit: &mut dyn FnMut(u32, usize) -> io::Result<()>) -> io::Result<()> {
     let mut stack = vec![(ROOT, 0)];
     while let Some((number, depth)) = stack.pop() {
@@ -179,49 +175,48 @@ fn znode_json(tree: &DataTree, number: u32, data: Data) -> String {
     path.and(contents).and(metadata).and(kind).compact()
 }
 
-/// What was exported.
+/// A summary of a completed export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exported {
-    /// The newest txn in it.
+    /// The last transaction in the export.
     pub zxid: Zxid,
     pub znodes: usize,
     pub sessions: usize,
-    /// The server id, if it was a member of an ensemble: its newest txns may not be committed.
+    /// The server ID, if the server was an ensemble member. A member's latest transactions may not
+    /// be committed.
     pub member: Option<i64>,
-    /// A warning that names the znodes which Apache's server would delete.
+    /// A warning that lists the TTL znodes that ZooKeeper would delete.
     pub ttls: Option<String>,
 }
 
-/// What an export does about znodes with a TTL.
+/// The way in which an export handles TTL znodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ttls {
-    /// The target server supports them (`zookeeper.extendedTypesEnabled=true`).
+    /// Export TTL znodes, because ZooKeeper will run with `zookeeper.extendedTypesEnabled=true`.
     Known,
-    /// They are exported, and named in [`Exported::ttls`].
+    /// Export TTL znodes, but list them in a warning.
     Named,
-    /// They are refused.
+    /// Fail if there are any TTL znodes.
     Refused,
 }
 
-/// What to export.
+/// The source directories and the TTL policy of an export.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
-    /// As in zoo.cfg.
     pub data_dir: &'a Path,
-    /// As in zoo.cfg, when it is another place.
+    /// The `dataLogDir`, if it differs from the data directory.
     pub log_dir: Option<&'a Path>,
-    /// What to do about znodes with a TTL.
     pub ttls: Ttls,
 }
 
-/// Writes the state of a stopped server's data directory as one that Apache's server starts from. An
-/// unfinished batch at the end of the log is wiped, as a start does.
+/// Exports a stopped server's data to `out/version-2`, from which ZooKeeper can start. That
+/// directory must be empty or missing.
 ///
-/// - `out`: gets a `version-2`, which must be empty.
+/// An unfinished batch at the end of the source log is wiped, as it would be at startup.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while a server runs; [`DiskError::Refused`] when Apache's server would
-/// delete some of it; else the errors of a start, or of writing.
+/// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if ZooKeeper
+/// would delete some of the data or could not run with it. Recovery and write errors are passed on.
 pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exported> {
     let Source { data_dir, log_dir, ttls } = source;
     let identity = data_dir.join("zk-agent/identity");
@@ -273,8 +268,10 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     Ok(Exported { zxid, znodes, sessions, member: server_id, ttls: ttl_warning })
 }
 
-/// A line about the znodes with a TTL, if there are any. By default Apache's server takes the owner
-/// of such a znode for a session id, finds no such session, and deletes the znode.
+/// Returns a message that lists the TTL znodes, if there are any.
+///
+/// By default, ZooKeeper interprets the owner field of a TTL znode as a session ID. It finds no
+/// such session, and deletes the znode.
 fn describe_ttl_znodes(tree: &DataTree) -> Option<String> {
     let has_ttl = |number: &u32| matches!(tree.kind(*number), Kind::Ttl(_));
     let mut paths: Vec<String> =
@@ -293,7 +290,7 @@ fn describe_ttl_znodes(tree: &DataTree) -> Option<String> {
     ))
 }
 
-/// The bytes of a txn, if the newest segments still hold it.
+/// Returns the encoded transaction `zxid`, if it is still in the log.
 fn find_txn(logs: &Path, zxid: Zxid) -> Result<Option<Vec<u8>>> {
     let mut found = None;
     SegmentSet::list(logs)?.read(Zxid(zxid.0 - 1), &mut |item| match item {
@@ -306,11 +303,11 @@ fn find_txn(logs: &Path, zxid: Zxid) -> Result<Option<Vec<u8>>> {
     Ok(found)
 }
 
-/// Writes a state as a snapshot of Apache's. `sections`: with its digest and zxid. A server with
-/// zookeeper.digest.enabled=false cannot read them; servers that expect them start without.
+/// Writes `state` as a ZooKeeper snapshot.
 ///
-/// # Errors
-/// An error while writing.
+/// `with_digest` adds the digest and last-zxid sections. A server with
+/// `zookeeper.digest.enabled=false` cannot read these sections, whereas any server can start
+/// without them.
 pub(super) fn write_state(
     state: &Recovered,
     with_digest: bool,

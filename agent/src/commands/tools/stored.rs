@@ -1,4 +1,4 @@
-//! Loads the newest state of a data directory or of a backup. Takes no lock and changes nothing.
+//! Loads the latest state from a data directory or a backup, without locking or modifying it.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -16,23 +16,23 @@ use crate::disk::recovery::loading::Loading;
 use crate::disk::recovery::{recover, restore, salvage};
 use crate::service::logging::say;
 
-/// What a backup's name begins with.
+/// The prefix of a backup's directory name.
 pub const PREFIX: &str = "zk-";
-/// Attempts to read files that a running server changes meanwhile.
+/// How many times to try reading files that a running server may be changing.
 const ATTEMPTS_MAX: u32 = 5;
 
-/// A state that was read.
+/// A server state that was loaded from disk.
 pub struct Stored {
     /// The tree, sessions and epochs.
     pub recovered: Recovered,
-    /// The bytes of the newest txn, if the log has them.
+    /// The last transaction in encoded form, if it is still in the log.
     pub txn: Option<Vec<u8>>,
-    /// What a start would refuse, because files are missing.
+    /// The error that the server would report at startup because of missing or damaged files.
     pub lack: Option<DiskError>,
 }
 
 impl Stored {
-    /// Refuses the state unless it is all that was stored.
+    /// Returns the state if it is complete, and an error if any stored data is missing.
     pub(crate) fn whole(mut self) -> Result<Stored> {
         match self.lack.take() {
             Some(error) => Err(error),
@@ -41,10 +41,11 @@ impl Stored {
     }
 }
 
-/// Reads the files of a running or stopped server, up to the committed txn `through` if one is known.
+/// Loads the state of a running or stopped server. If `through` is given, loading stops at that
+/// committed transaction.
 ///
 /// # Errors
-/// When they cannot be read or contradict themselves.
+/// Fails if the files are unreadable or inconsistent.
 pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
     let initial_zxid = whole::stored_zxid(folders)?;
     let mut end = through;
@@ -52,7 +53,8 @@ pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> 
         if let Ok(stored) = read(folders, end, config) {
             return Ok(stored);
         }
-        // The end of a log that grows looks damaged, so the next attempt stops before it.
+        // The tail of a log that is being written can look damaged. If the log has grown, the next
+        // attempt stops at the last durable transaction.
         std::thread::sleep(crate::disk::log::writer::IDLE);
         let stored_zxid = whole::stored_zxid(folders)?;
         if through.is_none() {
@@ -62,10 +64,11 @@ pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> 
     read(folders, end, config)
 }
 
-/// As [`of_folders`], but settles for the last complete state of files that a start refuses.
+/// Loads the state like [`load_directories`], but falls back to the last complete state if the
+/// server would reject the files at startup.
 ///
 /// # Errors
-/// When they hold no complete state, or cannot be read.
+/// Fails if the files are unreadable or contain no complete state.
 pub fn last_complete(folders: &Folders, config: &Config) -> Result<Stored> {
     let refusal = match of_folders(folders, None, config) {
         Err(error) if error.is_damage() || matches!(error, DiskError::Identity { .. }) => error,
@@ -73,7 +76,8 @@ pub fn last_complete(folders: &Folders, config: &Config) -> Result<Stored> {
     };
     let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
     salvage::salvage(folders, &mut load)?;
-    // The new history begins far above the epoch of the newest transaction in any case.
+    // The epoch file is optional here, because recovery chooses an epoch far above that of the last
+    // transaction anyway.
     let epochs = load_epochs(&folders.epochs_path()).ok().flatten().unwrap_or_default();
     finish(load, epochs, Some(refusal))
 }
@@ -82,7 +86,7 @@ fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Sto
     let stored = whole::stored_zxid(folders)?;
     let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
     let (zxid, epochs) = recover::read(folders, through, &mut load)?;
-    // The first zxid of an epoch has no txn, so the log may end before it.
+    // The first zxid of an epoch has no transaction, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {
         return Err(DiskError::History {
             detail: format!("the log ends at {zxid}, before what the server has committed"),
@@ -109,10 +113,11 @@ fn finish(load: Loading<'_>, epochs: Epochs, lack: Option<DiskError>) -> Result<
     Ok(Stored { recovered, txn: load.newest_txn.filter(|txn| !txn.is_empty()), lack })
 }
 
-/// Reads a snapshot file of any kind, or for `-` a file of `zkctl backup` from standard input.
+/// Loads a snapshot file in any supported format. If `path` is `-`, reads the output of `zkctl
+/// backup` from standard input.
 ///
 /// # Errors
-/// [`DiskError::Replay`] when it is not a whole snapshot.
+/// Returns [`DiskError::Replay`] if the input is not a complete snapshot.
 pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
     let loaded = if path != Path::new("-") {
         let Some(packing) = packing_of(path)? else { return load_snapshot(path, config) };
@@ -125,7 +130,7 @@ pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
     loaded.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })
 }
 
-/// The newest backup in a folder of backups; any other path as it is.
+/// Returns the newest backup if `path` is a directory of backups, and `path` itself otherwise.
 pub fn newest_backup(path: &Path) -> PathBuf {
     let paths = Folders::new(path, None);
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
@@ -136,7 +141,8 @@ pub fn newest_backup(path: &Path) -> PathBuf {
         return path.to_owned();
     }
 
-    // A lower zxid is right after a reset of the ensemble, and wrong after a jump of the clock.
+    // The newest backup can have a lower zxid than an older one. That is expected after the
+    // ensemble was reset, but may also mean that the clock jumped.
     let zxid_of = |name: &str| u64::from_str_radix(name.rsplit('-').next()?, 16).ok();
     let higher = names.iter().filter(|name| zxid_of(name) > zxid_of(newest));
     if let Some(higher) = higher.max_by_key(|name| zxid_of(name)) {
@@ -147,7 +153,7 @@ pub fn newest_backup(path: &Path) -> PathBuf {
     path.join(newest)
 }
 
-/// Whether it is the name of a backup: `zk-20260706T100101Z-` and digits.
+/// Returns whether `name` has the form of a backup name, such as `zk-20260706T100101Z-700000003`.
 pub(super) fn is_backup(name: &str) -> bool {
     let Some((timestamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
     else {

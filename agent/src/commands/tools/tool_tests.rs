@@ -1,5 +1,6 @@
-//! Goal: an operator sees what is in the files, what is wrong with them, and can give up an end.
-//! Method: directories written by the real writer, looked at, damaged, looked at again.
+//! Goal: an operator can inspect the data files, find damage, and truncate a damaged log.
+//! Method: create directories with the real log writer, and run the tools before and after damaging
+//! them.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -35,7 +36,8 @@ fn session_txn(zxid: i64) -> Vec<u8> {
     out
 }
 
-/// A data directory with txns 1 to 30, a snapshot at 10 and one segment for each ten.
+/// Creates a data directory with transactions 1 to 30 in three equal segments, and a snapshot at
+/// transaction 10.
 fn populated_dir() -> TempDir {
     let test = tempfile::tempdir().unwrap();
     for ten in 0..3 {
@@ -140,8 +142,9 @@ fn verify_finds_damage_in_every_kind_of_file() {
     assert!(!good && lines.iter().any(|line| line.contains("missing")), "{lines:?}");
 }
 
-/// Goal: a damaged file is bad only when a start needs it; else it is named and skipped.
-/// Method: the same damage, to what is needed and to what other files hold too.
+/// Goal: a damaged file fails verification only if the server needs it at startup. Otherwise it is
+/// reported as skipped.
+/// Method: apply the same damage to required files and to redundant files.
 #[test]
 fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
     let test = populated_dir();
@@ -164,7 +167,7 @@ fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
     fs::write(version2.join("snapshot.200000001"), &golden[..golden.len() - 30]).unwrap();
     fs::write(version2.join("log.1"), b"ZKLG0000000000001234567890123").unwrap();
     skipped("snapshot.200000001");
-    // Without a directory of ours Apache's files are what a start reads.
+    // Without a zk-agent directory, the server needs the ZooKeeper files at startup.
     fs::remove_dir_all(test.path().join("zk-agent")).unwrap();
     assert!(show().unwrap_err().starts_with("1 "));
     fs::write(version2.join("snapshot.100000002"), &golden).unwrap();
@@ -199,7 +202,7 @@ fn a_cut_makes_a_damaged_log_start_again() {
     assert_eq!(recover_all(test.path()).unwrap().1.last, Zxid(10));
 }
 
-/// Runs a tool; returns its output, or its exit code and error.
+/// Runs a tool and returns its output, or its exit code and error message.
 fn run(tool: &str, line: &str) -> Result<String, String> {
     run_with_notices(tool, line, None, &mut Vec::new())
 }
@@ -221,8 +224,9 @@ fn run_with_notices(
     }
 }
 
-/// Goal: a state goes from Apache's files through ours and back without a change.
-/// Method: Apache's golden snapshot, a start on it, an export, and Apache's reader again.
+/// Goal: importing ZooKeeper's data and exporting it again preserves the state.
+/// Method: start from the golden ZooKeeper snapshot, export the data, and compare the two
+/// snapshots.
 #[test]
 fn a_state_is_shown_and_exported_as_it_was_read() {
     let test = tempfile::tempdir().unwrap();
@@ -254,9 +258,9 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
         (summary, state)
     };
     let exported = fs::read(test.path().join("out/version-2/snapshot.100000002")).unwrap();
-    // The open list has the id -1 with us; Apache's server gave the one of /a another.
+    // zk-agent always writes the open ACL with ID -1, whereas ZooKeeper gave /a a separate ID.
     let (mut summary, mut state) = read(&golden);
-    // The sections after the znodes are for servers with digests alone.
+    // The export omits the trailing sections, which only servers with digests enabled can read.
     summary.digest = None;
     summary.last_zxid = None;
     summary.acls = 1;
@@ -267,7 +271,7 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     assert_eq!(fs::read_to_string(test.path().join("out/myid")).unwrap(), "1\n");
 }
 
-/// Goal: nothing is exported that Apache's server would delete silently.
+/// Goal: an export never silently includes znodes that ZooKeeper would delete.
 #[test]
 fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     let test = tempfile::tempdir().unwrap();
@@ -298,13 +302,13 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
         let mut notices = Vec::new();
         let done = export(&line, &mut notices).unwrap();
         assert!(done.starts_with("exported zxid=0x5 znodes=16 "), "{done}");
-        // The export of a member has a warning of its own.
+        // Ignore the separate warning about exporting an ensemble member.
         notices.retain(|line| line.contains("/t00, /t01"));
         assert_eq!(notices.len(), warnings, "{notices:?}");
     }
 }
 
-/// Goal: nothing is exported with which Apache's server would end; the znodes are named.
+/// Goal: quotas that would crash ZooKeeper prevent the export, and the error lists their znodes.
 #[test]
 fn quotas_that_end_apaches_server_are_not_exported() {
     let test = tempfile::tempdir().unwrap();
@@ -333,8 +337,8 @@ fn quotas_that_end_apaches_server_are_not_exported() {
     assert!(!test.path().join("out").exists(), "nothing is written");
 }
 
-/// Goal: the export of a member warns that its newest txns may not be committed, with the remedy;
-/// the export of a standalone server does not.
+/// Goal: exporting a member warns that its latest transactions may not be committed, and explains
+/// what to do. Exporting a standalone server prints no warning.
 #[test]
 fn a_member_is_exported_with_a_warning() {
     for (server_id, lines) in [(0, 0), (3, 1)] {
@@ -380,7 +384,8 @@ fn arguments_are_verified_and_verify_tells_by_its_exit_code() {
     assert!(run("log", "--help").unwrap().contains("--cut"));
 }
 
-/// Goal: a backup that finds one of the same second and zxid checks that one, and removes old ones.
+/// Goal: if a backup with the same timestamp and zxid already exists, it is verified, and old
+/// backups are still pruned.
 #[test]
 fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let test = tempfile::tempdir().unwrap();
@@ -402,8 +407,8 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     assert!(older.is_dir(), "the last good backup stays");
 }
 
-/// Goal: a start and `verify` refuse a harmed segment exactly if the snapshot needs it, and no tool
-/// advises a cut otherwise.
+/// Goal: startup and `verify` reject a damaged segment if and only if the snapshot does not cover
+/// it. No tool recommends an unnecessary cut.
 #[test]
 fn harm_that_is_older_than_the_snapshot_is_passed_over() {
     let faults: [fn(&TempDir); 3] = [
@@ -440,8 +445,9 @@ fn harm_that_is_older_than_the_snapshot_is_passed_over() {
     }
 }
 
-/// Goal: `verify` fails exactly if a start refuses, and whatever is salvaged has no gap.
-/// Method: one or two random files are removed, shortened, damaged, or replaced with another server's.
+/// Goal: `verify` fails if and only if startup fails, and salvaged data never has a gap.
+/// Method: pick one or two random files, and remove, truncate or corrupt them, or replace them with
+/// another server's files.
 #[test]
 fn verify_and_a_start_agree_on_damaged_directories() {
     let model = populated_dir();

@@ -1,4 +1,4 @@
-//! Verifies every checksum in a data directory, and that the files form one history.
+//! Verifies all checksums in a data directory, and checks that no transactions are missing.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -26,40 +26,38 @@ use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
 use crate::disk::source::MappedFile;
 use crate::sys::file::is_locked;
 
-/// Attempts to load the files of a running server, which may purge them meanwhile.
+/// How many times to try loading the files of a running server, which may purge them at any time.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// What a finding means for the data.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The file is intact.
     Good,
-    /// It is damaged, and a start skips it: other files hold the same data.
+    /// The file is damaged, but the server skips it because other files contain the same data.
     PassedOver,
-    /// It is damaged and needed.
+    /// The file is damaged, and the server cannot start without it.
     Bad,
 }
 
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Its severity.
     pub verdict: Verdict,
-    /// One line about it, with the file.
+    /// A one-line description that includes the file name.
     pub line: String,
     /// A shorter form for a terminal, if `line` repeats the verdict.
     pub summary: Option<String>,
 }
 
-/// Checks everything in a data directory, ours and Apache's; true when nothing is bad.
+/// Checks all zk-agent and ZooKeeper files in a data directory, and passes each result to
+/// `on_finding`. Returns `true` if all the files that the server needs are intact.
 ///
-/// - `data_dir`, `log_dir`: as in zoo.cfg.
-/// - `tell`: gets each finding as it is made.
-///
-/// Reads only, and takes no lock. The verdict comes from the code that loads the files at startup.
+/// The files are neither locked nor modified. The verdict comes from the same code that loads them
+/// at startup.
 ///
 /// # Errors
-/// When a directory or file cannot be read at all.
+/// Fails if an I/O error prevents reading a directory or file.
 pub fn verify(
     data_dir: &Path,
     log_dir: Option<&Path>,
@@ -100,7 +98,7 @@ impl DirectoryVerifier<'_> {
         (self.on_finding)(Finding { verdict: Verdict::Good, line, summary: Some(summary) });
     }
 
-    /// Reports damaged files, once it is known whether the history needs them.
+    /// Reports damaged files. They count as failures only if they are `needed` at startup.
     fn report_damaged(&mut self, needed: bool, lines: Vec<String>) {
         for line in lines {
             if needed {
@@ -124,7 +122,8 @@ impl DirectoryVerifier<'_> {
         (self.progress)(self.done_bytes, self.total_bytes);
     }
 
-    /// True when a start would read Apache's files too.
+    /// Checks the zk-agent files. Returns whether the server would also read ZooKeeper's files at
+    /// startup.
     fn check_native_files(&mut self, dirs: &Folders) -> Result<bool> {
         if !dirs.data.is_dir() && list_segments(&dirs.logs)?.is_empty() {
             return Ok(true);
@@ -193,7 +192,7 @@ impl DirectoryVerifier<'_> {
         }
     }
 
-    /// Returns the newest intact one.
+    /// Checks each snapshot, and returns the zxid of the newest one that is intact.
     fn check_snapshots(
         &mut self,
         files: &[(Zxid, PathBuf)],
@@ -324,7 +323,8 @@ fn is_purged(path: &Path) -> bool {
     matches!(path.try_exists(), Ok(false))
 }
 
-/// Why a start would refuse these files. Of a running server's log, only the durable part is judged.
+/// Returns the error that the server would report for these files at startup, if any. If the server
+/// is running, only the durable part of its log is checked.
 fn startup_error(dirs: &Folders) -> Result<Option<DiskError>> {
     let mut attempts = 0;
     loop {
@@ -352,7 +352,7 @@ fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
     Ok(())
 }
 
-/// Decodes txns and keeps nothing.
+/// A replay target that checks that each transaction can be decoded, and then discards it.
 struct DiscardingReplay;
 
 impl Replay for DiscardingReplay {

@@ -1,8 +1,8 @@
-//! Writes a directory from which an Apache server of 3.4 or later starts, for a rollback.
+//! Writes a data directory for ZooKeeper 3.4 or later, for use in a rollback.
 //!
 //! ```text
 //! DIR/version-2/snapshot.<c>    the state at the last committed zxid c
-//! DIR/version-2/log.<c>         txn c alone, so that a later truncation finds its place
+//! DIR/version-2/log.<c>         only transaction c, so that a later truncation can find it
 //! DIR/version-2/acceptedEpoch, currentEpoch
 //! ```
 
@@ -21,10 +21,11 @@ const MAGIC: &[u8; 4] = b"ZKSN";
 const VERSION: i32 = 2;
 const DBID: i64 = -1;
 const DIGEST_VERSION: i32 = 2;
-/// Bytes that are gathered before they are written.
+/// The number of bytes to buffer before writing.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Writes one snapshot in Apache's format. The calls come in the order of the functions below.
+/// A writer for ZooKeeper's snapshot format. Call its methods in the order in which they are
+/// declared.
 pub struct ApacheSnapshotWriter<W> {
     out: W,
     buffer: Vec<u8>,
@@ -33,11 +34,8 @@ pub struct ApacheSnapshotWriter<W> {
 }
 
 impl<W: Write> ApacheSnapshotWriter<W> {
-    /// Writes the header and the session table: ids and timeouts in ms. Every session that owns an
-    /// ephemeral must be in it.
-    ///
-    /// # Errors
-    /// An error while writing.
+    /// Writes the header and the session table, which consists of IDs and timeouts in milliseconds.
+    /// The table must include every session that owns an ephemeral znode.
     pub fn new(
         out: W,
         sessions: impl ExactSizeIterator<Item = (i64, i32)>,
@@ -52,7 +50,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         Ok(writer)
     }
 
-    /// Writes only the header. Sessions, ACLs and znodes follow by [`ApacheSnapshotWriter::encoded`].
+    /// Writes only the header. Use [`Self::write_encoded`] to add the sessions, ACLs and znodes.
     pub fn begin(out: W) -> ApacheSnapshotWriter<W> {
         let mut buffer = MAGIC.to_vec();
         buffer.put_int(VERSION);
@@ -60,20 +58,14 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         ApacheSnapshotWriter { out, buffer, checksummed_bytes: 0, adler: Adler32::new() }
     }
 
-    /// Writes bytes that are in the snapshot's form already.
-    ///
-    /// # Errors
-    /// An error while writing.
+    /// Writes bytes that are already encoded in the snapshot format.
     pub fn encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.buffer.extend_from_slice(bytes);
         self.flush_if_full()
     }
 
-    /// Writes the ACL table: ids, which are positive, and lists as jute `vector<ACL>`. The list
-    /// `world:anyone` with all permissions has the id -1 and is not in it.
-    ///
-    /// # Errors
-    /// An error while writing.
+    /// Writes the ACL table. Each entry is a positive ID and a jute `vector<ACL>`. The open ACL
+    /// (`world:anyone` with all permissions) has ID -1 and is not part of the table.
     pub fn acls<'a>(
         &mut self,
         lists: impl ExactSizeIterator<Item = (i64, &'a [u8])>,
@@ -87,10 +79,8 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         Ok(())
     }
 
-    /// Writes a znode; parents come before their children, the root first, with the empty path.
-    ///
-    /// # Errors
-    /// An error while writing.
+    /// Writes a znode. Parents must precede their children, starting with the root, whose path is
+    /// empty.
     pub fn znode(
         &mut self,
         path: &str,
@@ -105,14 +95,11 @@ impl<W: Write> ApacheSnapshotWriter<W> {
         self.flush_if_full()
     }
 
-    /// Writes the end and the sections.
+    /// Writes the end marker, followed by the digest and last-zxid sections.
     ///
-    /// - `zxid`: the newest txn in the state.
-    /// - `digest`: of the tree once txn `zxid` is applied; `None` leaves out both sections, because
-    ///   a server could not distinguish the second from the first.
-    ///
-    /// # Errors
-    /// An error while writing.
+    /// `zxid` is the last transaction in the snapshot, and `digest` is the tree digest after that
+    /// transaction. If `digest` is `None`, both sections are omitted, because ZooKeeper would
+    /// mistake the last-zxid section for the digest section.
     pub fn finish(mut self, zxid: Zxid, digest: Option<i64>) -> io::Result<W> {
         self.buffer.put_string("/");
         self.seal();
@@ -161,10 +148,10 @@ pub struct Export {
 }
 
 impl Export {
-    /// Makes `DIR/version-2`, which must not hold anything yet.
+    /// Creates the directory `dir/version-2`.
     ///
     /// # Errors
-    /// An error of the operating system; `AlreadyExists` when there are files.
+    /// Returns `AlreadyExists` if the directory exists and is not empty.
     pub fn create(dir: &Path, zxid: Zxid) -> io::Result<Export> {
         let dir = dir.join("version-2");
         create_dirs(&dir)?;
@@ -175,12 +162,9 @@ impl Export {
         Ok(Export { dir, zxid, is_finished: false })
     }
 
-    /// The snapshot's file, for [`ApacheSnapshotWriter::new`].
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Creates the temporary file to which the caller writes the snapshot.
     pub fn snapshot_file(&self) -> io::Result<File> {
-        // The name must not look like a snapshot before it is one.
+        // The file must not have a snapshot's name until it is complete.
         File::create(temporary_path(&self.snapshot_path()))
     }
 
@@ -188,14 +172,12 @@ impl Export {
         self.dir.join(format!("snapshot.{:x}", self.zxid.0))
     }
 
-    /// Syncs the snapshot and names it; writes the log, the epochs and `myid` beside it.
+    /// Writes the log, the epoch files and `myid`, then syncs the snapshot and gives it its final
+    /// name.
     ///
-    /// - `txn`: the bytes of txn `zxid`; `None` when they are not at hand.
-    /// - `epochs`: raised to the epoch of `zxid`, or the server would refuse them.
-    /// - `server_id`: goes into `DIR/myid`; `None` for a standalone server.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// `txn` is the snapshot's last transaction, if it is available. `epochs` are raised to at
+    /// least the snapshot's epoch, because ZooKeeper would otherwise reject them. `server_id` is
+    /// `None` for a standalone server, which needs no `myid`.
     pub fn finish(
         mut self,
         snapshot: &File,
@@ -232,14 +214,14 @@ impl Drop for Export {
         }
         // The directory was empty when the export began.
         for name in files::names(&self.dir).unwrap_or_default() {
-            // The error that ended the export is the one to report.
+            // Ignore cleanup errors, so that the original error is reported.
             let _ = fs::remove_file(self.dir.join(name));
         }
     }
 }
 
 fn write_if_changed(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // An existing `myid` may be a link or a mount point.
+    // Leave a matching file alone, because an existing `myid` may be a link or a mount point.
     if fs::read(path).is_ok_and(|existing| existing.trim_ascii() == bytes.trim_ascii()) {
         return Ok(());
     }

@@ -1,7 +1,8 @@
-//! The first start on a directory of Apache's server, which is read in place and never changed.
+//! Imports a ZooKeeper data directory at first startup. The files are read in place and never
+//! modified.
 //!
-//! Loads the newest usable snapshot, then the logs after it. A fault that Apache's server would
-//! ignore is refused if it loses txns, and logged otherwise.
+//! The import loads the newest usable snapshot and replays the later logs. A problem that ZooKeeper
+//! would ignore is an error here if it loses transactions, and is logged otherwise.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -20,38 +21,38 @@ use super::log::{HEADER_BYTES, LogReader, LogRecord, Next};
 use super::names::ApacheFiles;
 use super::snapshot::{looks_complete, read_snapshot};
 
-/// Snapshots that are tried, as in Apache's server.
+/// The maximum number of snapshots to try, which is the same as in ZooKeeper.
 const SNAPSHOT_ATTEMPTS_MAX: usize = 100;
-/// Txns that are remembered, to recognise duplicates.
+/// The number of recent transactions to remember in order to recognize duplicates.
 const RECENT_TXNS_MAX: usize = 1 << 16;
-/// Size of a txn header; the type is at offset 28.
+/// The size of a transaction header. The transaction type is at offset 28.
 const TXN_HEADER_BYTES: usize = 32;
 const ERROR_TYPE: i32 = -1;
 const CLOSE_SESSION_TYPE: i32 = -11;
 const MULTI_TYPE: i32 = 14;
 
-/// What was read.
+/// A summary of a completed import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
-    /// The newest txn.
+    /// The last transaction that was imported.
     pub last: Zxid,
-    /// The snapshot that was loaded; `None` when the log begins at the first txn.
+    /// The snapshot that was loaded, or `None` if the log starts at the very first transaction.
     pub snapshot: Option<Zxid>,
-    /// Txns replayed from the logs.
+    /// The number of transactions replayed from the logs.
     pub txns: u64,
-    /// The epochs from the files, raised where the txns prove a higher one.
+    /// The epochs from the epoch files, raised if a transaction has a higher epoch.
     pub epochs: Epochs,
-    /// Lines for the operator's log.
+    /// Messages to log for the operator.
     pub notes: Vec<String>,
 }
 
-/// Reads Apache's files; `None` when there are none.
+/// Loads ZooKeeper's files into `replay`. Returns `None` if there are no such files.
 ///
-/// - `data`: the `version-2` directory below `dataDir`: snapshots and epochs.
-/// - `logs`: the `version-2` directory below `dataLogDir`; often the same.
+/// `data` and `logs` are the `version-2` directories under `dataDir` and `dataLogDir`, and are
+/// often the same.
 ///
 /// # Errors
-/// When there are files but no whole state can be read from them.
+/// Fails if files exist but do not contain a complete state.
 pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Option<Imported>> {
     let files = list(data, logs)?;
     if files.is_empty() {
@@ -99,8 +100,8 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
     Ok(Some(Imported { last, snapshot, txns, epochs, notes }))
 }
 
-/// Refuses files that show that their other folder is missing or empty. A single snapshot shows nothing:
-/// it may be a backup.
+/// Fails if the files in one directory show that the other directory is missing or empty. A single
+/// snapshot without a log is accepted, because it may be a backup.
 fn check_complete(
     files: &ApacheFiles,
     snapshot: Option<Zxid>,
@@ -109,10 +110,11 @@ fn check_complete(
 ) -> Result<()> {
     let (incomplete_dir, description, extra_advice) = match (snapshot, files.logs.first()) {
         (Some(newest), None) => {
-            // A member gets one snapshot from its leader, but more only with txns in between.
+            // A member can receive one snapshot from its leader without logging anything. Any
+            // further snapshot implies that it logged transactions in between.
             let is_own = |zxid: Zxid| zxid < newest && (zxid.counter() > 0 || newest.epoch() == 0);
             let has_logged = files.snapshots.iter().any(|(zxid, ..)| is_own(*zxid));
-            // A server makes the folder of its logs before its first snapshot.
+            // ZooKeeper creates its log directory before it writes its first snapshot.
             let has_run = files.snapshots[0].0 == Zxid::ZERO && !logs.is_dir();
             if !has_logged && !has_run {
                 return Ok(());
@@ -123,7 +125,8 @@ fn check_complete(
                 "; to start from one snapshot alone, run `zk-agent recover --config FILE --from SNAPSHOT`",
             )
         }
-        // Each epoch begins with txn 1, and the logs of earlier ones may have been purged.
+        // The zxid counter restarts at 1 in each epoch, so logs from earlier epochs may have been
+        // purged.
         (None, Some((first, _))) if first.epoch() > 1 => {
             (data, "snapshot", "; a server of 3.4 must write a snapshot first")
         }
@@ -140,10 +143,10 @@ fn check_complete(
     })
 }
 
-/// The files of both directories.
+/// Lists the ZooKeeper files in the data and log directories.
 ///
 /// # Errors
-/// When they cannot be read, or are in the wrong directory.
+/// Fails if a directory cannot be read, or if a file is in the wrong directory.
 pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
     let mut files = ApacheFiles::list(data).context("list", data)?;
     let same = match (data.canonicalize(), logs.canonicalize()) {
@@ -200,7 +203,7 @@ fn load_snapshot(
         }
     }
 
-    // A history from the very first txn needs no snapshot.
+    // A log that starts at the very first transaction needs no snapshot.
     let starts_at_first_txn = files.logs.first().is_some_and(|(first, _)| first.counter() <= 1);
     if files.snapshots.is_empty() && (starts_at_first_txn || files.logs.is_empty()) {
         return Ok(None);
@@ -220,14 +223,17 @@ struct LogImporter<'r> {
     notes: Vec<String>,
     last: Zxid,
     txns: u64,
-    /// The newest txns, ascending: zxid and [`mark`].
+    /// The zxid and [`fingerprint`] of the most recent transactions, in ascending order.
     recent: VecDeque<(Zxid, u32)>,
     duplicates: u64,
+    /// The number of closeSession transactions that have a digest but no path list.
     closes_without_paths: u64,
 }
 
-/// A fingerprint of a txn. It ignores the body of a multi: Apache's leader sends the parts of a
-/// failed one either unchanged or marked as errors, depending on timing.
+/// Computes a fingerprint for detecting duplicate transactions.
+///
+/// The body of a multi is ignored. Depending on timing, a ZooKeeper leader sends the operations of
+/// a failed multi either unchanged or marked as errors.
 fn fingerprint(txn: &[u8], kind: i32) -> u32 {
     let length = txn.len() as u32;
     let bytes = if kind == MULTI_TYPE { &txn[..TXN_HEADER_BYTES] } else { txn };
@@ -235,7 +241,8 @@ fn fingerprint(txn: &[u8], kind: i32) -> u32 {
 }
 
 impl LogImporter<'_> {
-    /// All files that may hold something above `base`: those named above it, and one before.
+    /// Replays every log that may contain transactions after `base`. These are the logs that start
+    /// after `base`, and the last log before them.
     fn read_all(&mut self, logs: &[(Zxid, PathBuf)], base: Zxid) -> Result<()> {
         let above = logs.partition_point(|(first, _)| *first <= base);
         let from = above.saturating_sub(1);
@@ -270,7 +277,8 @@ impl LogImporter<'_> {
         }
     }
 
-    /// A bad record is accepted only at the very end of the log, where it was never acknowledged.
+    /// Handles an invalid record. It is tolerated only at the very end of the newest log, where it
+    /// cannot have been acknowledged.
     fn on_invalid_record(
         &mut self,
         path: &Path,
@@ -336,14 +344,15 @@ impl LogImporter<'_> {
         Ok(())
     }
 
-    /// Handles a zxid that was seen already, or that the snapshot covers.
+    /// Handles a record whose zxid has already been replayed or is covered by the snapshot.
     fn on_repeated_zxid(&mut self, path: &Path, record: &LogRecord<'_>, kind: i32) -> Result<()> {
         if self.txns == 0 {
             return Ok(());
         }
         let LogRecord { offset, zxid, txn } = *record;
-        // Followers up to 3.8.3 log txns twice when they restart a synchronisation. Leaders from
-        // 3.9.0 on give the error txn of a malformed request the previous zxid.
+        // Up to ZooKeeper 3.8.3, a follower logs transactions twice if it restarts synchronization.
+        // Since 3.9.0, a leader reuses the previous zxid for the error transaction of a malformed
+        // request.
         let position = self.recent.binary_search_by_key(&zxid, |(zxid, _)| *zxid);
         let is_duplicate =
             position.is_ok_and(|index| self.recent[index].1 == fingerprint(txn, kind));
@@ -361,7 +370,7 @@ impl LogImporter<'_> {
     }
 }
 
-/// Whether a crash left the file before its header was written.
+/// Returns whether the file has no header, which happens after a crash just after its creation.
 fn lacks_header(file: &MappedFile, size: u64) -> io::Result<bool> {
     let mut header = [0u8; HEADER_BYTES as usize];
     let bytes = HEADER_BYTES.min(size) as usize;
@@ -369,8 +378,8 @@ fn lacks_header(file: &MappedFile, size: u64) -> io::Result<bool> {
     Ok(size < HEADER_BYTES || header == [0; HEADER_BYTES as usize])
 }
 
-/// Reads `acceptedEpoch` and `currentEpoch` by Apache's rules. Where Apache's server would refuse
-/// them, the txns supply the epoch.
+/// Reads `acceptedEpoch` and `currentEpoch` using ZooKeeper's rules. If ZooKeeper would reject the
+/// values, the epoch of the last transaction is used instead.
 fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epochs> {
     let txn_epoch = last.epoch();
     let accepted = read_epoch(&data.join("acceptedEpoch"))?;
@@ -390,7 +399,7 @@ fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epo
     Ok(Epochs { accepted: accepted.unwrap_or(current).max(current), current })
 }
 
-/// Reads an epoch file; `None` when it is missing or empty.
+/// Reads an epoch file. Returns `None` if the file is missing or empty.
 pub(crate) fn read_epoch(path: &Path) -> Result<Option<i64>> {
     let text = match fs::read(path) {
         Ok(bytes) => String::from_utf8_lossy(&bytes[..bytes.len().min(64)]).into_owned(),
@@ -398,7 +407,7 @@ pub(crate) fn read_epoch(path: &Path) -> Result<Option<i64>> {
         Err(error) => return Err(error).context("read", path),
     };
     let line = text.lines().next().unwrap_or_default().trim();
-    // A crash may leave the file empty; the txns supply the epoch then.
+    // A crash can leave the file empty. The epoch is then derived from the transactions.
     if line.is_empty() {
         return Ok(None);
     }

@@ -1,5 +1,5 @@
-//! Goal: a directory of Apache's server is read whole, or refused with the reason.
-//! Method: directories made of the golden snapshot and of logs with chosen zxids.
+//! Goal: a ZooKeeper data directory is either imported completely or rejected with a reason.
+//! Method: build directories from the golden snapshot and from logs with chosen zxids.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,7 +48,7 @@ impl ZooKeeperDir {
     }
 }
 
-/// The bytes of a log file.
+/// Encodes a log file that contains `txns`.
 pub fn log_of(txns: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     put_header(&mut bytes);
@@ -59,7 +59,7 @@ pub fn log_of(txns: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-/// A createSession txn.
+/// Encodes a createSession transaction.
 fn txn(zxid: i64) -> Vec<u8> {
     typed(zxid, -10, 30_000)
 }
@@ -138,7 +138,7 @@ fn gaps_and_going_back_are_refused_and_harmless_repeats_are_said() {
     fixture.log(START + 1, &[txn(START + 1), txn(START + 1), typed(START + 1, -1, -5)]);
     let (imported, state) = fixture.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1], 1));
-    // A follower 3.8.0 that began again to catch up.
+    // A ZooKeeper 3.8.0 follower writes this sequence if it restarts synchronization.
     let repeated = [1, 2, 3, 1, 2, 3, 4].map(|number| txn(START + number));
     fixture.log(START + 1, &repeated);
     let (imported, state) = fixture.import().unwrap();
@@ -156,11 +156,11 @@ fn a_torn_end_is_left_out_and_damage_before_it_is_refused() {
     fs::write(&path, &bytes).unwrap();
     let (imported, state) = fixture.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1, 2], 1));
-    // The same in a log that is not the newest.
+    // The same damage is an error in a log that is not the newest.
     fixture.log(START + 4, &[txn(START + 4)]);
     assert!(matches!(fixture.import(), Err(DiskError::Corrupt { .. })));
     fs::remove_file(fixture.dir.join(format!("log.{:x}", START + 4))).unwrap();
-    // And with a good record after it.
+    // Damage is also an error if a valid record follows it.
     bytes[16 + record + 20] ^= 1;
     bytes[16 + 2 * record + 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
@@ -209,8 +209,8 @@ fn files_in_the_wrong_directory_are_refused() {
     assert!(matches!(run(&logs.dir, &data.dir), Err(DiskError::History { .. })));
 }
 
-/// Goal: before the first snapshot of our own, Apache's files are read again at each start; after
-/// it, never; and a change to them in between is noticed.
+/// Goal: ZooKeeper's files are read at every startup until zk-agent has written its own snapshot,
+/// and never afterward. A change to them in the meantime is detected.
 #[test]
 fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     let fixture = ZooKeeperDir::with_snapshot();
@@ -253,7 +253,8 @@ fn files_that_need_their_other_folder_are_refused() {
     assert!(without_snapshot.import().unwrap_err().cause().contains("holds no snapshot"));
 }
 
-/// Both histories end at one zxid, so the new log would fit onto either.
+/// The imported data and its replacement end at the same zxid, so the new log could be replayed on
+/// top of either.
 #[test]
 fn a_replaced_history_never_falls_back_on_the_import() {
     use crate::disk::recovery::rewrite::{received_path, replace_history};

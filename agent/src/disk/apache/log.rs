@@ -1,11 +1,11 @@
-//! Apache's transaction log: one file, record by record.
+//! Reads and writes the records of a ZooKeeper transaction log file.
 //!
 //! ```text
 //! header   "ZKLG" | i32 version, 2 | i64 dbid, 0
 //! record   i64 adler32 of the txn | i32 n | n bytes of txn | 'B'
 //! tail     zeros up to the preallocated size
 //! ```
-//! A file ends at its end, at a length of 0, or at a record without its 'B'.
+//! Reading stops at the end of the file, at a length of 0, or at a record without its 'B' marker.
 
 use std::io;
 
@@ -13,23 +13,22 @@ use zk_wire::{Writer, Zxid};
 
 use super::super::source::{Source, Window};
 
-/// Bytes of the file header.
 pub const HEADER_BYTES: u64 = 16;
 
 const MAGIC: &[u8; 4] = b"ZKLG";
 const VERSION: i32 = 2;
 const RECORD_HEAD_BYTES: usize = 12;
 const RECORD_END: u8 = 0x42;
-/// Bytes of a TxnHeader, below which nothing is a txn.
+/// The size of a transaction header, and therefore the minimum size of a transaction.
 const TXN_BYTES_MIN: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRecord<'a> {
-    /// Where it begins.
+    /// The record's offset in the file.
     pub offset: u64,
-    /// The zxid in its header.
+    /// The zxid from the transaction header.
     pub zxid: Zxid,
-    /// Header, body and digest.
+    /// The encoded transaction, including its header, body and digest.
     pub txn: &'a [u8],
 }
 
@@ -37,23 +36,21 @@ pub struct LogRecord<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next<'a> {
     Record(LogRecord<'a>),
-    /// The end of the file, or zeros.
+    /// The end of the file, or the start of its zero padding.
     End,
     /// An invalid record, with the reason.
     Bad(&'static str),
 }
 
-/// Reads one log file.
+/// A reader for a single ZooKeeper log file.
 pub struct LogReader<'a> {
     window: Window<'a>,
     position: u64,
 }
 
 impl<'a> LogReader<'a> {
-    /// Checks the header; the inner error describes an invalid one.
-    ///
-    /// # Errors
-    /// An error while reading.
+    /// Creates a reader and validates the file header. The outer error is an I/O failure, and the
+    /// inner error describes an invalid header.
     pub fn new(source: &'a dyn Source) -> io::Result<Result<LogReader<'a>, &'static str>> {
         let mut window = Window::new(source)?;
         match window.view(0, HEADER_BYTES as usize)? {
@@ -66,15 +63,12 @@ impl<'a> LogReader<'a> {
         Ok(Ok(LogReader { window, position: HEADER_BYTES }))
     }
 
-    /// Offset of the next record, and bytes of the file.
+    /// Returns the offset of the next record and the file size.
     pub fn progress(&self) -> (u64, u64) {
         (self.position, self.window.size())
     }
 
-    /// The next record. After `End` or `Bad` the position does not move.
-    ///
-    /// # Errors
-    /// An error while reading.
+    /// Reads the next record. The position advances only if the record is valid.
     pub fn next_record(&mut self) -> io::Result<Next<'_>> {
         let offset = self.position;
         let (sum, length) = match self.window.view(offset, RECORD_HEAD_BYTES)? {
@@ -104,16 +98,15 @@ impl<'a> LogReader<'a> {
         Ok(Next::Record(LogRecord { offset, zxid: zxid_of(txn), txn }))
     }
 
-    /// Searches the rest of the file for a good record after a bad one; returns its offset and zxid.
-    ///
-    /// # Errors
-    /// An error while reading.
+    /// Searches the rest of the file for a valid record after an invalid one, and returns its
+    /// offset and zxid.
     pub fn find_later(&mut self) -> io::Result<Option<(u64, Zxid)>> {
         let start = self.position;
         let mut position = start + 1;
         while let Some(head) = self.window.view(position, RECORD_HEAD_BYTES)? {
             let (sum, length) = decode_record_header(head);
-            // The upper half of the checksum is always 0, and a record has a header.
+            // In a real record, the checksum fits in 32 bits and the length covers at least a
+            // transaction header.
             if length >= TXN_BYTES_MIN as i32 && sum > 0 && sum <= i64::from(u32::MAX) {
                 self.position = position;
                 let found = match self.next_record()? {
@@ -153,7 +146,7 @@ pub fn put_header(out: &mut Vec<u8>) {
     out.put_long(0);
 }
 
-/// Writes a record.
+/// Writes `txn` as a log record, with its checksum and end marker.
 pub fn put_record(out: &mut Vec<u8>, txn: &[u8]) {
     out.put_long(checksum(txn));
     out.put_buffer(Some(txn));
@@ -165,7 +158,7 @@ mod tests {
     use super::super::super::testing::unhex;
     use super::*;
 
-    /// What Apache's server wrote (spec, appendix A): createSession, create, closeSession.
+    /// A log written by ZooKeeper, with a createSession, a create and a closeSession transaction.
     pub const GOLDEN: &str = "
         5a4b4c47 00000002 0000000000000000
         00000000 97060994 00000030
@@ -215,7 +208,7 @@ mod tests {
         for bit in 0..golden.len() * 8 {
             let mut bad = golden.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
-            // The version and dbid of the header are not checked, as in Apache's reader.
+            // Like ZooKeeper, the reader does not check the version and dbid in the header.
             let ignored = (4..16).contains(&(bit / 8));
             match records(&bad) {
                 Ok(decoded) if ignored => assert_eq!(decoded, all),

@@ -1,7 +1,7 @@
-//! Apache ZooKeeper's files: read at a first start, written for a rollback.
+//! Reads ZooKeeper's data files for a migration, and writes them for a rollback.
 //!
-//! The formats are those of Apache ZooKeeper 3.4 to 3.9 (`FileTxnLog`, `FileSnap`, big-endian
-//! jute). Files that are read are never changed; what is written goes to another directory.
+//! The formats are those of ZooKeeper 3.4 to 3.9 (`FileTxnLog` and `FileSnap`, in big-endian jute).
+//! Existing files are never modified, and exports go to a separate directory.
 
 pub mod names;
 pub mod log;

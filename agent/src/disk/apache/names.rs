@@ -1,7 +1,8 @@
-//! Which files of a `version-2` directory are Apache's, by name.
+//! Identifies ZooKeeper's files in a `version-2` directory by their names.
 //!
-//! `log.<hex zxid>` and `snapshot.<hex zxid>[.gz|.snappy]`. Apache's server itself accepts more
-//! names (it ignores what follows a second dot); such side files are reported, never read.
+//! The valid names are `log.<hex zxid>` and `snapshot.<hex zxid>[.gz|.snappy]`. ZooKeeper also
+//! accepts other names, because it ignores everything after a second dot. zk-agent reports such
+//! files but never reads them.
 
 use std::fs;
 use std::io;
@@ -9,28 +10,27 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-/// How a snapshot is packed.
+/// The compression format of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Packing {
-    /// Not at all.
     Plain,
     Gzip,
     /// The stream format of snappy-java.
     Snappy,
 }
 
-/// The files of one directory, each list by zxid, ascending.
+/// The ZooKeeper files in one directory. Logs and snapshots are sorted by ascending zxid.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApacheFiles {
-    /// Transaction logs by the zxid of their first record.
+    /// The transaction logs, each with the zxid of its first record.
     pub logs: Vec<(Zxid, PathBuf)>,
-    /// Snapshots by the zxid they begin at.
+    /// The snapshots, each with the zxid at which it was started.
     pub snapshots: Vec<(Zxid, PathBuf, Packing)>,
-    /// What Apache's server would read by its lax rule, and we do not.
+    /// Files with nonstandard names, which ZooKeeper would read but zk-agent ignores.
     pub strange: Vec<PathBuf>,
 }
 
-/// The kind of file that a name means.
+/// The type of a file, as indicated by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ParsedFileName {
     Log(Zxid),
@@ -40,10 +40,7 @@ enum ParsedFileName {
 }
 
 impl ApacheFiles {
-    /// Lists a directory; a missing one is an empty one.
-    ///
-    /// # Errors
-    /// When it cannot be read.
+    /// Lists the ZooKeeper files in `dir`. A missing directory is treated as empty.
     pub fn list(dir: &Path) -> io::Result<ApacheFiles> {
         let mut files = ApacheFiles::default();
         let entries = match fs::read_dir(dir) {
@@ -69,12 +66,12 @@ impl ApacheFiles {
         Ok(files)
     }
 
-    /// True when there is neither a log nor a snapshot.
+    /// Returns whether there are no logs and no snapshots.
     pub fn is_empty(&self) -> bool {
         self.logs.is_empty() && self.snapshots.is_empty()
     }
 
-    /// The largest zxid that a name mentions.
+    /// Returns the highest zxid in any file name.
     pub fn newest_name(&self) -> Option<Zxid> {
         let log = self.logs.last().map(|log| log.0);
         log.max(self.snapshots.last().map(|snapshot| snapshot.0))

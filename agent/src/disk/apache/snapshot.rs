@@ -1,4 +1,4 @@
-//! Apache's snapshot, read as a stream.
+//! Reads a ZooKeeper snapshot as a stream.
 //!
 //! ```text
 //! "ZKSN" | i32 2 | i64 dbid
@@ -8,7 +8,8 @@
 //! ustring "/"
 //! seal | [i64 zxid, i32 2, i64 digest, seal] | [i64 last zxid, seal]     sections from 3.6 and 3.9
 //! ```
-//! A seal is the Adler-32 of everything before it as an i64, and the ustring "/".
+//! A seal consists of the Adler-32 checksum of all preceding bytes as an i64, followed by the
+//! ustring "/".
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -22,7 +23,7 @@ use super::super::replay::Replay;
 use super::names::Packing;
 use super::stream::{Stream, invalid, open};
 
-/// What every complete plain snapshot ends with.
+/// The final bytes of every complete, uncompressed snapshot.
 pub const LAST_BYTES: [u8; 5] = [0, 0, 0, 1, b'/'];
 
 const MAGIC: &[u8; 4] = b"ZKSN";
@@ -30,24 +31,23 @@ const DIGEST_VERSION: i32 = 2;
 const SEAL_BYTES: usize = 13;
 const DIGEST_BYTES: usize = 20;
 const LAST_ZXID_BYTES: usize = 8;
-/// Bytes of one ACL list at most.
+/// The maximum encoded size of one ACL.
 const ACL_BYTES_MAX: usize = 16 << 20;
 
-/// What was read.
+/// A summary of a snapshot's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Summary {
-    /// Sessions in the table.
     pub sessions: u64,
-    /// Lists in the ACL table.
+    /// The number of entries in the ACL table.
     pub acls: u64,
     pub znodes: u64,
-    /// The digest section: zxid and digest of the tree.
+    /// The zxid and tree digest from the digest section, if present.
     pub digest: Option<(Zxid, i64)>,
-    /// The section with the last zxid.
+    /// The value of the last-zxid section, if present.
     pub last_zxid: Option<Zxid>,
 }
 
-/// The cheap check Apache's server makes before it tries a snapshot.
+/// Performs the same quick completeness check that ZooKeeper makes before loading a snapshot.
 pub fn looks_complete(path: &Path, packing: Packing) -> io::Result<bool> {
     if packing != Packing::Plain {
         return Ok(open(path, packing).is_ok());
@@ -65,7 +65,7 @@ pub fn looks_complete(path: &Path, packing: Packing) -> io::Result<bool> {
 /// Reads a snapshot file into `replay`, which must be reset after an error.
 ///
 /// # Errors
-/// One line with the offset in the unpacked stream.
+/// Returns a message that includes the offset in the decompressed stream.
 pub fn read_snapshot(
     path: &Path,
     packing: Packing,
@@ -75,10 +75,7 @@ pub fn read_snapshot(
     read_stream(reader, replay)
 }
 
-/// As [`read_snapshot`], from any stream.
-///
-/// # Errors
-/// One line with the offset in the stream.
+/// Reads an uncompressed snapshot from any stream. See [`read_snapshot`] for error handling.
 pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary, String> {
     let mut decoder = SnapshotDecoder { stream: Stream::new(reader), replay, data: Vec::new() };
     let mut summary = Summary::default();
@@ -144,7 +141,7 @@ impl<R: Read> SnapshotDecoder<'_, R> {
         self.replay.acl(id, &list).map_err(invalid)
     }
 
-    /// False at the end mark.
+    /// Reads one znode. Returns `false` at the end marker.
     fn read_znode(&mut self) -> io::Result<bool> {
         let Some(path) = self.stream.field()? else {
             return Err(invalid("a znode without a path".into()));
@@ -177,7 +174,8 @@ impl<R: Read> SnapshotDecoder<'_, R> {
         Ok(())
     }
 
-    /// The sections have no tags: the remaining length determines which are present.
+    /// Reads the optional trailing sections. They have no tags, so the remaining length determines
+    /// which of them are present.
     fn read_sections(&mut self, summary: &mut Summary) -> io::Result<()> {
         const DIGEST: usize = DIGEST_BYTES + SEAL_BYTES;
         const LAST: usize = LAST_ZXID_BYTES + SEAL_BYTES;
@@ -220,7 +218,7 @@ pub(crate) mod tests {
     use super::super::stream::tests::{gzip, snappy};
     use super::*;
 
-    /// The snapshot of the spec's appendix A, from its parts; its seals are Apache's.
+    /// Builds a reference snapshot whose checksums match a snapshot written by ZooKeeper.
     pub fn golden(last_zxid: bool) -> Vec<u8> {
         let session = 0x0100_0000_0000_0001;
         let mut writer =
@@ -246,7 +244,7 @@ pub(crate) mod tests {
         writer.znode("", Some(b""), -1, &root).unwrap();
         writer.znode("/a", Some(b"x"), 2, &a).unwrap();
         writer.znode("/zookeeper", Some(b""), -1, &zero).unwrap();
-        // Apache's server sets this ACL with version -1, and keeps that.
+        // ZooKeeper sets this ACL with version -1, and stores that value as the aversion.
         let config = StatPersisted { aversion: -1, ..zero };
         writer.znode("/zookeeper/config", Some(b""), 1, &config).unwrap();
         writer.znode("/zookeeper/quota", Some(b""), -1, &zero).unwrap();

@@ -1,6 +1,7 @@
-//! A stream of jute with Apache's running Adler-32: unpacked while it is read.
+//! Reads jute fields from a possibly compressed stream, and computes ZooKeeper's running Adler-32
+//! checksum.
 //!
-//! No memory is reserved for a length that the stream only announces.
+//! Memory is allocated only for data that has been read, never based on a length field alone.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -10,17 +11,17 @@ use simd_adler32::Adler32;
 
 use super::names::Packing;
 
-/// Bytes read at once.
+/// The number of bytes to read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Bytes of a string or buffer at most: above what any server accepts.
+/// The maximum size of a string or buffer, which is larger than any server accepts.
 const FIELD_BYTES_MAX: usize = 256 << 20;
-/// Bytes of an unpacked snappy block at most; writers use 32 KiB.
+/// The maximum decompressed size of a Snappy block. Writers normally use 32 KiB.
 const BLOCK_BYTES_MAX: usize = 64 << 20;
 
 const SNAPPY_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const GZIP_MAGIC: &[u8; 2] = b"\x1f\x8b";
 
-/// Reads fields and keeps their checksum.
+/// A reader of jute fields that maintains a running checksum.
 pub struct Stream<R> {
     inner: R,
     buffer: Vec<u8>,
@@ -31,28 +32,27 @@ pub struct Stream<R> {
 }
 
 impl<R: Read> Stream<R> {
-    /// Starts at the first byte.
     pub fn new(inner: R) -> Stream<R> {
         let adler = Adler32::new();
         Stream { inner, buffer: Vec::new(), offset: 0, checksummed_bytes: 0, adler, consumed: 0 }
     }
 
-    /// Bytes read so far, unpacked.
+    /// Returns the number of decompressed bytes consumed so far.
     pub fn position(&self) -> u64 {
         self.consumed
     }
 
-    /// The Adler-32 of everything read so far.
+    /// Returns the Adler-32 checksum of all bytes consumed so far.
     pub fn sum(&mut self) -> i64 {
         self.adler.write(&self.buffer[self.checksummed_bytes..self.offset]);
         self.checksummed_bytes = self.offset;
         i64::from(self.adler.finish())
     }
 
-    /// The next bytes, all of them.
+    /// Consumes and returns exactly `bytes` bytes.
     ///
     /// # Errors
-    /// `UnexpectedEof` when there are fewer.
+    /// Returns `UnexpectedEof` if the stream ends first.
     pub fn take(&mut self, bytes: usize) -> io::Result<&[u8]> {
         while self.buffer.len() - self.offset < bytes {
             if self.fill(bytes)? == 0 {
@@ -64,7 +64,8 @@ impl<R: Read> Stream<R> {
         Ok(&self.buffer[self.offset - bytes..self.offset])
     }
 
-    /// Reads more into the buffer, which grows with the bytes read, never with an announced length.
+    /// Reads more data into the buffer. The buffer grows in proportion to the data actually read,
+    /// however large `wanted` is.
     fn fill(&mut self, wanted: usize) -> io::Result<usize> {
         if self.offset == self.buffer.len() || self.buffer.len() >= CHUNK_BYTES {
             self.sum();
@@ -76,26 +77,21 @@ impl<R: Read> Stream<R> {
         self.inner.by_ref().take(more as u64).read_to_end(&mut self.buffer)
     }
 
-    /// An i32.
-    ///
-    /// # Errors
-    /// As [`Stream::take`].
+    /// Reads a big-endian `i32`.
     pub fn int(&mut self) -> io::Result<i32> {
         Ok(i32::from_be_bytes(self.take(4)?.try_into().expect("four bytes")))
     }
 
-    /// An i64.
-    ///
-    /// # Errors
-    /// As [`Stream::take`].
+    /// Reads a big-endian `i64`.
     pub fn long(&mut self) -> io::Result<i64> {
         Ok(i64::from_be_bytes(self.take(8)?.try_into().expect("eight bytes")))
     }
 
-    /// Length and bytes of a string or buffer; `None` is null.
+    /// Reads a length-prefixed string or buffer. Returns `None` for a null value.
     ///
     /// # Errors
-    /// As [`Stream::take`]; `InvalidData` for a length out of range.
+    /// Returns `InvalidData` if the length is out of range, and `UnexpectedEof` if the stream ends
+    /// first.
     pub fn field(&mut self) -> io::Result<Option<&[u8]>> {
         match self.int()? {
             -1 => Ok(None),
@@ -108,10 +104,10 @@ impl<R: Read> Stream<R> {
         }
     }
 
-    /// Everything that is left, if it is no more than `max` bytes.
+    /// Returns the rest of the stream without consuming it.
     ///
     /// # Errors
-    /// An error while reading; `InvalidData` when more is left.
+    /// Returns `InvalidData` if more than `max` bytes remain.
     pub fn rest(&mut self, max: usize) -> io::Result<Vec<u8>> {
         while self.buffer.len() - self.offset <= max {
             if self.fill(max)? == 0 {
@@ -123,15 +119,15 @@ impl<R: Read> Stream<R> {
     }
 }
 
-/// An error about the contents.
+/// Creates an `InvalidData` error.
 pub fn invalid(detail: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, detail)
 }
 
-/// Opens a file, unpacking it.
+/// Opens a file and returns a reader that decompresses it.
 ///
 /// # Errors
-/// An error of the operating system; `InvalidData` when the packing does not match the name.
+/// Returns `InvalidData` if the file is not in the expected compression format.
 pub fn open(path: &Path, packing: Packing) -> io::Result<Box<dyn Read>> {
     let file = File::open(path)?;
     crate::sys::file::will_read_on(&file);
@@ -148,7 +144,8 @@ pub fn open(path: &Path, packing: Packing) -> io::Result<Box<dyn Read>> {
     }
 }
 
-/// The stream format of snappy-java: magic, two versions, then length and raw block by turns.
+/// A decoder for snappy-java's stream format, which consists of a magic number, two version fields
+/// and a sequence of length-prefixed raw blocks.
 struct SnappyBlocks<R> {
     inner: R,
     compressed: Vec<u8>,
@@ -166,7 +163,7 @@ impl<R: Read> SnappyBlocks<R> {
         Ok(SnappyBlocks { inner, compressed: Vec::new(), block: Vec::new(), offset: 0 })
     }
 
-    /// Unpacks the next block; false at the end.
+    /// Decompresses the next block. Returns `false` at the end of the stream.
     fn next_block(&mut self) -> io::Result<bool> {
         let mut length = [0u8; 4];
         let read_bytes = self.inner.read(&mut length)?;
@@ -181,7 +178,8 @@ impl<R: Read> SnappyBlocks<R> {
         }
 
         let bytes = snap::raw::decompress_len(&self.compressed)?;
-        // A block cannot unpack to much more than 21 times its size, whatever it claims.
+        // Snappy cannot expand a block to much more than 21 times its size, so a larger declared
+        // length is invalid.
         if bytes > BLOCK_BYTES_MAX || bytes > self.compressed.len().saturating_mul(32) {
             return Err(invalid(format!("a snappy block of {bytes} bytes")));
         }
@@ -211,14 +209,13 @@ pub(super) mod tests {
     use super::*;
     use std::io::Write;
 
-    /// Packs as `gzip` does.
     pub fn gzip(bytes: &[u8]) -> Vec<u8> {
         let mut out = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         out.write_all(bytes).unwrap();
         out.finish().unwrap()
     }
 
-    /// Packs as snappy-java does, in blocks of 100 bytes.
+    /// Compresses `bytes` in snappy-java's format, in blocks of 100 bytes.
     pub fn snappy(bytes: &[u8]) -> Vec<u8> {
         let mut out = SNAPPY_MAGIC.to_vec();
         out.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1]);
@@ -234,7 +231,7 @@ pub(super) mod tests {
     fn a_snappy_block_that_claims_too_much_is_refused() {
         let mut bytes = SNAPPY_MAGIC.to_vec();
         bytes.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 6]);
-        // The block of six bytes claims 60 MiB.
+        // This six-byte block declares a decompressed size of 60 MiB.
         bytes.extend_from_slice(&[0x80, 0x80, 0x80, 0x1e, 0x00, 0x61]);
         let error = io::copy(&mut SnappyBlocks::new(&bytes[..]).unwrap(), &mut io::sink());
         assert_eq!(error.unwrap_err().kind(), io::ErrorKind::InvalidData);
