@@ -88,7 +88,8 @@ impl DynamicFiles {
         match self.write_backup() {
             Err(error) if error.is_full() => {
                 log::warn!(
-                    "settings: not_backed_up error=\"{error}\" (it is retried before the file is changed)"
+                    "settings: not_backed_up error=\"{error}\" (the backup is retried before the \
+                     file is changed)"
                 );
                 self.needs_backup = true;
                 Ok(())
@@ -184,16 +185,16 @@ mod tests {
     use super::*;
     use crate::settings::{Settings, Source, load};
 
-    struct ConfigDir(tempfile::TempDir);
+    struct DynamicDir(tempfile::TempDir);
 
-    impl ConfigDir {
-        fn new(settings: &str) -> ConfigDir {
+    impl DynamicDir {
+        fn new(settings: &str) -> DynamicDir {
             let temp = tempfile::tempdir().unwrap();
             let dir = temp.path();
             fs::write(dir.join("myid"), "1").unwrap();
             let head = format!("dataDir={}\ninitLimit=5\nsyncLimit=5\n", dir.display());
             fs::write(dir.join("zoo.cfg"), format!("{head}{settings}")).unwrap();
-            ConfigDir(temp)
+            DynamicDir(temp)
         }
 
         fn file(&self) -> PathBuf {
@@ -231,7 +232,7 @@ mod tests {
     /// also the proposed membership if that may still be needed.
     #[test]
     fn a_start_makes_sense_of_every_subset_of_the_files() {
-        let dir = ConfigDir::new(SETTINGS);
+        let dir = DynamicDir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         assert_eq!(dir.loaded_versions(), (0, None));
         files.propose(&members(0x1_0000_0000)).unwrap();
@@ -265,7 +266,7 @@ mod tests {
 
     #[test]
     fn only_what_the_dynamic_file_says_goes_from_the_settings() {
-        let dir = ConfigDir::new(SETTINGS);
+        let dir = DynamicDir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         files.back_up().unwrap();
         let before = dir.read("").unwrap();
@@ -292,7 +293,7 @@ mod tests {
     /// Method: link the backup's temporary file to `/dev/full`, where writes fail with ENOSPC.
     #[test]
     fn a_full_disk_puts_the_copy_of_the_settings_off_and_never_leaves_it_out() {
-        let dir = ConfigDir::new(SETTINGS);
+        let dir = DynamicDir::new(SETTINGS);
         let before = dir.read("").unwrap();
         let temporary = dir.0.path().join("tmp-zoo.cfg.bak");
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
@@ -323,7 +324,7 @@ mod tests {
 
     #[test]
     fn a_version_in_a_dynamic_file_is_refused() {
-        let dir = ConfigDir::new("reconfigEnabled=true\nclientPort=2181\n");
+        let dir = DynamicDir::new("reconfigEnabled=true\nclientPort=2181\n");
         let dynamic = with_suffix(&dir.file(), ".dynamic.5");
         fs::write(&dynamic, "server.1=a:1:2\nserver.2=b:1:2\nversion=5").unwrap();
         let mut settings = dir.read("").unwrap();

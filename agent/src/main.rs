@@ -84,7 +84,7 @@ fn run_job(config: Option<PathBuf>, job: &Job) -> ExitCode {
 
 fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
     if let Some(Err(error)) = config.clone().map(container::follow_list) {
-        logging::say(&format!("cannot follow the list of $ZOO_SERVERS: {error}"));
+        logging::say(&format!("cannot keep the membership in sync with $ZOO_SERVERS: {error}"));
         return ExitCode::FAILURE;
     }
     match start::run(&settings_source(config.clone(), overrides)) {

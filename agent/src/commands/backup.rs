@@ -33,7 +33,8 @@ pub fn run(
     let to_stdout = to == Path::new("-");
     if to_stdout && (keep.is_some() || stdout().is_terminal()) {
         return Err(Failure::Usage(
-            "--to - needs a file or a pipe as standard output, and no --keep".into(),
+            "--to - needs a file or a pipe as standard output, and cannot be used with --keep"
+                .into(),
         ));
     }
 
@@ -71,8 +72,8 @@ pub fn run(
         && let Some(member) = member
     {
         print_notice(&format!(
-            "warning: server {member} does not serve, or cannot be asked: its newest txns up to \
-             {zxid} may not be committed"
+            "warning: server {member} is not serving or cannot be reached, so its latest \
+             transactions up to {zxid} may not be committed"
         ));
     }
 

@@ -74,7 +74,7 @@ fn check_distinct(ports: &[(&str, SocketAddr)]) -> Result<(), String> {
         };
         if let Some((other, _)) = ports[..index].iter().find(|(_, other)| overlaps(other)) {
             return Err(format!(
-                "{key}={}: it is also {other}; give another number",
+                "{key}={}: this port is also {other}; choose a different port",
                 address.port()
             ));
         }
@@ -94,7 +94,7 @@ fn check_local_address(key: &str, mut address: SocketAddr) -> Result<(), String>
     }
     let own: Vec<String> = own_id::own_addresses().iter().map(ToString::to_string).collect();
     Err(format!(
-        "{key} on {configured}: this host has no such address; give one of {}",
+        "{key} on {configured}: this host has no such address; use one of {}",
         own.join(", ")
     ))
 }
@@ -107,5 +107,5 @@ fn check_directory(key: &str, dir: &Path, settings: &Settings) -> Result<(), Str
         }
         _ => return Ok(()),
     };
-    Err(format!("{key}={}: {problem}; create the directory, or correct the key", dir.display()))
+    Err(format!("{key}={}: {problem}; create the directory, or correct the setting", dir.display()))
 }

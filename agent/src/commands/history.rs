@@ -190,10 +190,10 @@ fn search<T>(
     let through = if is_running { committed(settings) } else { None };
     match Identity::load(&folders.identity_path())? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => say(&format!(
-            "warning: the member of {dir} does not serve, or cannot be asked: it may lack txns, and its \
-             newest ones may not be committed"
+            "warning: the member that uses {dir} is not serving or cannot be reached, so it may be \
+             missing transactions, and its latest transactions may not be committed"
         )),
-        Some(_) if !is_running => say(&format!("warning: no server runs on {dir}")),
+        Some(_) if !is_running => say(&format!("warning: no server is running on {dir}")),
         _ => {}
     }
 
@@ -236,8 +236,8 @@ fn load_past_tree(
                 let path = &query.path;
                 let begins = Moment::Time(history.begins_ms);
                 return Ok(Err(Failure::NoZnode(format!(
-                    "no client has deleted a persistent znode at or below {path} since {begins}, when \
-                     the history begins; --before names any moment"
+                    "no client has deleted a persistent znode at or below {path} since {begins}, \
+                     when the history begins; use --before to choose a point in time"
                 ))));
             }
         },

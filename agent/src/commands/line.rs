@@ -328,7 +328,8 @@ fn parse_top_level(parser: &mut Parser) -> Result<Command, UsageError> {
 /// Parses the `name=value` argument of `-D`.
 fn parse_override(parser: &mut Parser) -> Result<(String, String), Error> {
     // The errors omit the argument, because it may contain a password.
-    let text = parser.value()?.into_string().map_err(|_| "-D needs UTF-8")?;
+    let text =
+        parser.value()?.into_string().map_err(|_| "the argument of -D must be valid UTF-8")?;
     let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
     Ok((name.trim().to_owned(), value.to_owned()))
 }
@@ -346,7 +347,7 @@ fn container_command(parser: &mut Parser) -> Result<Command, Error> {
     match program.rsplit('/').next().unwrap_or_default() {
         "await-list" => Ok(Command::AwaitList(next_word()?)),
         "health" => Ok(Command::ContainerHealth),
-        "zkctl" => Err("the image starts the server; for zkctl give --entrypoint zkctl".into()),
+        "zkctl" => Err("the image starts the server; to run zkctl, use --entrypoint zkctl".into()),
         "zkServer.sh" => match (next_word()?.as_deref(), next_word()?) {
             (Some("start-foreground"), None) => Ok(Command::Container),
             _ => Err(remedy.into()),
@@ -361,8 +362,8 @@ fn parse_subcommand(name: &str, parser: &mut Parser) -> Result<Command, UsageErr
     }
     let Some(command) = find_subcommand(name) else {
         let message = match nearest_command(name) {
-            Some(similar) => format!("no command {name:?}, but there is {similar}"),
-            None => format!("no command {name:?}; pass a settings file with --config"),
+            Some(similar) => format!("unknown command {name:?} (did you mean {similar}?)"),
+            None => format!("unknown command {name:?}; pass a configuration file with --config"),
         };
         return Err(Error::from(message).into());
     };
@@ -422,7 +423,7 @@ fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
         return Err(usage.into());
     }
     if keep.is_some() && before.is_some() {
-        return Err("--keep does not count backups with --before; leave it out".into());
+        return Err("--keep does not apply to backups made with --before; omit --keep".into());
     }
     Ok(Command::Offline(config, Job::Backup { to, keep, before }))
 }
@@ -465,7 +466,7 @@ fn history_command(parser: &mut Parser) -> Result<Command, Error> {
         return Err("history needs the path of a znode".into());
     }
     if query.limit == 0 {
-        return Err("-n 0: give 1 or more".into());
+        return Err("-n 0: the limit must be 1 or more".into());
     }
     if matches!(*output, Output::Data | Output::Export) && query.before.is_none() {
         return Err("--data and --export need --before MOMENT".into());
@@ -547,7 +548,7 @@ fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
         }
     }
     if options.filter.path.is_some() && tool != Tool::Log && !options.export {
-        return Err("--path is for log, and for snapshot --export".into());
+        return Err("--path applies only to log and snapshot --export".into());
     }
     Ok(Command::Tool(tool, options))
 }

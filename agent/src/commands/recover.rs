@@ -163,8 +163,10 @@ fn check_epoch(folders: &Folders, epoch: i64, new_epoch: i64) -> Result<()> {
         return Ok(());
     }
     Err(DiskError::Refused {
-        detail: format!("epoch {new_epoch} cannot follow {epoch}, the highest that is known here"),
-        remedy: format!("give --epoch from {minimum} to {}", EPOCH_MAX - 1),
+        detail: format!(
+            "epoch {new_epoch} cannot follow {epoch}, the highest epoch known to this server"
+        ),
+        remedy: format!("choose an --epoch from {minimum} to {}", EPOCH_MAX - 1),
     })
 }
 
@@ -179,7 +181,7 @@ fn membership(folders: &Folders) -> (Option<String>, Cluster) {
 fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stored> {
     let no_data_error = |dir: &Path| DiskError::Refused {
         detail: format!("{} holds no data", dir.display()),
-        remedy: "name a backup with --from, or start empty after `zk-agent set-aside`".into(),
+        remedy: "specify a backup with --from, or start empty after `zk-agent set-aside`".into(),
     };
     let Some(from) = options.from.as_deref().map(stored::newest_backup) else {
         whole::check_folders(configured)?;
@@ -278,7 +280,7 @@ fn begin_epoch(state: &mut Recovered, epoch: i64) {
     }
 
     let cleared = tree.set_data("/zookeeper/config", Some(b""), 0, Zxid::ZERO, 0);
-    cleared.expect("the loader makes the reserved znodes");
+    cleared.expect("the loader always creates the reserved znodes");
     tree.applied(zxid);
     state.sessions.clear();
 }
@@ -291,7 +293,7 @@ fn write_data_dir(
     dir: &Path,
     now_ms: i64,
 ) -> Result<()> {
-    let new_identity = || Identity::draw(0, now_ms).context("draw an id for", dir);
+    let new_identity = || Identity::draw(0, now_ms).context("generate an ID for", dir);
     let zxid = state.tree.last_zxid();
     let Cluster { id, agreed } = old_cluster.after_recovery(new_identity()?.cluster as u64);
     let epoch = zxid.epoch();

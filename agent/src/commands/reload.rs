@@ -36,7 +36,7 @@ fn signal_and_wait(pid: i32) -> Result<String, String> {
     // Outside a container, process 1 is the init system, which must not be signaled by mistake.
     let name = |process| std::fs::read(format!("/proc/{process}/comm")).ok();
     if pid == 1 && name("1") != name("self") {
-        return Err("process 1 is not zk-agent; give the server's process id".to_owned());
+        return Err("process 1 is not zk-agent; specify the server's process ID".to_owned());
     }
 
     let previous_count = read(pid).map_or(0, |result| result.count);
@@ -57,7 +57,7 @@ fn signal_and_wait(pid: i32) -> Result<String, String> {
         }
         if Instant::now() >= deadline {
             return Err(format!(
-                "{pid} has not read its settings in {} s",
+                "process {pid} did not reload its configuration within {} s",
                 RELOAD_TIMEOUT.as_secs()
             ));
         }

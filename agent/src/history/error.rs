@@ -60,30 +60,35 @@ impl std::fmt::Display for HistoryError {
             HistoryError::TooEarly { moment, base, begins_ms } => write!(
                 f,
                 "{moment} is before the history, which begins {}, after zxid {base}; \
-                 agent.historyHours and agent.historyMaxMb decide how much is kept",
+                 agent.historyHours and agent.historyMaxMb control how much is kept",
                 Moment::Time(*begins_ms)
             ),
             HistoryError::TooLate { zxid, last } => {
-                write!(f, "{zxid} is after this server's newest zxid, {last}; give an earlier one")
+                write!(
+                    f,
+                    "{zxid} is after this server's newest zxid, {last}; specify an earlier zxid"
+                )
             }
             HistoryError::Inexact(zxid) => write!(
                 f,
-                "this server's files do not give the exact tree before {zxid}; ask another member"
+                "cannot reconstruct the exact tree before {zxid} from this server's files; ask \
+                 another member"
             ),
             HistoryError::NotCurrent(dir) => write!(
                 f,
-                "{} is of another ensemble than --servers, or its member lags or does not serve; run \
-                 this on a member that serves, or give --data-dir to use these files anyway",
+                "{} belongs to a different ensemble than the one in --servers, or its server is \
+                 lagging or not serving; run this command on a healthy member, or pass --data-dir \
+                 to use these files anyway",
                 dir.display()
             ),
             HistoryError::InGap(gap) => gap.fmt(f),
             HistoryError::Stopped => {
-                f.write_str("the search takes too long; give a zxid, not a time")
+                f.write_str("the search took too long; specify a zxid instead of a time")
             }
             HistoryError::Disk(error) if self.is_denied() => write!(f, "{error}; run it with sudo"),
             // Omit the usual advice to cut the log, which would discard all newer transactions.
             HistoryError::Disk(error) if error.is_damage() => {
-                write!(f, "{}; ask another member, or for another range of zxids", error.cause())
+                write!(f, "{}; ask another member, or choose a different zxid range", error.cause())
             }
             HistoryError::Disk(error) => error.fmt(f),
         }

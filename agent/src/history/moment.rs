@@ -35,8 +35,8 @@ impl Moment {
                 .map(Moment::Time),
         };
         moment.ok_or_else(|| match parse_time(&format!("{text} Z")) {
-            Some(_) => "the time needs its zone; add Z for UTC, or an offset such as +01:00",
-            None => "give a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z)",
+            Some(_) => "the time has no time zone; add Z for UTC, or an offset such as +01:00",
+            None => "specify a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z)",
         })
     }
 
@@ -175,7 +175,7 @@ mod tests {
         let others = ["", "10", "-5m", "0x", "0x-1", "0x8000000000000000"].map(str::to_owned);
         for text in times.map(|suffix| format!("2026-{suffix}")).iter().chain(&zones).chain(&others)
         {
-            assert!(Moment::parse(text, 0).unwrap_err().starts_with("give"), "{text}");
+            assert!(Moment::parse(text, 0).unwrap_err().starts_with("specify"), "{text}");
         }
         assert!(Moment::parse("2026-03-02T09:14:07", 0).unwrap_err().contains("zone"));
     }

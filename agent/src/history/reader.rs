@@ -84,13 +84,13 @@ impl<'a> History<'a> {
         let folders = search.folders;
         let dir = folders.data_dir.display();
         let Some(identity) = Identity::load(&folders.identity_path())? else {
-            let remedy = "name the server's settings with --config";
-            return Err(refusal(format!("{dir} holds no data of zk-agent"), remedy));
+            let remedy = "specify the server's configuration file with --config";
+            return Err(refusal(format!("{dir} contains no zk-agent data"), remedy));
         };
         whole::check_folders(folders)?;
         if exists(&folders.data.join("rewrite"))? {
-            let detail = format!("the data in {dir} is being cut or replaced");
-            return Err(refusal(detail, "try again when its server serves"));
+            let detail = format!("the data in {dir} is being truncated or replaced");
+            return Err(refusal(detail, "try again when the server is serving clients"));
         }
 
         let files = HistoryFiles::list(folders, identity.cluster)?;
@@ -273,8 +273,8 @@ impl<'a> History<'a> {
         let gaps = self.gaps.iter().filter(|gap| gap.overlaps(txns)).map(ToString::to_string);
         let clock = self.clock_went_back_at.get().map(|zxid| {
             format!(
-                "the timestamps in the log go backward at {zxid}, so this time is ambiguous; give a \
-                 zxid for an exact result"
+                "the timestamps in the log go backward at {zxid}, so this time is ambiguous; \
+                 specify a zxid for an exact result"
             )
         });
         gaps.chain(clock).collect()

@@ -68,7 +68,7 @@ pub fn backup(options: &Wanted<'_>, past: Option<Stored>, config: &Config) -> Re
     let prefix = if past.is_some() { PAST_PREFIX } else { PREFIX };
     let (Stored { recovered, txn, .. }, member) = load_source(options, past, config)?;
     let zxid = recovered.tree.last_zxid();
-    create_dirs(options.to).context("make", options.to)?;
+    create_dirs(options.to).context("create", options.to)?;
     clear_unfinished(options.to);
 
     let name = format!("{}-{:x}", dated(prefix, options.now_ms), zxid.0);
@@ -137,7 +137,8 @@ fn check_space(options: &Wanted<'_>, state: &Recovered) -> Result<()> {
         return Ok(());
     }
     let reason = format!(
-        "it needs {} bytes, and the server's volume has {free_bytes} free; use another volume",
+        "the backup needs {} bytes, but the server's volume has only {free_bytes} free; use \
+         another volume",
         needed.0
     );
     Err(io::Error::new(io::ErrorKind::StorageFull, reason)).context("write a backup to", options.to)
@@ -175,8 +176,8 @@ fn check_copy(
     let expected = summary(original);
     if summary(load()?) != expected {
         return Err(refusal(
-            format!("{} is not what was written", dir.display()),
-            "check that disk; older backups are unchanged",
+            format!("the backup in {} does not match the source data", dir.display()),
+            "check the backup disk; older backups are unchanged",
         ));
     }
     Ok(())
@@ -195,8 +196,8 @@ fn load_source(
     let folders = Folders::new(options.data_dir, Some(options.log_dir));
     let Some(identity) = Identity::load(&folders.identity_path())? else {
         return Err(refusal(
-            format!("{} holds no data of zk-agent", options.data_dir.display()),
-            "name the settings of a server that has run",
+            format!("{} contains no zk-agent data", options.data_dir.display()),
+            "specify the configuration file of a server that has been started before",
         ));
     };
     let stored = match past {

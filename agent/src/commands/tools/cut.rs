@@ -26,13 +26,13 @@ use crate::sys::file::{sync_dir, try_lock};
 pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let refuse = |detail: String| DiskError::Refused {
         detail,
-        remedy: "name the file and the offset that the error message gave".into(),
+        remedy: "use the file and offset from the server's error message".into(),
     };
     let path = path.canonicalize().context("find", path)?;
     let dir = path.parent().ok_or_else(|| refuse(format!("{} is not a file", path.display())))?;
     let segments = list_segments(dir)?;
     let Some(index) = segments.iter().position(|(_, listed)| *listed == path) else {
-        return Err(refuse(format!("{} is not a log segment of zk-agent", path.display())));
+        return Err(refuse(format!("{} is not a zk-agent log segment", path.display())));
     };
     let lock = dir.join("lock");
     let Some(_lock) = try_lock(&lock).context("lock", &lock)? else {

@@ -113,7 +113,7 @@ pub fn dump(
 
     let shown = printer.shown;
     progress(total_bytes, total_bytes);
-    out.flush().context("write the txns of", path)?;
+    out.flush().context("print the transactions in", path)?;
     Ok(shown)
 }
 
@@ -121,8 +121,8 @@ pub fn dump(
 /// in which case a cut would discard transactions unnecessarily.
 fn without_cut_advice(error: DiskError) -> DiskError {
     let DiskError::Corrupt { .. } = error else { return error };
-    let remedy =
-        "the output lacks the damaged txns; zk-agent verify shows whether a start needs them";
+    let remedy = "the output omits the damaged transactions; run zk-agent verify to see whether \
+                  the server needs them";
     DiskError::Damaged { detail: error.cause(), remedy: remedy.into() }
 }
 
@@ -147,7 +147,7 @@ fn find_log_files(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
 }
 
 fn no_log_error(detail: String) -> DiskError {
-    let remedy = "name a log file, a dataDir, or a version-2 directory".into();
+    let remedy = "specify a log file, a dataDir, or a version-2 directory".into();
     DiskError::Refused { detail, remedy }
 }
 
@@ -247,7 +247,7 @@ impl LogPrinter<'_> {
                 Next::Record(record) => {
                     last = record.zxid;
                     let shown = self.show(record.offset, record.zxid, record.txn);
-                    shown.context("write the txns of", path)?;
+                    shown.context("print the transactions in", path)?;
                 }
                 Next::End => break,
                 Next::Bad(detail) => return Err(corrupt(offset, last, detail)),

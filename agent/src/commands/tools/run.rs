@@ -39,8 +39,8 @@ options:
   --data            Show znode data, which is hidden by default.
   --path ZNODE      Show only this znode and its descendants.
   --export          Print all data in the format that `zkctl import` reads.
-  --strict          Make verify also fail for damage that a start would skip, such as a damaged
-                    snapshot that the log can replace.
+  --strict          Make verify also fail for damage that the server would skip at startup, such
+                    as a damaged snapshot that the log can replace.
   --extended-types  Confirm that ZooKeeper will run with -Dzookeeper.extendedTypesEnabled=true.
                     Without that setting, ZooKeeper deletes TTL znodes at startup. If the data
                     contains TTL znodes and you omit this option, export fails, or only prints a
@@ -155,12 +155,13 @@ pub fn run(
     let usage = |line: &str| Failure::Usage(line.to_owned());
     let data = if arguments.data { Data::Hex } else { Data::Length };
     let path = arguments.path.clone().or(default_dir.clone());
-    let input = path.ok_or_else(|| usage("no data directory is named"));
+    let input = path.ok_or_else(|| usage("no data directory was specified"));
     let config = Config::default();
     match tool {
         Tool::Log => match arguments.cut {
             Some(offset) => {
-                let file = arguments.path.ok_or_else(|| usage("--cut needs the file"))?;
+                let file =
+                    arguments.path.ok_or_else(|| usage("--cut needs the path of a log segment"))?;
                 let aside = cut(&file, offset)?;
                 for path in aside {
                     print_notice(&format!("set aside as {}", path.display()));
@@ -234,13 +235,13 @@ fn run_export(
         (false, None) => Ttls::Refused,
     };
     let from = arguments.data_dir.or(default_dir);
-    let from = from.ok_or_else(|| usage("no data directory is named"))?;
+    let from = from.ok_or_else(|| usage("no data directory was specified"))?;
     let source = Source { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttls };
     let Exported { zxid, znodes, sessions, member, ttls } = export(source, config, &target)?;
 
     if let Some(ttls) = ttls {
         print_notice(&format!(
-            "warning: {ttls}; start it with -Dzookeeper.extendedTypesEnabled=true"
+            "warning: {ttls}; start ZooKeeper with -Dzookeeper.extendedTypesEnabled=true"
         ));
     }
     if let Some(member) = member {
@@ -257,9 +258,9 @@ fn run_export(
 /// transactions are committed.
 fn uncommitted_warning(member: i64, zxid: Zxid) -> String {
     format!(
-        "warning: server {member} was a member of an ensemble: its newest txns up to {zxid} may not \
-         be committed, and no disk records that; start from this while the others serve, or, when all \
-         are stopped, with the one of the newest zxid among the first"
+        "warning: server {member} was a member of an ensemble, so its latest transactions up to \
+         {zxid} may not be committed; start from this export while the other servers are running \
+         or, if all are stopped, start the server with the newest zxid first"
     )
 }
 
@@ -318,7 +319,7 @@ fn run_verify(
     )?;
 
     if lines.is_empty() {
-        let remedy = "name a dataDir, a backup, or the settings with --config";
+        let remedy = "specify a dataDir or a backup, or use --config";
         return Err(Failure::Usage(format!("{} holds nothing to verify; {remedy}", dir.display())));
     }
     write_output(out, &lines.concat())?;
@@ -341,5 +342,5 @@ fn write_output(out: &mut dyn Write, text: &str) -> Result<(), Failure> {
 }
 
 fn write_error(error: &std::io::Error) -> Failure {
-    Failure::Usage(format!("cannot write: {error}"))
+    Failure::Usage(format!("cannot write the output: {error}"))
 }

@@ -91,8 +91,8 @@ fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
     Err(DiskError::Refused {
         detail: format!("{} holds no snapshot", dir.display()),
         remedy:
-            "name a snapshot file, a dataDir, or a version-2 directory; if the server has taken \
-                 none yet, make one with zk-agent backup"
+            "specify a snapshot file, a dataDir, or a version-2 directory; if the server has no \
+             snapshot yet, create one with zk-agent backup"
                 .into(),
     })
 }
@@ -222,8 +222,8 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     let identity = data_dir.join("zk-agent/identity");
     let Some(identity) = Identity::load(&identity)? else {
         return Err(DiskError::Refused {
-            detail: format!("{} holds no data of zk-agent", data_dir.display()),
-            remedy: "name the dataDir of a server that has run".into(),
+            detail: format!("{} contains no zk-agent data", data_dir.display()),
+            remedy: "specify the dataDir of a server that has been started before".into(),
         });
     };
 
@@ -235,9 +235,9 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     let ttl_warning = if ttls == Ttls::Known { None } else { describe_ttl_znodes(&state.tree) };
     if let (Ttls::Refused, Some(detail)) = (ttls, ttl_warning.as_ref()) {
         return Err(DiskError::Refused {
-            detail: format!("nothing is exported: {detail}"),
-            remedy: "start Apache's server with -Dzookeeper.extendedTypesEnabled=true and confirm \
-                     that with --extended-types, or delete these znodes before"
+            detail: format!("nothing was exported: {detail}"),
+            remedy: "run ZooKeeper with -Dzookeeper.extendedTypesEnabled=true and confirm this \
+                     with --extended-types, or delete these znodes first"
                 .into(),
         });
     }
@@ -245,12 +245,12 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     if !limits.is_empty() {
         return Err(DiskError::Refused {
             detail: format!(
-                "nothing is exported: Apache's server ends with these limits: {}",
+                "nothing was exported: ZooKeeper would crash because of these limits: {}",
                 limits.join(", ")
             ),
             remedy:
-                "delete them before, or write them as count=N,bytes=N (-1 for no limit); those \
-                     directly below /zookeeper/quota limit nothing"
+                "delete them first, or rewrite them as count=N,bytes=N (-1 for no limit); limits \
+                 directly under /zookeeper/quota have no effect"
                     .into(),
         });
     }
@@ -284,8 +284,8 @@ fn describe_ttl_znodes(tree: &DataTree) -> Option<String> {
     paths.truncate(TTL_PATHS_MAX);
     let more = if count > paths.len() { ", ..." } else { "" };
     Some(format!(
-        "{count} znodes have a TTL, and Apache's server deletes them when it starts without extended \
-         types: {}{more}",
+        "{count} znodes have a TTL, and ZooKeeper deletes them at startup unless extended types \
+         are enabled: {}{more}",
         paths.join(", ")
     ))
 }

@@ -89,7 +89,9 @@ fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Sto
     // The first zxid of an epoch has no transaction, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {
         return Err(DiskError::History {
-            detail: format!("the log ends at {zxid}, before what the server has committed"),
+            detail: format!(
+                "the log ends at {zxid}, before the server's last committed transaction"
+            ),
             remedy: "try again; if it fails again, check the data with zk-agent verify".into(),
         });
     }
@@ -105,9 +107,9 @@ fn finish(load: Loading<'_>, epochs: Epochs, lack: Option<DiskError>) -> Result<
     if let Some((first, count)) = recovered.mismatches {
         return Err(DiskError::History {
             detail: format!(
-                "from txn {first} on the digests of {count} txns are not those of the tree"
+                "the digests of {count} transactions do not match the tree, starting at {first}"
             ),
-            remedy: "this data is damaged; use that of another server, or a backup".into(),
+            remedy: "this data is damaged; use another server's data or a backup".into(),
         });
     }
     Ok(Stored { recovered, txn: load.newest_txn.filter(|txn| !txn.is_empty()), lack })
@@ -147,7 +149,8 @@ pub fn newest_backup(path: &Path) -> PathBuf {
     let higher = names.iter().filter(|name| zxid_of(name) > zxid_of(newest));
     if let Some(higher) = higher.max_by_key(|name| zxid_of(name)) {
         say(&format!(
-            "warning: {newest} is used, but {higher} has a higher zxid; name it to use it"
+            "warning: using {newest}, but {higher} has a higher zxid; specify its path to use it \
+             instead"
         ));
     }
     path.join(newest)

@@ -80,7 +80,7 @@ fn findings(test: &TempDir) -> (bool, Vec<String>) {
         },
         &mut |done, total| last = (done, total),
     );
-    assert_eq!(last.0, last.1, "progress ends at the end");
+    assert_eq!(last.0, last.1, "progress must reach the total");
     (good.unwrap(), lines)
 }
 
@@ -123,7 +123,7 @@ fn verify_finds_damage_in_every_kind_of_file() {
     let snapshot = crate::disk::directory::layout::snapshot_path(&agent_dir, Zxid(10));
     let good = fs::read(&snapshot).unwrap();
     fs::write(&snapshot, &good[..good.len() - 1]).unwrap();
-    assert_eq!(findings(&test), (true, vec![]), "the log holds it all");
+    assert_eq!(findings(&test), (true, vec![]), "the log can replace the snapshot");
     let aside = test.path().join("aside");
     fs::rename(segment(&test, 1), &aside).unwrap();
     let (_, lines) = findings(&test);
@@ -292,7 +292,7 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
         run_with_notices("export", line, Some(test.path().to_owned()), notices)
     };
     let refused = export(&format!("{dir}/out"), &mut Vec::new()).unwrap_err();
-    assert!(refused.starts_with("78 nothing is exported: 12 znodes have a TTL"), "{refused}");
+    assert!(refused.starts_with("78 nothing was exported: 12 znodes have a TTL"), "{refused}");
     assert!(refused.contains("/t00, /t01") && refused.contains("/t09, ...;"), "{refused}");
     assert!(refused.contains("-Dzookeeper.extendedTypesEnabled=true"), "{refused}");
     assert!(!test.path().join("out").exists(), "nothing is written");

@@ -346,7 +346,7 @@ fn load_as_at_startup(dirs: &Folders, is_running: bool) -> Result<()> {
     check_folders(dirs)?;
     check_end(dirs, last, stored, false)?;
     if last < committed && !dirs.logs.join(WAS_CUT).exists() {
-        let detail = format!("the data ends at {last}, and {committed} was committed");
+        let detail = format!("the data ends at {last}, but {committed} was committed");
         return Err(DiskError::Damaged { detail, remedy: if_lost(dirs) });
     }
     Ok(())

@@ -196,7 +196,7 @@ impl Export {
         let accepted = epochs.accepted.max(current);
         write_if_changed(&self.dir.join("currentEpoch"), current.to_string().as_bytes())?;
         write_if_changed(&self.dir.join("acceptedEpoch"), accepted.to_string().as_bytes())?;
-        let parent = self.dir.parent().expect("version-2 is below the directory");
+        let parent = self.dir.parent().expect("version-2 has a parent directory");
         if let Some(id) = server_id {
             write_if_changed(&parent.join("myid"), format!("{id}\n").as_bytes())?;
         }

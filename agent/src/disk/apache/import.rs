@@ -61,7 +61,10 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
 
     let mut notes = Vec::new();
     for path in &files.strange {
-        notes.push(format!("{} is not read, though Apache's server would", path.display()));
+        notes.push(format!(
+            "{} is ignored because of its name, although ZooKeeper would read it",
+            path.display()
+        ));
     }
     let snapshot = load_snapshot(&files, replay, &mut notes)?;
     check_complete(&files, snapshot, data, logs)?;
@@ -86,15 +89,17 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
 
     let LogImporter { last, txns, mut notes, closes_without_paths, duplicates, .. } = logs;
     if duplicates > 0 {
-        notes.push(format!("{duplicates} txns of the logs are there more than once"));
+        notes.push(format!("{duplicates} transactions appear more than once in the logs"));
     }
     if closes_without_paths > 0 {
         notes.push(format!(
-            "{closes_without_paths} closeSession txns without a list, but with a digest"
+            "{closes_without_paths} closeSession transactions have a digest but no path list"
         ));
     }
     if snapshot.is_none() && txns == 0 {
-        notes.push("there are logs without a txn and no snapshot: nothing to read".into());
+        notes.push(
+            "the logs are empty and there is no snapshot, so there is nothing to import".into(),
+        );
     }
     let epochs = import_epochs(data, last, &mut notes)?;
     Ok(Some(Imported { last, snapshot, txns, epochs, notes }))
@@ -122,23 +127,25 @@ fn check_complete(
             (
                 logs,
                 "log",
-                "; to start from one snapshot alone, run `zk-agent recover --config FILE --from SNAPSHOT`",
+                "; to start from a snapshot alone, run `zk-agent recover --config FILE --from \
+                 SNAPSHOT`",
             )
         }
         // The zxid counter restarts at 1 in each epoch, so logs from earlier epochs may have been
         // purged.
         (None, Some((first, _))) if first.epoch() > 1 => {
-            (data, "snapshot", "; a server of 3.4 must write a snapshot first")
+            (data, "snapshot", "; ZooKeeper 3.4 must write a snapshot first")
         }
         _ => return Ok(()),
     };
     Err(DiskError::History {
         detail: format!(
-            "{} holds no {description}, but the other files of Apache's server need one",
+            "{} holds no {description}, but the other ZooKeeper files require one",
             incomplete_dir.display()
         ),
         remedy: format!(
-            "mount dataDir and dataLogDir, and set them as that server had them{extra_advice}"
+            "mount dataDir and dataLogDir, and set them to the paths that ZooKeeper \
+             used{extra_advice}"
         ),
     })
 }
@@ -169,7 +176,7 @@ pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
     };
     Err(DiskError::History {
         detail: format!("{} is {description}", misplaced.display()),
-        remedy: "set dataDir and dataLogDir as Apache's server had them".into(),
+        remedy: "set dataDir and dataLogDir to the paths that ZooKeeper used".into(),
     })
 }
 
@@ -192,7 +199,7 @@ fn load_snapshot(
                 replay.snapshot_end(*zxid)
             })
         } else {
-            Err("it is not complete".into())
+            Err("the file is not complete".into())
         };
         match loaded {
             Ok(()) => return Ok(Some(*zxid)),
@@ -210,11 +217,11 @@ fn load_snapshot(
     }
     Err(DiskError::History {
         detail: format!(
-            "none of {} snapshots of Apache's server can be read{}",
+            "none of the {} ZooKeeper snapshots can be read{}",
             files.snapshots.len(),
             notes.last().map(|note| format!(" ({note})")).unwrap_or_default()
         ),
-        remedy: "restore one from a copy, or move version-2 away to start empty".into(),
+        remedy: "restore a snapshot from a backup, or move version-2 away to start empty".into(),
     })
 }
 
@@ -297,7 +304,9 @@ impl LogImporter<'_> {
         }
 
         let evidence = match later {
-            Some((later_offset, zxid)) => format!("txn {zxid} follows it at offset {later_offset}"),
+            Some((later_offset, zxid)) => {
+                format!("transaction {zxid} follows it at offset {later_offset}")
+            }
             None => "this is not the newest log".into(),
         };
         Err(DiskError::Corrupt {
@@ -310,20 +319,22 @@ impl LogImporter<'_> {
 
     fn replay_record(&mut self, path: &Path, record: &LogRecord<'_>) -> Result<()> {
         let LogRecord { offset, zxid, txn } = *record;
-        let kind = i32::from_be_bytes(txn[28..32].try_into().expect("a txn has a header"));
+        let kind = i32::from_be_bytes(txn[28..32].try_into().expect("a record includes a header"));
         if zxid <= self.last {
             return self.on_repeated_zxid(path, record, kind);
         }
         if self.last.next() != Some(zxid) && zxid.epoch() <= self.last.epoch() {
             return Err(DiskError::History {
                 detail: format!(
-                    "{}, offset {offset}: txn {zxid} follows {}; those between are missing",
+                    "{}, offset {offset}: transaction {zxid} follows {}; the transactions in \
+                     between are missing",
                     path.display(),
                     self.last
                 ),
-                remedy: "restore the missing log from a copy, or let an Apache server of this \
-                         data (before 3.9.4) start once and write a snapshot"
-                    .into(),
+                remedy:
+                    "restore the missing log from a backup, or start a ZooKeeper release older \
+                         than 3.9.4 on this data once so that it writes a snapshot"
+                        .into(),
             });
         }
 
@@ -332,7 +343,7 @@ impl LogImporter<'_> {
         }
         self.replay.txn(zxid, txn).map_err(|detail| DiskError::Replay {
             path: path.to_owned(),
-            detail: format!("txn {zxid} at offset {offset}: {detail}"),
+            detail: format!("transaction {zxid} at offset {offset}: {detail}"),
         })?;
 
         self.last = zxid;
@@ -362,7 +373,7 @@ impl LogImporter<'_> {
                 path: path.to_owned(),
                 offset,
                 last_good: self.last,
-                detail: format!("txn {zxid} is out of order after {}", self.last),
+                detail: format!("transaction {zxid} is out of order after {}", self.last),
             });
         }
         self.duplicates += 1;
@@ -390,10 +401,11 @@ fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epo
         let raised = unfinished.filter(|epoch| *epoch >= txn_epoch).unwrap_or(txn_epoch);
         if unfinished.is_none() && !updating && accepted.is_some_and(|epoch| epoch < txn_epoch) {
             notes.push(format!(
-                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the newest txn"
+                "acceptedEpoch and currentEpoch are below the epoch {txn_epoch} of the last \
+                 transaction"
             ));
         }
-        notes.push(format!("currentEpoch raised from {current} to {raised} by the log"));
+        notes.push(format!("currentEpoch raised from {current} to {raised} to match the log"));
         current = raised;
     }
     Ok(Epochs { accepted: accepted.unwrap_or(current).max(current), current })
@@ -415,7 +427,7 @@ pub(crate) fn read_epoch(path: &Path) -> Result<Option<i64>> {
     epoch.map(Some).map_err(|detail| DiskError::Identity {
         path: path.to_owned(),
         detail: format!(
-            "{detail}; write the epoch of the newest txn into the file, or remove the file"
+            "{detail}; write the epoch of the last transaction into the file, or remove the file"
         ),
     })
 }

@@ -88,7 +88,7 @@ impl<'a> LogReader<'a> {
         };
         let txn = &record[RECORD_HEAD_BYTES..RECORD_HEAD_BYTES + bytes];
         if record[RECORD_HEAD_BYTES + bytes] != RECORD_END {
-            return Ok(Next::Bad("the record has no end mark"));
+            return Ok(Next::Bad("the record has no end marker"));
         }
         if sum != checksum(txn) {
             return Ok(Next::Bad("the checksum of the record does not match"));
@@ -125,12 +125,12 @@ impl<'a> LogReader<'a> {
 }
 
 fn decode_record_header(head: &[u8]) -> (i64, i32) {
-    let sum = i64::from_be_bytes(head[..8].try_into().expect("eight bytes"));
-    (sum, i32::from_be_bytes(head[8..12].try_into().expect("four bytes")))
+    let sum = i64::from_be_bytes(head[..8].try_into().expect("the slice has 8 bytes"));
+    (sum, i32::from_be_bytes(head[8..12].try_into().expect("the slice has 4 bytes")))
 }
 
 fn zxid_of(txn: &[u8]) -> Zxid {
-    Zxid(i64::from_be_bytes(txn[12..20].try_into().expect("a txn has a header")))
+    Zxid(i64::from_be_bytes(txn[12..20].try_into().expect("a record includes a header")))
 }
 
 fn checksum(txn: &[u8]) -> i64 {

@@ -82,7 +82,9 @@ pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary
     decoder.read(&mut summary).map_err(|error| {
         let offset = decoder.stream.position();
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => format!("it ends too early, at offset {offset}"),
+            io::ErrorKind::UnexpectedEof => {
+                format!("the snapshot ends too early, at offset {offset}")
+            }
             _ => format!("{error}, before offset {offset}"),
         }
     })?;
@@ -144,14 +146,14 @@ impl<R: Read> SnapshotDecoder<'_, R> {
     /// Reads one znode. Returns `false` at the end marker.
     fn read_znode(&mut self) -> io::Result<bool> {
         let Some(path) = self.stream.field()? else {
-            return Err(invalid("a znode without a path".into()));
+            return Err(invalid("a znode has no path".into()));
         };
         if path == b"/" {
             return Ok(false);
         }
 
         let path = text(path).into_owned();
-        let bad_stat = |_| invalid(format!("znode {path}: a stat that cannot be read"));
+        let bad_stat = |_| invalid(format!("znode {path} has an invalid stat"));
         self.data.clear();
         let data = self.stream.field()?;
         let has_data = data.is_some();

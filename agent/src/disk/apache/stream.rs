@@ -79,12 +79,12 @@ impl<R: Read> Stream<R> {
 
     /// Reads a big-endian `i32`.
     pub fn int(&mut self) -> io::Result<i32> {
-        Ok(i32::from_be_bytes(self.take(4)?.try_into().expect("four bytes")))
+        Ok(i32::from_be_bytes(self.take(4)?.try_into().expect("the slice has 4 bytes")))
     }
 
     /// Reads a big-endian `i64`.
     pub fn long(&mut self) -> io::Result<i64> {
-        Ok(i64::from_be_bytes(self.take(8)?.try_into().expect("eight bytes")))
+        Ok(i64::from_be_bytes(self.take(8)?.try_into().expect("the slice has 8 bytes")))
     }
 
     /// Reads a length-prefixed string or buffer. Returns `None` for a null value.
@@ -98,7 +98,7 @@ impl<R: Read> Stream<R> {
             length => {
                 match usize::try_from(length).ok().filter(|bytes| *bytes <= FIELD_BYTES_MAX) {
                     Some(bytes) => self.take(bytes).map(Some),
-                    None => Err(invalid(format!("a length of {length}"))),
+                    None => Err(invalid(format!("a length of {length} is out of range"))),
                 }
             }
         }
@@ -115,7 +115,7 @@ impl<R: Read> Stream<R> {
                 return Ok(rest);
             }
         }
-        Err(invalid(format!("more than {max} bytes after the end")))
+        Err(invalid(format!("more than {max} bytes follow the end marker")))
     }
 }
 
@@ -136,7 +136,7 @@ pub fn open(path: &Path, packing: Packing) -> io::Result<Box<dyn Read>> {
         Packing::Gzip => {
             let mut reader = BufReader::with_capacity(CHUNK_BYTES / 4, file);
             if !io::BufRead::fill_buf(&mut reader)?.starts_with(GZIP_MAGIC) {
-                return Err(invalid("this is not gzip".into()));
+                return Err(invalid("the file is not in gzip format".into()));
             }
             Ok(Box::new(flate2::bufread::MultiGzDecoder::new(reader)))
         }
@@ -158,7 +158,7 @@ impl<R: Read> SnappyBlocks<R> {
         let mut header = [0u8; 16];
         inner.read_exact(&mut header)?;
         if &header[..8] != SNAPPY_MAGIC {
-            return Err(invalid("this is not a stream of snappy-java".into()));
+            return Err(invalid("the file is not in snappy-java format".into()));
         }
         Ok(SnappyBlocks { inner, compressed: Vec::new(), block: Vec::new(), offset: 0 })
     }
@@ -181,7 +181,7 @@ impl<R: Read> SnappyBlocks<R> {
         // Snappy cannot expand a block to much more than 21 times its size, so a larger declared
         // length is invalid.
         if bytes > BLOCK_BYTES_MAX || bytes > self.compressed.len().saturating_mul(32) {
-            return Err(invalid(format!("a snappy block of {bytes} bytes")));
+            return Err(invalid(format!("a Snappy block has an invalid size of {bytes} bytes")));
         }
         self.block.resize(bytes, 0);
         snap::raw::Decoder::new().decompress(&self.compressed, &mut self.block)?;

@@ -153,9 +153,9 @@ fn mistakes_with_the_server() {
         ("--config none.cfg", &["none.cfg", "there is no such file"][..]),
         ("--confg zoo.cfg", &["did you mean --config?"]),
         ("zoo.cfg", &["with --config"]),
-        ("checkconfig zoo.cfg", &["there is check-config"]),
+        ("checkconfig zoo.cfg", &["did you mean check-config?"]),
         ("container zkctl version", &["--entrypoint zkctl"]),
-        ("log zoo.cfg", &["is not a transaction log", "name a log file"]),
+        ("log zoo.cfg", &["is not a transaction log", "specify a log file"]),
     ] {
         names(&run(&line.split(' ').collect::<Vec<_>>()), 78, words);
     }

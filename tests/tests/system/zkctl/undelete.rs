@@ -157,7 +157,7 @@ fn the_files_of_another_ensemble_are_used_only_on_request() {
     good(&one, &["create", "/app"]);
     good(&one, &["rm", "/app"]);
     let refusal = bad(&other, 1, &["undelete", "--yes", "/app", &conf(&one)]);
-    assert!(refusal.contains("another ensemble"), "{refusal}");
+    assert!(refusal.contains("a different ensemble"), "{refusal}");
     let files = format!("--data-dir={}/data", one.home().display());
     assert_eq!(zkctl(other.address(), &["undelete", "--yes", "/app", &files]).exit, 0);
     undelete(&one, "/app");
