@@ -12,6 +12,9 @@ mod http;
 mod options;
 mod essential;
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 pub use essential::{is_essential, tunes_disabled_feature};
 pub use key::{Decides, Key, Part, Preset, Support, ValueType, ZooKeeperSource};
 pub use options::{OPTION_VARIABLES, defined, key_in, options, shared_options};
@@ -38,29 +41,43 @@ pub const SECTIONS: &[(&str, Part, &[Key])] = &[
 /// The beginnings of the keys of the server list, as Apache's server tests them.
 pub const LIST_PREFIXES: [&str; 3] = ["server.", "group", "weight"];
 
-/// Every key; those without an effect come last.
+static ALL_KEYS: LazyLock<Vec<Key>> = LazyLock::new(build_table);
+static KEYS_BY_NAME: LazyLock<BTreeMap<&'static str, &'static Key>> =
+    LazyLock::new(|| ALL_KEYS.iter().map(|key| (key.name, key)).collect());
+/// The keys whose names end in `*`, each with the prefix that it matches.
+static WILDCARD_KEYS: LazyLock<Vec<(&'static str, &'static Key)>> =
+    LazyLock::new(|| ALL_KEYS.iter().filter_map(|key| Some((key.prefix()?, key))).collect());
+
+/// Returns the keys in [`SECTIONS`], followed by the remaining keys, which have no effect.
 pub fn all() -> impl Iterator<Item = Key> {
-    let used = SECTIONS.iter().flat_map(|&(_, part, keys)| {
-        keys.iter().map(move |&key| match part {
-            // A reload builds TLS anew from all keys of a family.
-            Part::ClientStores | Part::PeerStores => {
-                Key { part, ..key.reloads().decides(Decides::Access) }
-            }
-            Part::MetricsStores => {
-                Key { part, ..key.reloads().decides(Decides::Access).file_only() }
-            }
-            _ => Key { part, ..key },
-        })
-    });
-    let unused = unused::UNUSED.iter();
-    used.chain(
-        unused.flat_map(|&(support, keys)| keys.iter().map(move |&key| Key { support, ..key })),
-    )
+    ALL_KEYS.iter().copied()
 }
 
-/// Looks up a key; `None` for a name that no server reads.
+/// Looks up a key by name. An exact match takes precedence over a wildcard such as `server.*`.
 pub fn find(name: &str) -> Option<Key> {
-    all().find(|key| key.name == name || key.prefix().is_some_and(|it| name.starts_with(it)))
+    if let Some(&key) = KEYS_BY_NAME.get(name) {
+        return Some(*key);
+    }
+    WILDCARD_KEYS.iter().find(|&&(prefix, _)| name.starts_with(prefix)).map(|&(_, key)| *key)
+}
+
+fn build_table() -> Vec<Key> {
+    let mut table = Vec::new();
+    for &(_, part, keys) in SECTIONS {
+        for &key in keys {
+            let key = match part {
+                // A reload rebuilds the TLS configuration from all keys with the same prefix.
+                Part::ClientStores | Part::PeerStores => key.reloads().decides(Decides::Access),
+                Part::MetricsStores => key.reloads().decides(Decides::Access).file_only(),
+                _ => key,
+            };
+            table.push(Key { part, ..key });
+        }
+    }
+    for &(support, keys) in unused::UNUSED {
+        table.extend(keys.iter().map(|&key| Key { support, ..key }));
+    }
+    table
 }
 
 /// Whether a key belongs to the server list: members, groups, weights.
