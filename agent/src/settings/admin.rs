@@ -102,19 +102,20 @@ pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> 
         "3.9" => Naming::Old,
         "3.10" => Naming::New,
         "both" => Naming::Both,
-        _ => return Err(unknown(values, "metricsProvider.naming", "3.9, 3.10 or both")),
+        _ => return Err(invalid_value(values, "metricsProvider.naming", "3.9, 3.10 or both")),
     };
     let trusts_open_root = match values.word("admin.openRootAcl") {
         "local" => false,
         "allow" => true,
-        _ => return Err(unknown(values, "admin.openRootAcl", "local or allow")),
+        _ => return Err(invalid_value(values, "admin.openRootAcl", "local or allow")),
     };
     let console = match &*values.word("admin.console.enabled").to_ascii_lowercase() {
         "local" => Console::Local,
         "true" => Console::On,
         "false" => Console::Off,
-        _ => return Err(unknown(values, "admin.console.enabled", "true, false or local")),
+        _ => return Err(invalid_value(values, "admin.console.enabled", "true, false or local")),
     };
+
     Ok(AdminSettings {
         port: admin_port(values, source)?,
         metrics_port: metrics_port(values)?,
@@ -140,8 +141,8 @@ pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> 
     })
 }
 
-fn unknown(values: &Values, key: &str, words: &str) -> Refusal {
-    values.refuse(key, "not understood", format!("give {words}"))
+fn invalid_value(values: &Values, key: &str, expected: &str) -> Refusal {
+    values.refuse(key, "not understood", format!("give {expected}"))
 }
 
 fn command_path(values: &Values) -> Result<String, Refusal> {
@@ -149,26 +150,32 @@ fn command_path(values: &Values) -> Result<String, Refusal> {
     let path = values.word(KEY);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
     if !path.starts_with('/') || !path.chars().all(is_plain) {
-        return Err(unknown(values, KEY, "a path of letters, digits and /-_.~, such as /commands"));
+        return Err(invalid_value(
+            values,
+            KEY,
+            "a path of letters, digits and /-_.~, such as /commands",
+        ));
     }
     Ok(path.trim_end_matches('/').to_owned())
 }
 
 fn trusted_users(values: &Values) -> Vec<(String, u32)> {
     const KEY: &str = "admin.trustedUsers";
-    let names = values.word(KEY).split(',').map(str::trim);
-    let with_id = |name: &str| {
-        let by_name = |_| User::from_name(name).map(|user| user.map(|it| it.uid.as_raw()));
-        let found = name.parse().map(Some).or_else(by_name);
-        let id = found.ok().flatten();
-        if id.is_none() {
+    let mut users = Vec::new();
+    for name in values.word(KEY).split(',').map(str::trim).filter(|name| !name.is_empty()) {
+        let lookup = match name.parse::<u32>() {
+            Ok(uid) => Ok(Some(uid)),
+            Err(_) => User::from_name(name).map(|user| user.map(|user| user.uid.as_raw())),
+        };
+        if let Ok(Some(uid)) = lookup {
+            users.push((name.to_owned(), uid));
+        } else {
             let remedy = "give names or numbers of this host's users, with commas between";
             let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
-            values.defer(Scope::Host, Refusal { may_pass: found.is_err(), ..refusal });
+            values.defer(Scope::Host, Refusal { may_pass: lookup.is_err(), ..refusal });
         }
-        Some((name.to_owned(), id?))
-    };
-    names.filter(|name| !name.is_empty()).filter_map(with_id).collect()
+    }
+    users
 }
 
 fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
@@ -177,12 +184,13 @@ fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
     let list = values.word(KEY).split(',').map(str::trim);
     let list: Vec<String> = list.filter(|rule| !rule.is_empty()).map(str::to_owned).collect();
     if !list.iter().all(|rule| ip::is_valid(rule)) {
-        return Err(unknown(
+        return Err(invalid_value(
             values,
             KEY,
             "addresses or networks with commas between, such as 10.0.0.0/8",
         ));
     }
+
     let is_on = values.flag(SWITCH);
     if is_on && list.is_empty() {
         values.warn(SWITCH, format!("{NO_EFFECT}: any caller can write that header; set {KEY}"));
@@ -196,16 +204,21 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
     const SWITCH: &str = "admin.enableServer";
     let host = values.word("admin.serverAddress");
     let port = values.int("admin.serverPort");
-    let kind = match ["admin.forceHttps", "admin.portUnification"].map(|key| values.flag(key)) {
-        [true, _] => PortKind::Secure,
-        [false, true] => PortKind::Either,
-        [false, false] => PortKind::Plain,
+    let forces_https = values.flag("admin.forceHttps");
+    let is_unified = values.flag("admin.portUnification");
+    let kind = if forces_https {
+        PortKind::Secure
+    } else if is_unified {
+        PortKind::Either
+    } else {
+        PortKind::Plain
     };
     let needs_certificates = values.flag("admin.needClientAuth");
     let is_implied = !values.has(SWITCH) && !values.with_prefix("admin.").is_empty();
     if !values.flag(SWITCH) && !is_implied {
         return Ok(None);
     }
+
     values.settle(SWITCH, true);
     values.settle("admin.portUnification", kind == PortKind::Either);
     let port = plain_port(values, "admin.serverAddress", host, port? as u16)?;
@@ -217,6 +230,7 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
         }
         return Ok(Some(port));
     }
+
     // Apache's server has only the first choice.
     let mut stores = Stores::read(values, quorum::FAMILY)?;
     if stores.key.is_none() {
@@ -235,8 +249,8 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
     let host = values.word(HOST);
     let plain = values.int(PLAIN);
     let secure = values.int("metricsProvider.httpsPort");
-    let asked =
-        ["need", "want"].map(|word| values.flag(&format!("{METRICS_TLS}{word}.client.auth")));
+    let needs_certificates = values.flag("metricsProvider.ssl.need.client.auth");
+    let wants_certificates = values.flag("metricsProvider.ssl.want.client.auth");
     match values.text(CLASS).and_then(|class| class.rsplit('.').next()) {
         Some("PrometheusMetricsProvider") => {}
         None | Some("DefaultMetricsProvider" | "NullMetricsProvider") => return Ok(None),
@@ -250,30 +264,37 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
             return Ok(None);
         }
     }
-    let (plain, secure) = (plain?, secure?);
+
+    let plain = plain?;
+    let secure = secure?;
     if plain < 0 && secure < 0 {
-        return Err(unknown(values, PLAIN, "a port, or metricsProvider.httpsPort"));
+        return Err(invalid_value(values, PLAIN, "a port, or metricsProvider.httpsPort"));
     }
     if values.text(HOST) == Some("") {
         values.warn(HOST, "is empty, so the metrics port listens on all addresses");
     }
+
     let port = plain_port(values, HOST, host, if secure < 0 { plain } else { secure } as u16)?;
-    let both = plain == secure && values.has(PLAIN);
+    let is_unified = plain == secure && values.has(PLAIN);
     values.settle(CLASS, "PrometheusMetricsProvider");
-    match secure < 0 || both {
-        true => values.settle(PLAIN, plain),
-        false => values.settle_as_unset(PLAIN),
+    if secure < 0 || is_unified {
+        values.settle(PLAIN, plain);
+    } else {
+        values.settle_as_unset(PLAIN);
     }
     if secure < 0 {
         return Ok(Some(port));
     }
+
     let mut stores = Stores::read(values, METRICS_TLS)?;
-    stores.clients = match asked {
-        [true, _] => ClientCertificates::Need,
-        [false, true] if stores.trust.is_some() => ClientCertificates::Want,
-        _ => ClientCertificates::None,
+    stores.clients = if needs_certificates {
+        ClientCertificates::Need
+    } else if wants_certificates && stores.trust.is_some() {
+        ClientCertificates::Want
+    } else {
+        ClientCertificates::None
     };
-    let kind = if both { PortKind::Either } else { PortKind::Secure };
+    let kind = if is_unified { PortKind::Either } else { PortKind::Secure };
     with_tls(values, HttpPort { kind, ..port }, stores).map(Some)
 }
 
@@ -282,7 +303,7 @@ fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpP
     let default = keys::find(key).and_then(|row| row.default_value()).unwrap_or_default();
     let host = if host.is_empty() { default } else { host };
     if hosts::odd_character(host).is_some() {
-        return Err(unknown(values, key, "a host name or an address, such as 127.0.0.1"));
+        return Err(invalid_value(values, key, "a host name or an address, such as 127.0.0.1"));
     }
     let address = hosts::look_up(host, port).first().copied().unwrap_or_else(|| {
         let refusal = values.refuse(key, "no such host", "give an address of this host".to_owned());
@@ -306,8 +327,13 @@ fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort,
         let reason = format!("not given, and HTTPS on port {} needs it", port.address.port());
         return Err(values.refuse(&key, &reason, "name the file".to_owned()));
     }
-    // The files may exist only on the target host.
-    let opened = secure::open(&stores).map_err(|fault| secure::defer(values, fault));
-    let opened = opened.ok().map(|(server, opened)| (server, opened.own.map(|own| own.not_after)));
+    let opened = match secure::open(&stores) {
+        Ok((server, opened)) => Some((server, opened.own.map(|own| own.not_after))),
+        // The files may exist only on the target host.
+        Err(error) => {
+            secure::defer(values, error);
+            None
+        }
+    };
     Ok(HttpPort { stores: Some(stores), opened, ..port })
 }

@@ -20,30 +20,36 @@ pub struct Admission {
     pub users: BTreeSet<u64>,
 }
 
-fn counts(key: &Key) -> bool {
-    let is_of_clients = matches!(key.part, Part::Server | Part::Logins | Part::Sasl);
-    is_of_clients && key.binds_connections
+fn affects_admission(key: &Key) -> bool {
+    let applies_to_clients = matches!(key.part, Part::Server | Part::Logins | Part::Sasl);
+    applies_to_clients && key.binds_connections
 }
 
 /// The hashes for [`Admission::users`].
 pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
-    let Some(Verifier::DigestMd5(users)) = sasl.map(|it| &it.verifier) else { return Vec::new() };
-    let one = |(name, password): (&str, &str)| hash(hash(0, name.as_bytes()), password.as_bytes());
-    users.iter().map(one).collect()
+    let Some(Verifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
+        return Vec::new();
+    };
+    let hash_user =
+        |(name, password): (&str, &str)| hash(hash(0, name.as_bytes()), password.as_bytes());
+    users.iter().map(hash_user).collect()
 }
 
 impl Admission {
     pub fn of(settings: &Settings) -> Admission {
-        let mut all: BTreeMap<_, _> = settings.effective.hashes(counts).collect();
+        let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_admission).collect();
         // The client port counts with its address, wherever that is written.
         let port =
             format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
-        all.insert("the client port".to_owned(), hash(0, port.as_bytes()));
+        hashes.insert("the client port".to_owned(), hash(0, port.as_bytes()));
         if let Some(sasl) = &settings.sasl {
             let name = "the mechanism of SASL, or the principal, keytab or realm of Kerberos";
-            all.insert(name.to_owned(), sasl.kerberos_hash.unwrap_or(1));
+            hashes.insert(name.to_owned(), sasl.kerberos_hash.unwrap_or(1));
         }
-        Admission { settings: all, users: users_of(settings.sasl.as_ref()).into_iter().collect() }
+        Admission {
+            settings: hashes,
+            users: users_of(settings.sasl.as_ref()).into_iter().collect(),
+        }
     }
 
     fn differing<'a>(&'a self, other: &'a Admission) -> impl Iterator<Item = &'a String> {
@@ -66,9 +72,9 @@ impl Admission {
         if let Some(name) = self.differing(new).next() {
             return Err(format!("{name} has changed"));
         }
-        match self.users.is_subset(&new.users) {
-            true => Ok(()),
-            false => Err("a user of SASL was removed, or has another password".to_owned()),
+        if !self.users.is_subset(&new.users) {
+            return Err("a user of SASL was removed, or has another password".to_owned());
         }
+        Ok(())
     }
 }

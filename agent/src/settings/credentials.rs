@@ -23,7 +23,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
         remedy: "correct LoadCredential= of the unit, or the file it names".to_owned(),
         may_pass: false,
     };
-    let unread = |error: Error| {
+    let read_error = |error: Error| {
         let may_pass = may_pass(&error);
         Refusal { may_pass, ..refuse(error.to_string()) }
     };
@@ -31,7 +31,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
         Ok(text) if text.is_empty() => Err(refuse("it is empty".to_owned())),
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(unread(error)),
+        Err(error) => Err(read_error(error)),
     }
 }
 

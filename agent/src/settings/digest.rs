@@ -8,23 +8,23 @@ use zk_core::config::PasswordDigest;
 /// The function for a name of Java's `MessageDigest`, in any case; `None` if it is not supported.
 pub fn by_name(name: &str) -> Option<PasswordDigest> {
     Some(match name.to_ascii_uppercase().as_str() {
-        "SHA1" | "SHA-1" | "SHA" => of::<sha1::Sha1>,
-        "MD5" => of::<md5::Md5>,
-        "SHA-224" | "SHA224" => of::<sha2::Sha224>,
-        "SHA-256" | "SHA256" => of::<sha2::Sha256>,
-        "SHA-384" | "SHA384" => of::<sha2::Sha384>,
-        "SHA-512" | "SHA512" => of::<sha2::Sha512>,
-        "SHA-512/224" => of::<sha2::Sha512_224>,
-        "SHA-512/256" => of::<sha2::Sha512_256>,
-        "SHA3-224" => of::<sha3::Sha3_224>,
-        "SHA3-256" => of::<sha3::Sha3_256>,
-        "SHA3-384" => of::<sha3::Sha3_384>,
-        "SHA3-512" => of::<sha3::Sha3_512>,
+        "SHA1" | "SHA-1" | "SHA" => base64_digest::<sha1::Sha1>,
+        "MD5" => base64_digest::<md5::Md5>,
+        "SHA-224" | "SHA224" => base64_digest::<sha2::Sha224>,
+        "SHA-256" | "SHA256" => base64_digest::<sha2::Sha256>,
+        "SHA-384" | "SHA384" => base64_digest::<sha2::Sha384>,
+        "SHA-512" | "SHA512" => base64_digest::<sha2::Sha512>,
+        "SHA-512/224" => base64_digest::<sha2::Sha512_224>,
+        "SHA-512/256" => base64_digest::<sha2::Sha512_256>,
+        "SHA3-224" => base64_digest::<sha3::Sha3_224>,
+        "SHA3-256" => base64_digest::<sha3::Sha3_256>,
+        "SHA3-384" => base64_digest::<sha3::Sha3_384>,
+        "SHA3-512" => base64_digest::<sha3::Sha3_512>,
         _ => return None,
     })
 }
 
-fn of<D: Digest>(user_and_password: &[u8]) -> String {
+fn base64_digest<D: Digest>(user_and_password: &[u8]) -> String {
     STANDARD.encode(D::digest(user_and_password))
 }
 

@@ -14,21 +14,21 @@ use crate::settings::values::Values;
 #[derive(Clone, Debug, Default)]
 pub struct Effective {
     /// In the order of the table.
-    lines: Vec<Line>,
+    lines: Vec<EffectiveEntry>,
     parts: Vec<Part>,
 }
 
 #[derive(Clone, Debug)]
-struct Line {
+struct EffectiveEntry {
     name: String,
     key: Key,
-    value: Value,
+    value: EffectiveValue,
     is_set: bool,
     is_printed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Value {
+enum EffectiveValue {
     Unset,
     Text(String),
     Secret(u64),
@@ -57,14 +57,14 @@ impl Effective {
             for name in names {
                 let (value, is_set) = values.effective(name, &key);
                 let value = match value {
-                    None => Value::Unset,
+                    None => EffectiveValue::Unset,
                     Some(text) if is_secret(name) => {
-                        Value::Secret(zk_core::hash::hash(0, text.as_bytes()))
+                        EffectiveValue::Secret(zk_core::hash::hash(0, text.as_bytes()))
                     }
-                    Some(text) => Value::Text(escaped(&text)),
+                    Some(text) => EffectiveValue::Text(escaped(&text)),
                 };
                 let is_printed = is_set || (key.is_usual && parts.contains(&key.part));
-                lines.push(Line { name: escaped(name), key, value, is_set, is_printed });
+                lines.push(EffectiveEntry { name: escaped(name), key, value, is_set, is_printed });
             }
         }
         Effective { lines, parts }
@@ -75,41 +75,46 @@ impl Effective {
     }
 
     /// The names of the `wanted` keys that are set, each with a hash of its value.
-    pub fn hashes(&self, wanted: fn(&Key) -> bool) -> impl Iterator<Item = (String, u64)> {
-        let lines = self.lines.iter().filter(move |line| line.is_set && wanted(&line.key));
-        lines.filter_map(|Line { name, value, .. }| match value {
-            Value::Unset => None,
-            Value::Text(text) => Some((name.clone(), zk_core::hash::hash(0, text.as_bytes()))),
-            Value::Secret(hash) => Some((name.clone(), *hash)),
+    pub fn hashes(&self, include: fn(&Key) -> bool) -> impl Iterator<Item = (String, u64)> {
+        let lines = self.lines.iter().filter(move |line| line.is_set && include(&line.key));
+        lines.filter_map(|EffectiveEntry { name, value, .. }| match value {
+            EffectiveValue::Unset => None,
+            EffectiveValue::Text(text) => {
+                Some((name.clone(), zk_core::hash::hash(0, text.as_bytes())))
+            }
+            EffectiveValue::Secret(hash) => Some((name.clone(), *hash)),
         })
     }
 
     /// Whether a reload would change no key of these parts.
     pub fn agrees_with(&self, other: &Effective, parts: &[Part]) -> bool {
-        let of = |all: &Effective| -> Vec<(String, Value)> {
-            let lines =
-                all.lines.iter().filter(|it| it.key.reloads && parts.contains(&it.key.part));
+        let reloadable_values = |settings: &Effective| -> Vec<(String, EffectiveValue)> {
+            let lines = settings
+                .lines
+                .iter()
+                .filter(|line| line.key.reloads && parts.contains(&line.key.part));
             lines.map(|line| (line.name.clone(), line.value.clone())).collect()
         };
-        of(self) == of(other)
+        reloadable_values(self) == reloadable_values(other)
     }
 
     /// Takes over what a reload applies, and returns all differences but those of `passed_over`.
     /// What needs a restart keeps its value, so that each later reload names it again.
-    pub fn reload(&mut self, new: &Effective, passed_over: &[&str]) -> Vec<Change> {
+    pub fn reload(&mut self, new: &Effective, ignored_keys: &[&str]) -> Vec<Change> {
         for line in &new.lines {
             if self.line(&line.name).is_none() {
-                self.lines.push(Line { value: Value::Unset, ..line.clone() });
+                self.lines.push(EffectiveEntry { value: EffectiveValue::Unset, ..line.clone() });
             }
         }
+
         let mut changes = Vec::new();
-        for line in self.lines.iter_mut().filter(|line| !passed_over.contains(&&*line.name)) {
-            let value = new.line(&line.name).map_or(&Value::Unset, |line| &line.value);
+        for line in self.lines.iter_mut().filter(|line| !ignored_keys.contains(&&*line.name)) {
+            let value = new.line(&line.name).map_or(&EffectiveValue::Unset, |line| &line.value);
             if *value == line.value {
                 continue;
             }
             let text = match value {
-                Value::Text(text) => format!("{}={text}", line.name),
+                EffectiveValue::Text(text) => format!("{}={text}", line.name),
                 _ => line.name.clone(),
             };
             let part = line.key.part;
@@ -122,30 +127,32 @@ impl Effective {
         changes
     }
 
-    fn line(&self, name: &str) -> Option<&Line> {
+    fn line(&self, name: &str) -> Option<&EffectiveEntry> {
         self.lines.iter().find(|line| line.name == name)
     }
 }
 
 /// A value on one line of zoo.cfg.
 fn escaped(text: &str) -> String {
-    let one = |c: char| match c {
+    let escape = |c: char| match c {
         '\\' => "\\\\".to_owned(),
         _ if c.is_control() => format!("\\u{:04x}", u32::from(c)),
         _ => c.to_string(),
     };
-    as_utf8(text).as_deref().unwrap_or(text).chars().map(one).collect()
+    as_utf8(text).as_deref().unwrap_or(text).chars().map(escape).collect()
 }
 
 impl fmt::Display for Effective {
     /// In the syntax of zoo.cfg.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Line { name, key, value, .. } in self.lines.iter().filter(|line| line.is_printed) {
+        for EffectiveEntry { name, key, value, .. } in
+            self.lines.iter().filter(|line| line.is_printed)
+        {
             match value {
-                Value::Secret(_) => writeln!(f, "# {name} is set")?,
-                Value::Text(text) => writeln!(f, "{name}={text}")?,
-                Value::Unset if key.is_usual => writeln!(f, "{name}=")?,
-                Value::Unset => {}
+                EffectiveValue::Secret(_) => writeln!(f, "# {name} is set")?,
+                EffectiveValue::Text(text) => writeln!(f, "{name}={text}")?,
+                EffectiveValue::Unset if key.is_usual => writeln!(f, "{name}=")?,
+                EffectiveValue::Unset => {}
             }
         }
         Ok(())

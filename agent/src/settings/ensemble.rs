@@ -19,10 +19,10 @@ const SETTLE_MS: i64 = 25;
 /// This server's id when the settings are only checked, on a host that is not in the list.
 pub const UNKNOWN_ID: i64 = -1;
 /// The address that Debian and cloud images write into /etc/hosts for the host's own name.
-const OWN_NAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
+const HOSTNAME_LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
 
 /// The ensemble settings other than the server list.
-struct Keys {
+struct EnsembleOptions {
     init_ticks: i64,
     sync_ticks: i64,
     connect_timeout_ms: i64,
@@ -32,7 +32,7 @@ struct Keys {
     empty_disk: EmptyDisk,
 }
 
-fn keys(values: &Values) -> Result<Keys, Refusal> {
+fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
     if values.int("electionAlg")? != 3 {
         let remedy = "leave it out".into();
         return Err(values.refuse("electionAlg", "there is only one, number 3", remedy));
@@ -42,6 +42,7 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
         let remedy = "give participant or observer".into();
         return Err(values.refuse("peerType", "no such role", remedy));
     }
+
     // For a Java socket, 0 means no limit.
     let connect_timeout_ms = match values.int("cnxTimeout")? {
         0 => INT_MAX,
@@ -53,16 +54,18 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
             format!("is in ms: connections time out after {connect_timeout_ms} ms"),
         );
     }
-    Ok(Keys {
+
+    Ok(EnsembleOptions {
         init_ticks: values.int_or("initLimit", 0)?,
         sync_ticks: values.int_or("syncLimit", 0)?,
         connect_timeout_ms,
         bind_attempts: values.int_from("electionPortBindRetry", 0)?,
         listen_on_all: values.flag("quorumListenOnAllIPs"),
         tcp_keepalive: values.flag("tcpKeepAlive"),
-        empty_disk: match values.flag("db.autocreate") {
-            true => EmptyDisk::Asks,
-            false => EmptyDisk::Abstains,
+        empty_disk: if values.flag("db.autocreate") {
+            EmptyDisk::Asks
+        } else {
+            EmptyDisk::Abstains
         },
     })
 }
@@ -70,21 +73,22 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
 /// The configuration that was proposed before this start, if it was saved. It counts only together
 /// with a dynamic file: a list in the config file itself is a fresh start.
 fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Refusal> {
-    let Some(file) = file.filter(|_| values.has("dynamicConfigFile")) else { return Ok(None) };
+    let Some(file) = file else { return Ok(None) };
+    if !values.has("dynamicConfigFile") || !values.flag("reconfigEnabled") {
+        return Ok(None);
+    }
+
     let path = pending_file(file);
-    if !values.flag("reconfigEnabled") {
+    let contents = fs::read(&path);
+    if contents.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
         return Ok(None);
     }
-    let read = fs::read(&path);
-    if read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
-        return Ok(None);
-    }
-    let may_pass = read.as_ref().is_err_and(files::may_pass);
-    let text = read.map_err(|e| e.to_string()).and_then(|bytes| {
+    let may_pass = contents.as_ref().is_err_and(files::may_pass);
+    let text = contents.map_err(|error| error.to_string()).and_then(|bytes| {
         let text = without_mark(&bytes).map_err(str::to_owned)?;
-        String::from_utf8(text.to_owned()).map_err(|e| e.to_string())
+        String::from_utf8(text.to_owned()).map_err(|error| error.to_string())
     });
-    let members = text.and_then(|text| Members::parse(&text).map_err(|e| e.to_string()));
+    let members = text.and_then(|text| Members::parse(&text).map_err(|error| error.to_string()));
     members.map(Some).map_err(|reason| Refusal {
         may_pass,
         origin: Origin::WholeFile(path),
@@ -113,31 +117,34 @@ pub struct Locations<'a> {
 /// [`crate::settings::Source`].
 pub fn ensemble(
     values: &Values,
-    place: Locations<'_>,
+    locations: Locations<'_>,
     list: &mut ServerList,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<EnsembleSettings>, Refusal> {
-    let keys = keys(values)?;
-    let oracle = values.text("oraclePath").is_some();
+    let options = read_options(values)?;
+    let has_oracle = values.text("oraclePath").is_some();
     if !is_ensemble(values, list)? {
-        check_lone_line(values, list, place.data_dir)?;
+        check_lone_line(values, list, locations.data_dir)?;
         return Ok(None);
     }
-    if oracle {
+
+    if has_oracle {
         let reason = "an oracle lets two servers go on without a quorum, and loses writes";
         return Err(values.refuse("oraclePath", reason, "run three servers, or one".into()));
     }
-    for (key, ticks) in [("initLimit", keys.init_ticks), ("syncLimit", keys.sync_ticks)] {
+    for (key, ticks) in [("initLimit", options.init_ticks), ("syncLimit", options.sync_ticks)] {
         if ticks == 0 {
             let example = if key == "initLimit" { 10 } else { 5 };
             let remedy = format!("add {key}={example}, in ticks");
             return Err(values.refuse(key, "an ensemble needs it", remedy));
         }
     }
+
     check_places(list)?;
     list.complete()?;
-    let me = my_id(values, list, place.data_dir, own_addresses)?;
-    warn(values, list, me);
+    let me = my_id(values, list, locations.data_dir, own_addresses)?;
+    add_warnings(values, list, me);
+
     // On a host that is not in the list, any line serves to check the remaining settings.
     let first = list.servers.first_key_value().expect("an ensemble has servers").0;
     let id = me.unwrap_or(*first);
@@ -145,32 +152,33 @@ pub fn ensemble(
     let members = Members::of(&list.ensemble);
     let member = members.servers[&id].clone();
     // A reconfig may give this server's line the name by which the others know it.
-    let listen_on_all = keys.listen_on_all || member.has_wildcard();
+    let listen_on_all = options.listen_on_all || member.has_wildcard();
     if me.is_some() && own_addresses.is_some() && !listen_on_all {
         warn_of_loopback(values, list, line);
     }
+
     Ok(Some(EnsembleSettings {
         core: EnsembleConfig {
             me: me.unwrap_or(UNKNOWN_ID),
             members,
-            proposed: proposed(values, place.file)?,
-            init_ticks: keys.init_ticks as u32,
-            sync_ticks: keys.sync_ticks as u32,
+            proposed: proposed(values, locations.file)?,
+            init_ticks: options.init_ticks as u32,
+            sync_ticks: options.sync_ticks as u32,
             settle_ms: SETTLE_MS,
             // Filled in later from the data directory.
             list: None,
             provenance: Default::default(),
             cluster: Default::default(),
             fresh_cluster: 0,
-            empty_disk: keys.empty_disk,
+            empty_disk: options.empty_disk,
         },
         peers: PeerSettings {
             election: member.election,
             quorum: member.quorum,
             listen_on_all,
-            bind_attempts: (keys.bind_attempts > 0).then_some(keys.bind_attempts as u32),
-            connect_timeout_ms: keys.connect_timeout_ms,
-            tcp_keepalive: keys.tcp_keepalive,
+            bind_attempts: (options.bind_attempts > 0).then_some(options.bind_attempts as u32),
+            connect_timeout_ms: options.connect_timeout_ms,
+            tcp_keepalive: options.tcp_keepalive,
             tls: None,
             sasl: None,
         },
@@ -182,15 +190,20 @@ pub fn ensemble(
 /// reach it, and they appear to be down.
 fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     let own: Vec<&str> = line.peer_hosts().collect();
-    let found: Vec<IpAddr> = own.iter().flat_map(|host| hosts::addresses(host)).collect();
-    let Some(ip) = found.first().filter(|_| found.iter().all(IpAddr::is_loopback)) else { return };
-    let elsewhere = |host: &str| {
-        let found = hosts::addresses(host);
+    let addresses: Vec<IpAddr> = own.iter().flat_map(|host| hosts::addresses(host)).collect();
+    let Some(ip) = addresses.first() else { return };
+    if !addresses.iter().all(IpAddr::is_loopback) {
+        return;
+    }
+
+    let is_remote = |host: &str| {
+        let addresses = hosts::addresses(host);
         // A name that does not resolve here is not this host's.
-        !found.iter().any(IpAddr::is_loopback) || (*ip == OWN_NAME && !found.contains(ip))
+        !addresses.iter().any(IpAddr::is_loopback)
+            || (*ip == HOSTNAME_LOOPBACK && !addresses.contains(ip))
     };
     let mut others = list.servers.values().filter(|other| *other != line);
-    if others.any(|other| other.peer_hosts().any(elsewhere)) {
+    if others.any(|other| other.peer_hosts().any(is_remote)) {
         let key = line.given.split('=').next().unwrap_or("server");
         let text = format!(
             "{} is {ip} on this host (see /etc/hosts), a loopback address: other hosts can't reach this \
@@ -203,12 +216,12 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
 }
 
 /// Largest request in bytes that Apache's servers accept unless a Java property raises it.
-const APACHES_REQUEST_BYTES: i64 = 0xf_ffff;
+const ZOOKEEPER_REQUEST_BYTES_MAX: i64 = 0xf_ffff;
 
-fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
+fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
     const REQUEST: &str = "jute.maxbuffer";
     if matches!(values.origin(REQUEST), Origin::File(..))
-        && values.number(REQUEST).is_some_and(|bytes| bytes > APACHES_REQUEST_BYTES)
+        && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX)
     {
         let text = "members that run Apache's server don't read it here: they accept 1 MiB at \
                     most, and a larger write stops them; start them with -Djute.maxbuffer=.. first";
@@ -227,11 +240,16 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
         let key = last.given.split('=').next().unwrap_or("server");
         values.warn_at(last.origin.clone(), key, text);
     }
-    let wanted = values.text("peerType").is_some_and(|role| role.eq_ignore_ascii_case("observer"));
-    let observes = me.map(|me| list.servers[&me].member.observer);
-    if values.has("peerType") && observes.is_some_and(|observes| wanted != observes) {
+
+    let wants_observer =
+        values.text("peerType").is_some_and(|role| role.eq_ignore_ascii_case("observer"));
+    let is_observer = me.map(|me| list.servers[&me].member.observer);
+    if values.has("peerType")
+        && is_observer.is_some_and(|is_observer| wants_observer != is_observer)
+    {
         values.warn("peerType", format!("{NO_EFFECT}: the server list gives another role"));
     }
+
     let upgrading = "localSessionsUpgradingEnabled";
     if values.flag(upgrading) && !values.flag("localSessionsEnabled") {
         values.warn(upgrading, format!("{NO_EFFECT} without localSessionsEnabled"));
@@ -243,25 +261,27 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
 pub fn check_client_address(
     values: &Values,
     ensemble: &EnsembleSettings,
-    found: SocketAddr,
+    client_address: SocketAddr,
 ) -> Result<(), Refusal> {
     if !values.has("clientPort") {
         return Ok(());
     }
-    let (port, peers) = (found.port(), &ensemble.peers);
+    let port = client_address.port();
+    let peers = &ensemble.peers;
     if peers.election.iter().chain(&peers.quorum).any(|(_, other)| *other == port) {
         let reason = "it is one of this server's ports for servers";
         return Err(values.refuse("clientPort", reason, "give it another number".into()));
     }
-    let Some((host, listed)) = &ensemble.line.client else { return Ok(()) };
+
+    let Some((host, listed_port)) = &ensemble.line.client else { return Ok(()) };
     let address = values.text("clientPortAddress");
     let same_host = address.is_none_or(|text| text == host)
-        || found.ip().is_unspecified()
-        || host.parse() == Ok(found.ip());
-    if port == *listed && same_host {
+        || client_address.ip().is_unspecified()
+        || host.parse() == Ok(client_address.ip());
+    if port == *listed_port && same_host {
         return Ok(());
     }
     let host = if host.is_empty() { "0.0.0.0" } else { host };
-    let reason = format!("this server's line in the list says {host}:{listed}");
+    let reason = format!("this server's line in the list says {host}:{listed_port}");
     Err(values.refuse("clientPort", &reason, "leave it out here, or in the line".into()))
 }

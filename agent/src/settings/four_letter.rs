@@ -39,24 +39,24 @@ macro_rules! words {
 }
 
 words! {
-    Conf "conf" "Settings.",
-    Cons "cons" "Connections, in full.",
-    Crst "crst" "Resets the statistics of connections.",
-    Dirs "dirs" "Sizes of the directories.",
-    Dump "dump" "Sessions and ephemerals.",
-    Envi "envi" "The environment.",
-    Gtmk "gtmk" "The trace mask.",
-    Hash "hash" "Digests of the tree.",
-    Isro "isro" "Whether the server is read-only.",
-    Mntr "mntr" "Metrics for monitoring.",
-    Ruok "ruok" "Whether the server lives.",
-    Srst "srst" "Resets the statistics of the server.",
-    Srvr "srvr" "The server.",
-    Stat "stat" "The server and its connections.",
+    Conf "conf" "Prints the configuration.",
+    Cons "cons" "Lists all connections in detail.",
+    Crst "crst" "Resets the connection statistics.",
+    Dirs "dirs" "Prints the sizes of the data directories.",
+    Dump "dump" "Lists the sessions and their ephemeral znodes.",
+    Envi "envi" "Describes the server's environment.",
+    Gtmk "gtmk" "Prints the trace mask.",
+    Hash "hash" "Prints recent tree digests.",
+    Isro "isro" "Reports whether the server is read-only.",
+    Mntr "mntr" "Prints metrics for monitoring.",
+    Ruok "ruok" "Checks that the server is running.",
+    Srst "srst" "Resets the server statistics.",
+    Srvr "srvr" "Prints the server's status.",
+    Stat "stat" "Prints the server's status and its connections.",
     Stmk "stmk" "Sets the trace mask.",
-    Wchc "wchc" "Watches by session.",
-    Wchp "wchp" "Watches by path.",
-    Wchs "wchs" "Watches, counted.",
+    Wchc "wchc" "Lists the watches by session.",
+    Wchp "wchp" "Lists the watches by path.",
+    Wchs "wchs" "Prints the number of watches.",
 }
 
 impl fmt::Display for Word {
@@ -79,7 +79,11 @@ impl Whitelist {
         let mut unknown = Vec::new();
         for name in list.split(',').map(str::trim).filter(|name| !name.is_empty()) {
             match (name, four_letter(name.as_bytes())) {
-                ("*", _) => Word::ALL.iter().for_each(|&word| whitelist.enable(word)),
+                ("*", _) => {
+                    for &word in Word::ALL {
+                        whitelist.enable(word);
+                    }
+                }
                 (_, Some(word)) => whitelist.enable(word),
                 (_, None) => unknown.push(name),
             }

@@ -7,9 +7,9 @@ use zk_secure::pattern::Pattern;
 use crate::settings::values::{Refusal, Values};
 
 const TYPE: &str = "ssl.x509.clientCertIdType";
-const KIND: &str = "ssl.x509.clientCertIdSanMatchType";
-const WANTED: &str = "ssl.x509.clientCertIdSanMatchRegex";
-const EXTRACT: &str = "ssl.x509.clientCertIdSanExtractRegex";
+const MATCH_TYPE: &str = "ssl.x509.clientCertIdSanMatchType";
+const MATCH_REGEX: &str = "ssl.x509.clientCertIdSanMatchRegex";
+const EXTRACT_REGEX: &str = "ssl.x509.clientCertIdSanExtractRegex";
 const GROUP: &str = "ssl.x509.clientCertIdSanExtractMatcherGroupIndex";
 
 /// Reads the rule.
@@ -17,7 +17,7 @@ const GROUP: &str = "ssl.x509.clientCertIdSanExtractMatcherGroupIndex";
 /// # Errors
 /// If the rule is invalid. It is never ignored, because it decides a client's identity.
 pub fn read(values: &Values) -> Result<ClientId, Refusal> {
-    let by_name = match values.word(TYPE) {
+    let uses_san = match values.word(TYPE) {
         "" => false,
         text if text.eq_ignore_ascii_case("subject") => false,
         text if text.eq_ignore_ascii_case("san") => true,
@@ -26,16 +26,23 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
             return Err(values.refuse(TYPE, "no such id", remedy.to_owned()));
         }
     };
-    if !by_name {
-        if let Some(key) = [KIND, WANTED, EXTRACT, GROUP].into_iter().find(|key| values.has(key)) {
+    if !uses_san {
+        if let Some(key) =
+            [MATCH_TYPE, MATCH_REGEX, EXTRACT_REGEX, GROUP].into_iter().find(|key| values.has(key))
+        {
             let remedy = format!("set {TYPE}=SAN, or leave it out");
             return Err(values.refuse(key, "clients are identified by their subjects", remedy));
         }
         return Ok(ClientId::Subject);
     }
-    let Some(kind) = Kind::of(values.int_or(KIND, 0)?) else {
+
+    let Some(kind) = Kind::of(values.int_or(MATCH_TYPE, 0)?) else {
         let remedy = "give 1 for e-mail, 2 for DNS, 6 for URI or 7 for IP address";
-        return Err(values.refuse(KIND, "names of this type cannot be ids", remedy.to_owned()));
+        return Err(values.refuse(
+            MATCH_TYPE,
+            "names of this type cannot be ids",
+            remedy.to_owned(),
+        ));
     };
     let pattern = |key| {
         Pattern::parse(values.word(key)).map_err(|reason| {
@@ -44,9 +51,9 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
         })
     };
     let group = values.int(GROUP)? as usize;
-    let rule = Alternative::new(kind, pattern(WANTED)?, pattern(EXTRACT)?, group);
+    let rule = Alternative::new(kind, pattern(MATCH_REGEX)?, pattern(EXTRACT_REGEX)?, group);
     let rule = rule.map_err(|reason| {
-        let remedy = format!("give the number of a group of {EXTRACT}");
+        let remedy = format!("give the number of a group of {EXTRACT_REGEX}");
         values.refuse(GROUP, &reason, remedy)
     })?;
     Ok(ClientId::Alternative(Box::new(rule)))
@@ -57,7 +64,7 @@ mod tests {
     use super::*;
     use crate::settings::values::Origin;
 
-    fn given(text: &str) -> Result<ClientId, String> {
+    fn parse_rule(text: &str) -> Result<ClientId, String> {
         let mut values = Values::of(None);
         for (key, value) in text.split_whitespace().filter_map(|pair| pair.split_once('=')) {
             values.set(&format!("ssl.x509.clientCertId{key}"), value, Origin::CommandLine);
@@ -67,12 +74,12 @@ mod tests {
 
     #[test]
     fn a_rule_is_understood_or_refused() {
-        assert!(matches!(given(""), Ok(ClientId::Subject)));
-        assert!(matches!(given("Type=Subject"), Ok(ClientId::Subject)));
-        let whole = "Type=san SanMatchType=6 SanMatchRegex=^spiffe: \
+        assert!(matches!(parse_rule(""), Ok(ClientId::Subject)));
+        assert!(matches!(parse_rule("Type=Subject"), Ok(ClientId::Subject)));
+        let complete = "Type=san SanMatchType=6 SanMatchRegex=^spiffe: \
                      SanExtractRegex=/ns/(.*)/sa SanExtractMatcherGroupIndex=1";
-        assert!(matches!(given(whole), Ok(ClientId::Alternative(_))));
-        for (text, told) in [
+        assert!(matches!(parse_rule(complete), Ok(ClientId::Alternative(_))));
+        for (text, expected) in [
             ("Type=cn", "no such id"),
             ("SanMatchType=6", "set ssl.x509.clientCertIdType=SAN"),
             ("Type=SAN", "give 1 for e-mail"),
@@ -80,8 +87,8 @@ mod tests {
             ("Type=SAN SanMatchType=6 SanMatchRegex=(", "SanMatchRegex"),
             ("Type=SAN SanMatchType=6 SanExtractMatcherGroupIndex=1", "0 groups"),
         ] {
-            let refusal = given(text).unwrap_err();
-            assert!(refusal.contains(told), "{text}: {refusal}");
+            let refusal = parse_rule(text).unwrap_err();
+            assert!(refusal.contains(expected), "{text}: {refusal}");
         }
     }
 }

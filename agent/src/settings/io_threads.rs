@@ -23,21 +23,19 @@ impl IoThreads {
     pub fn read(values: &Values) -> Result<IoThreads, Refusal> {
         if values.word(KEY).eq_ignore_ascii_case("auto") {
             // It follows the process's affinity and its control group's CPU quota.
-            let processors = std::thread::available_parallelism().map_or(1, usize::from);
-            return Ok(IoThreads::auto(processors));
+            let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+            return Ok(IoThreads::auto(cpus));
         }
-        let count = values.number(KEY).filter(|count| (1..=COUNT_MAX).contains(count)).ok_or_else(
-            || {
-                let remedy = format!("give auto, or a number from 1 to {COUNT_MAX}");
-                values.refuse(KEY, "not a number of threads", remedy)
-            },
-        )?;
+        let Some(count @ 1..=COUNT_MAX) = values.number(KEY) else {
+            let remedy = format!("give auto, or a number from 1 to {COUNT_MAX}");
+            return Err(values.refuse(KEY, "not a number of threads", remedy));
+        };
         Ok(IoThreads { count: count as usize, is_auto: false })
     }
 
     /// Leaves one processor to the loop, and one to the log and the other helpers.
-    fn auto(processors: usize) -> IoThreads {
-        IoThreads { count: processors.saturating_sub(2).clamp(1, AUTO_MAX), is_auto: true }
+    fn auto(cpus: usize) -> IoThreads {
+        IoThreads { count: cpus.saturating_sub(2).clamp(1, AUTO_MAX), is_auto: true }
     }
 
     /// The number.
@@ -57,7 +55,7 @@ mod tests {
 
     #[test]
     fn small_hosts_get_no_threads() {
-        let counts = [1, 2, 3, 4, 8, 16, 128].map(|processors| IoThreads::auto(processors).count());
+        let counts = [1, 2, 3, 4, 8, 16, 128].map(|cpus| IoThreads::auto(cpus).count());
         assert_eq!(counts, [1, 1, 1, 2, 6, 14, 16]);
     }
 }

@@ -54,32 +54,38 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
     let values = config.values();
     let mut list = config.members(DynamicSearch::Server)?;
     let (data_dir, log_dir) = config.directories()?;
-    let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
-    let mut ensemble = ensemble(values, place, &mut list, source.own_addresses)?;
-    let logins = quorum_sasl::read(values, source, ensemble.as_ref())?;
-    let has_logins = logins.as_ref().is_some_and(|logins| logins.insists);
-    let tls = quorum::read(values, ensemble.as_ref(), has_logins)?;
+    let locations = Locations { file: source.file.as_deref(), data_dir: &data_dir };
+    let mut ensemble = ensemble(values, locations, &mut list, source.own_addresses)?;
+
+    let peer_sasl = quorum_sasl::read(values, source, ensemble.as_ref())?;
+    let requires_peer_sasl = peer_sasl.as_ref().is_some_and(|peer_sasl| peer_sasl.insists);
+    let tls = quorum::read(values, ensemble.as_ref(), requires_peer_sasl)?;
     if let Some(ensemble) = &mut ensemble {
-        (ensemble.peers.tls, ensemble.peers.sasl) = (tls, logins);
+        ensemble.peers.tls = tls;
+        ensemble.peers.sasl = peer_sasl;
     }
-    let own = ensemble.as_ref().map(|ensemble| &ensemble.line);
-    let client = client::ports(values, source, &list, own)?;
+
+    let own_line = ensemble.as_ref().map(|ensemble| &ensemble.line);
+    let client = client::ports(values, source, &list, own_line)?;
     if let Some(ensemble) = &ensemble {
         check_client_address(values, ensemble, client.address)?;
     }
-    let lone = list.servers.values().next().filter(|_| ensemble.is_none());
-    let secure = match client.secure.is_some() || client.kind != PortKind::Plain {
-        true => Some(secure::read(values, client.secure, source)?),
-        false => None,
+    let standalone_line = if ensemble.is_none() { list.servers.values().next() } else { None };
+    let secure = if client.secure.is_some() || client.kind != PortKind::Plain {
+        Some(secure::read(values, client.secure, source)?)
+    } else {
+        None
     };
+
     let core = Config {
         // As in Apache's server, the scheme exists only if there is a TLS port.
         x509: secure.is_some(),
-        x509_any: secure.as_ref().is_some_and(|s| matches!(s.ids, ClientId::Alternative(_))),
+        x509_any: secure.as_ref().is_some_and(|tls| matches!(tls.ids, ClientId::Alternative(_))),
         x509_super: x509_super(values),
         ..core(values, source, ensemble.as_ref())?
     };
     let (core, sasl) = sasl::read(values, source, core, client.kind)?;
+
     let settings = Settings {
         file: source.file.clone(),
         lists_servers: ensemble.is_some() && !values.has("dynamicConfigFile"),
@@ -87,7 +93,7 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
         log_dir,
         client_address: client.address,
         client_kind: client.kind,
-        lone_line: lone.map(|line| line.given.clone()),
+        lone_line: standalone_line.map(|line| line.given.clone()),
         backlog: backlog(values)?,
         tree_memory_percent: values.int("agent.treeMemoryPercent")? as u64,
         limits: client_limits(values, source)?,
@@ -104,15 +110,19 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
         skipped_options: Vec::new(),
         warnings: Vec::new(),
     };
-    decide_deferred(source, values)?;
+
+    report_deferred(source, values)?;
     let effective = Effective::of(values, settings.parts());
     Ok(Settings { effective, warnings: values.take_warnings(), ..settings })
 }
 
 /// In a check, a deferred refusal is a warning if it need not hold for the server, or if that would wait.
-fn decide_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
+fn report_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
     for (refusal, scope) in values.take_deferred() {
-        if source.only_checks.is_none_or(|counted| scope <= counted && !refusal.may_pass) {
+        if source
+            .only_checks
+            .is_none_or(|checked_scope| scope <= checked_scope && !refusal.may_pass)
+        {
             return Err(refusal);
         }
         let Refusal { origin, given, reason, remedy, .. } = refusal;
@@ -156,7 +166,7 @@ fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
     if values.number("autopurge.snapRetainCount").is_some_and(|given| given < kept) {
         values.warn("autopurge.snapRetainCount", "is raised to 3, the minimum");
     }
-    let purge = purge_wanted(values)?;
+    let purge = is_purge_enabled(values)?;
     let sync = values.text("forceSync") != Some("no");
     if !sync {
         values.warn("forceSync", "acknowledged writes can be lost in a power failure");
@@ -177,7 +187,7 @@ fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
 
 /// Old snapshots and logs are purged unless the interval is `0`. Apache's default keeps all and
 /// fills disks. The length of the interval is ignored: purging runs after each snapshot.
-fn purge_wanted(values: &Values) -> Result<bool, Refusal> {
+fn is_purge_enabled(values: &Values) -> Result<bool, Refusal> {
     const KEY: &str = "autopurge.purgeInterval";
     let Some(text) = values.text(KEY) else { return Ok(true) };
     let digits = ["ms", "s", "m", "h", "d"].iter().find_map(|unit| text.strip_suffix(unit));
@@ -197,8 +207,8 @@ fn throttle(values: &Values, locals: LocalSessions) -> Result<ThrottleSettings, 
     let local = weight("local_session_weight")?;
     let global = weight("global_session_weight")?.max(local);
     let renew = weight("renew_session_weight")?.max(local);
-    let weighed = values.flag(&key("weight_enabled"));
-    let factor = if weighed { global } else { 1 };
+    let is_weighted = values.flag(&key("weight_enabled"));
+    let factor = if is_weighted { global } else { 1 };
     Ok(ThrottleSettings {
         tokens: values.int(&key("tokens"))? * factor,
         fill_ms: values.int(&key("fill_time"))?,
@@ -207,12 +217,12 @@ fn throttle(values: &Values, locals: LocalSessions) -> Result<ThrottleSettings, 
         drop_increase: values.decimal(&key("drop_increase"))?,
         drop_decrease: values.decimal(&key("drop_decrease"))?,
         decrease_ratio: values.decimal(&key("decrease_ratio"))?,
-        new_weight: match (weighed, locals) {
+        new_weight: match (is_weighted, locals) {
             (false, _) => 1,
             (true, LocalSessions::Off) => global,
             (true, _) => local,
         },
-        renew_weight: if weighed { renew } else { 1 },
+        renew_weight: if is_weighted { renew } else { 1 },
     })
 }
 
@@ -236,27 +246,30 @@ fn log_level(values: &Values) -> Result<log::LevelFilter, Refusal> {
 }
 
 /// Whether requests that are too old are dropped. Those of closed connections always are.
-fn stale_checks(values: &Values) -> bool {
+fn drops_stale_requests(values: &Values) -> bool {
     const DROP: &str = "request_throttle_drop_stale";
-    let drop = values.flag(DROP);
+    let drops_stale = values.flag(DROP);
     for (key, on) in [
-        (DROP, drop),
+        (DROP, drops_stale),
         ("request_stale_connection_check", values.flag("request_stale_connection_check")),
     ] {
         if !on {
             values.warn(key, "waiting requests of a closed connection are dropped anyway");
         }
     }
-    drop && values.flag("request_stale_latency_check")
+    drops_stale && values.flag("request_stale_latency_check")
 }
 
 /// Only servers of an ensemble have local sessions.
 fn local_sessions(values: &Values, ensemble: Option<&EnsembleSettings>) -> LocalSessions {
-    let on = values.flag("localSessionsEnabled") && ensemble.is_some();
-    match values.flag("localSessionsUpgradingEnabled") {
-        _ if !on => LocalSessions::Off,
-        true => LocalSessions::Upgraded,
-        false => LocalSessions::On,
+    let is_enabled = values.flag("localSessionsEnabled") && ensemble.is_some();
+    let allows_upgrade = values.flag("localSessionsUpgradingEnabled");
+    if !is_enabled {
+        LocalSessions::Off
+    } else if allows_upgrade {
+        LocalSessions::Upgraded
+    } else {
+        LocalSessions::On
     }
 }
 
@@ -266,24 +279,25 @@ fn core(
     ensemble: Option<&EnsembleSettings>,
 ) -> Result<Config, Refusal> {
     let tick = values.int("tickTime")?;
-    let (least, most) = session_timeouts(values, tick)?;
+    let (min_ms, max_ms) = session_timeouts(values, tick)?;
     let audit = values.flag("audit.enable");
     if audit && log_level(values)? < log::LevelFilter::Info {
         values.warn("audit.enable", "logs failures at most: agent.logLevel is below info");
     }
     let ttl_znodes = values.flag("extendedTypesEnabled");
     let snap_kib = values.int("snapSizeLimitInKb")?;
+
     Ok(Config {
         tick_ms: tick as i32,
-        session_timeout_min_ms: least as i32,
-        session_timeout_max_ms: most as i32,
+        session_timeout_min_ms: min_ms as i32,
+        session_timeout_max_ms: max_ms as i32,
         request_bytes_max: request_bytes_max(values)?,
         outstanding_max: values.int("globalOutstandingLimit")? as usize,
         audit,
         slow_request_ms: slow_request_ms(values)?,
         throttle_requests_max: values.int("request_throttle_max_requests")? as usize,
         throttled_op_wait_ms: values.int("throttled_op_wait_time")?,
-        throttle_drops_late: stale_checks(values),
+        throttle_drops_late: drops_stale_requests(values),
         enforce_quota: values.flag("enforceQuota"),
         // Any other value leaves it on, as in Apache's server.
         leader_serves: values.text("leaderServes") != Some("no"),
@@ -305,7 +319,7 @@ fn core(
         container_never_used_ms: values.int("znode.container.maxNeverUsedIntervalMs")?,
         snapshot_txns: values.int("snapCount")? as u32,
         snapshot_log_bytes: (snap_kib as u64) << 10,
-        log_sync_permille: log_share(values)?,
+        log_sync_permille: log_sync_permille(values)?,
         epoch_txns_max: values.int("agent.epochTxnsMax")? as u32,
         ttl_znodes,
         ttl_if_present: !values.has("extendedTypesEnabled"),
@@ -333,14 +347,15 @@ fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
         values.settle(key, ms);
         Ok(ms)
     };
-    let (least, most) = (timeout("minSessionTimeout", 2)?, timeout("maxSessionTimeout", 20)?);
-    if least > most {
+    let min_ms = timeout("minSessionTimeout", 2)?;
+    let max_ms = timeout("maxSessionTimeout", 20)?;
+    if min_ms > max_ms {
         let key = if values.has("minSessionTimeout") { "min" } else { "max" };
-        let reason = format!("the minimum timeout {least} is above the maximum {most}");
+        let reason = format!("the minimum timeout {min_ms} is above the maximum {max_ms}");
         let remedy = "give minSessionTimeout <= maxSessionTimeout".to_owned();
         return Err(values.refuse(&format!("{key}SessionTimeout"), &reason, remedy));
     }
-    Ok((least, most))
+    Ok((min_ms, max_ms))
 }
 
 /// With 0 no request counts as slow.
@@ -350,7 +365,7 @@ fn slow_request_ms(values: &Values) -> Result<Option<i64>, Refusal> {
 }
 
 /// How much log may be sent instead of the database, in thousandths of the database's size.
-fn log_share(values: &Values) -> Result<Option<u32>, Refusal> {
+fn log_sync_permille(values: &Values) -> Result<Option<u32>, Refusal> {
     const KEY: &str = "snapshotSizeFactor";
     const DEFAULT: f64 = 0.33;
     let given = values.decimal(KEY)?;
@@ -358,7 +373,12 @@ fn log_share(values: &Values) -> Result<Option<u32>, Refusal> {
         values.warn(KEY, format!("is above 1: {DEFAULT} is used instead"));
     }
     let share = if given > 1.0 { DEFAULT } else { given };
-    Ok((share >= 0.0).then(|| ((share * 1000.0) as u32).max(u32::from(share > 0.0))))
+    if share < 0.0 {
+        return Ok(None);
+    }
+    // A tiny factor must not round down to 0, which means no limit.
+    let permille = (share * 1000.0) as u32;
+    Ok(Some(if share > 0.0 { permille.max(1) } else { 0 }))
 }
 
 /// Access control.
@@ -368,6 +388,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     if skip_acl {
         values.warn("skipACL", "no permission is checked: every client may do everything");
     }
+
     let algorithm = format!("{DIGEST}.digestAlg");
     let digest = digest::by_name(values.word(&algorithm));
     let digest = digest.ok_or_else(|| {
@@ -375,12 +396,15 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
         values.refuse(&algorithm, "no such algorithm", remedy)
     })?;
     let enabled = values.flag(&format!("{DIGEST}.enabled"));
+
     let key = format!("{DIGEST}.superDigest");
     let super_digest = values.text(&key).filter(|id| !id.is_empty()).map(str::to_owned);
-    let hash_bytes = super_digest.as_ref().map(|id| id.split_once(':').map_or(0, |it| it.1.len()));
+    let hash_bytes =
+        super_digest.as_ref().map(|id| id.split_once(':').map_or(0, |(_, hash)| hash.len()));
     if hash_bytes.is_some_and(|bytes| bytes != digest(b"").len()) {
         values.warn(&key, "fits no login: give the name, a colon, and the hash of name:password");
     }
+
     let credential = credentials::read(credentials, "superdigest")?;
     if let Some(path) = credentials::file(credentials, "superdigest")
         && credential.as_ref().is_some_and(|id| id.contains(['\n', '\r']))
@@ -390,6 +414,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     if credential.is_some() && super_digest.is_some() {
         values.warn(&key, format!("{NO_EFFECT}: the credential superdigest is used"));
     }
+
     Ok(Config {
         skip_acl,
         password_digest: enabled.then_some(digest),
@@ -409,7 +434,7 @@ fn x509_super(values: &Values) -> Option<String> {
 }
 
 /// The warning, if any, for an `authProvider` class other than the ensemble provider.
-fn class_remark(class: &str) -> Option<String> {
+fn provider_warning(class: &str) -> Option<String> {
     match class.rsplit('.').next().unwrap_or(class) {
         // These are always available, as in Apache's server.
         "DigestAuthenticationProvider"
@@ -428,8 +453,8 @@ fn ensemble_names(values: &Values) -> Option<Vec<String>> {
     for (key, class) in values.with_prefix("authProvider.") {
         if class.ends_with("EnsembleAuthenticationProvider") {
             configured = true;
-        } else if let Some(remark) = class_remark(class) {
-            values.warn(key, remark);
+        } else if let Some(warning) = provider_warning(class) {
+            values.warn(key, warning);
         }
     }
     let names = values.word("ensembleAuthName").split(',').map(str::trim);
@@ -454,7 +479,8 @@ mod tests {
             (state >> 33) as usize % below
         };
         let values = ["", "0", "-1", "true", "yes", "9999999999", "0x", "a,b", "*", "\\u00e9"];
-        let (names, mut read) = (keys::all().map(|key| key.name).collect::<Vec<_>>(), 0);
+        let names: Vec<_> = keys::all().map(|key| key.name).collect();
+        let mut read = 0;
         let rounds = crate::search_size::search_size(300, 3000);
         for _ in 0..rounds {
             let mut text = String::from("dataDir=/d\nclientPort=1\n");

@@ -230,8 +230,10 @@ impl Settings {
     /// The server list, after a comment with this server's place in it.
     pub fn list(&self) -> Vec<String> {
         let Some(EnsembleConfig { members, me, .. }) = &self.core.ensemble else {
-            let comment = self.lone_line.iter().map(|_| "# this server, which stands alone".into());
-            return comment.chain(self.lone_line.clone()).collect();
+            return match &self.lone_line {
+                Some(line) => vec!["# this server, which stands alone".to_owned(), line.clone()],
+                None => Vec::new(),
+            };
         };
         let voters = members.voters().count();
         let observers = members.servers.len() - voters;
@@ -242,7 +244,9 @@ impl Settings {
         };
         let comment = format!("# {me}, of {voters} voters and {observers} observers");
         let lines = members.text.lines().filter(|line| !line.starts_with("version="));
-        [comment].into_iter().chain(lines.map(str::to_owned)).collect()
+        let mut output = vec![comment];
+        output.extend(lines.map(str::to_owned));
+        output
     }
 }
 
@@ -250,6 +254,9 @@ impl fmt::Display for Settings {
     /// The effective settings, one `key=value` a line, in the syntax of zoo.cfg.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.effective.fmt(f)?;
-        self.list().iter().try_for_each(|line| writeln!(f, "{line}"))
+        for line in self.list() {
+            writeln!(f, "{line}")?;
+        }
+        Ok(())
     }
 }

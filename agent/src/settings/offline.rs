@@ -23,23 +23,29 @@ pub struct Offline {
 }
 
 /// Reads them. `asks`: the port is wanted, for which names may be looked up.
-pub fn load(source: &Source, asks: bool) -> Result<Offline, Refusal> {
-    skip_unusable(source, &|source| assemble(source, asks)).map(|(offline, _)| offline)
+pub fn load(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
+    skip_unusable(source, &|source| assemble(source, needs_port)).map(|(offline, _)| offline)
 }
 
-fn assemble(source: &Source, asks: bool) -> Result<Offline, Refusal> {
+fn assemble(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
     let config = read(source)?;
     let values = config.values();
     let (data_dir, log_dir) = config.directories()?;
-    let port = || {
+    let port = if needs_port {
         let mut list = config.members(DynamicSearch::Server)?;
-        let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
-        let own = ensemble(values, place, &mut list, source.own_addresses)?;
-        let client = client::ports(values, source, &list, own.as_ref().map(|own| &own.line))?;
-        let tls = (client.kind == PortKind::Secure).then(|| secure::read(values, None, source));
-        Ok(tls.transpose().ok().map(|tls| (client.address, tls)))
+        let locations = Locations { file: source.file.as_deref(), data_dir: &data_dir };
+        let member = ensemble(values, locations, &mut list, source.own_addresses)?;
+        let client =
+            client::ports(values, source, &list, member.as_ref().map(|member| &member.line))?;
+        if client.kind == PortKind::Secure {
+            secure::read(values, None, source).ok().map(|tls| (client.address, Some(tls)))
+        } else {
+            Some((client.address, None))
+        }
+    } else {
+        None
     };
-    let port = asks.then(port).transpose()?.flatten();
+
     let core = Config {
         digest_enabled: values.flag("digest.enabled"),
         emulate_353_ttl: values.flag("emulate353TTLNodes"),

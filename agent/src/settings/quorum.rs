@@ -17,8 +17,8 @@ use crate::settings::{EnsembleSettings, PortKind, ensemble, secure};
 
 /// The prefix of the keys.
 pub const FAMILY: &str = "ssl.quorum.";
-const DIALS: &str = "sslQuorum";
-const TAKES_BOTH: &str = "portUnification";
+const SSL_QUORUM: &str = "sslQuorum";
+const PORT_UNIFICATION: &str = "portUnification";
 
 /// The settings of TLS between servers.
 #[derive(Clone, Debug)]
@@ -52,49 +52,56 @@ pub struct Ends {
 pub fn read(
     values: &Values,
     ensemble: Option<&EnsembleSettings>,
-    has_logins: bool,
+    requires_sasl: bool,
 ) -> Result<Option<QuorumTls>, Refusal> {
-    let (dials, takes_both) = (values.flag(DIALS), values.flag(TAKES_BOTH));
+    let dials = values.flag(SSL_QUORUM);
+    let is_unified = values.flag(PORT_UNIFICATION);
     let members = members(values)?;
-    let Some(ensemble) = ensemble.filter(|_| dials || takes_both) else {
-        if let Some((key, _)) = values.with_prefix(FAMILY).first().filter(|_| !serve_admin(values))
+    let warn_if_configured = |reason: &str| {
+        if let Some((key, _)) = values.with_prefix(FAMILY).first()
+            && !serve_admin(values)
         {
-            let reason = match ensemble {
-                None => "this server is standalone",
-                Some(_) => {
-                    "servers connect without TLS; set sslQuorum=true, or portUnification=true \
-                            on all servers first"
-                }
-            };
             values.warn(key, format!("{NO_EFFECT}: {reason}"));
         }
+    };
+    let Some(ensemble) = ensemble else {
+        warn_if_configured("this server is standalone");
         return Ok(None);
     };
+    if !dials && !is_unified {
+        let reason = "servers connect without TLS; set sslQuorum=true, or portUnification=true \
+                      on all servers first";
+        warn_if_configured(reason);
+        return Ok(None);
+    }
+
     let stores = Stores::read(values, FAMILY)?;
     if !dials && stores.key.is_none() && stores.trust.is_none() {
         let text = "no server can connect by TLS yet: name ssl.quorum.keyStore.location and \
                     ssl.quorum.trustStore.location before another one has sslQuorum=true";
-        values.warn(TAKES_BOTH, text);
+        values.warn(PORT_UNIFICATION, text);
         return Ok(None);
     }
-    check_stores(values, &stores, members != PeerNames::Ignored && !has_logins)?;
+    check_stores(values, &stores, members != PeerNames::Ignored && !requires_sasl)?;
+
     stores.settle(values);
-    values.settle(QUORUM_MEMBERS, word(members));
-    let accepts = if takes_both { PortKind::Either } else { PortKind::Secure };
+    values.settle(QUORUM_MEMBERS, setting_value(members));
+    let accepts = if is_unified { PortKind::Either } else { PortKind::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (ends, opened) = match open(&tls.stores) {
         Ok(opened) => opened,
         // The files may exist only on the target host.
-        Err(fault) => {
-            secure::defer(values, fault);
+        Err(error) => {
+            secure::defer(values, error);
             return Ok(Some(tls));
         }
     };
+
     if let Err(reason) = trial(&opened.tls) {
         let text = format!("a server with the same trust store refuses this certificate: {reason}");
         values.warn("ssl.quorum.keyStore.location", text);
     }
-    check_own(values, &opened, members, ensemble);
+    check_own_certificate(values, &opened, members, ensemble);
     for (key, text) in opened.warnings {
         values.warn(&key, text);
     }
@@ -118,7 +125,7 @@ pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
 }
 
 /// The value of `ssl.quorum.members` for a rule.
-fn word(members: PeerNames) -> &'static str {
+fn setting_value(members: PeerNames) -> &'static str {
     match members {
         PeerNames::Required => "true",
         PeerNames::Warned => "warn",
@@ -135,18 +142,22 @@ fn members(values: &Values) -> Result<PeerNames, Refusal> {
 }
 
 /// `names_members`: only its certificate shows that a server that connects is a member.
-fn check_stores(values: &Values, stores: &Stores, names_members: bool) -> Result<(), Refusal> {
-    for (name, file, what) in [
+fn check_stores(
+    values: &Values,
+    stores: &Stores,
+    relies_on_certificates: bool,
+) -> Result<(), Refusal> {
+    for (name, file, contents) in [
         ("keyStore", &stores.key, "this server's certificate and key"),
         ("trustStore", &stores.trust, "the certificates of the CA"),
     ] {
         if file.is_none() {
             let key = format!("{FAMILY}{name}.location");
-            let remedy = format!("name the file with {what}");
+            let remedy = format!("name the file with {contents}");
             return Err(values.refuse(&key, "not given, and TLS between servers needs it", remedy));
         }
     }
-    if names_members && stores.clients != ClientCertificates::Need {
+    if relies_on_certificates && stores.clients != ClientCertificates::Need {
         let reason = "members are identified by their certificates";
         let remedy = "leave it out; or require SASL by quorum.auth.serverRequireSasl=true; or set \
                       ssl.quorum.members=false, and every host that reaches the port can join";
@@ -156,9 +167,18 @@ fn check_stores(values: &Values, stores: &Stores, names_members: bool) -> Result
 }
 
 /// Warns if the other servers will not accept our certificate as this server's.
-fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &EnsembleSettings) {
+fn check_own_certificate(
+    values: &Values,
+    opened: &Opened,
+    members: PeerNames,
+    ensemble: &EnsembleSettings,
+) {
     const KEY: &str = "ssl.quorum.keyStore.location";
-    let Some(own) = opened.own.as_ref().filter(|_| members != PeerNames::Ignored) else { return };
+    let Some(own) = &opened.own else { return };
+    if members == PeerNames::Ignored {
+        return;
+    }
+
     let names = hosts_named(own);
     let is_me = |sid: &i64| ensemble.core.me == ensemble::UNKNOWN_ID || ensemble.core.me == *sid;
     let servers = ensemble.core.members.servers.iter().filter(|(sid, _)| is_me(sid));
@@ -166,8 +186,9 @@ fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &En
     if servers.clone().any(|(_, member)| member.has_wildcard()) {
         return;
     }
-    let places = servers.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
-    let mut hosts: Vec<&str> = places.map(|(host, _)| host.as_str()).collect();
+
+    let endpoints = servers.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
+    let mut hosts: Vec<&str> = endpoints.map(|(host, _)| host.as_str()).collect();
     hosts.dedup();
     let listed = printable(&names.join(", "));
     if !hosts.iter().any(|host| names.iter().any(|name| is_named(host, name))) {

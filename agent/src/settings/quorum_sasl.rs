@@ -19,13 +19,13 @@ use crate::settings::source::Source;
 use crate::settings::values::{Refusal, Values};
 use crate::settings::{EnsembleSettings, keys};
 
-const DIALS: &str = "quorum.auth.learnerRequireSasl";
-const INSISTS: &str = "quorum.auth.serverRequireSasl";
+const LEARNER_REQUIRES_SASL: &str = "quorum.auth.learnerRequireSasl";
+const SERVER_REQUIRES_SASL: &str = "quorum.auth.serverRequireSasl";
 const LEARNER: &str = "quorum.auth.learner.saslLoginContext";
 const SERVER: &str = "quorum.auth.server.saslLoginContext";
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 /// In the service name, this is replaced by the host of the dialled server.
-const ANY_HOST: &str = "_HOST";
+const HOST_PLACEHOLDER: &str = "_HOST";
 const DIGEST: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
 /// The settings of SASL between servers.
@@ -99,29 +99,31 @@ impl Tickets {
     /// Gets a ticket for the server on `host`, written as in the server list.
     pub fn to(&self, host: &str) -> Initiator {
         let service = service_on(&self.service, host);
-        let (keytab, principal) = (self.keytab.as_deref(), self.principal.as_deref());
-        Initiator::new(self.library, &service, keytab, principal)
+        Initiator::new(self.library, &service, self.keytab.as_deref(), self.principal.as_deref())
     }
 }
 
 impl Logins {
     /// Whether the same passwords are known. A keytab is read for each connection.
     pub fn has_same_passwords(&self, other: &Logins) -> bool {
-        let own = match (&self.own, &other.own) {
-            (Own::DigestMd5(user, word), Own::DigestMd5(u, w)) => (user, word) == (u, w),
+        let is_same_login = match (&self.own, &other.own) {
+            (Own::DigestMd5(user, password), Own::DigestMd5(other_user, other_password)) => {
+                user == other_user && password == other_password
+            }
             _ => true,
         };
-        own && match (&self.others, &other.others) {
-            (Others::DigestMd5(users), Others::DigestMd5(others)) => users == others,
+        let are_same_users = match (&self.others, &other.others) {
+            (Others::DigestMd5(users), Others::DigestMd5(other_users)) => users == other_users,
             _ => true,
-        }
+        };
+        is_same_login && are_same_users
     }
 }
 
 /// `name/_HOST` is the service on the host that is dialled, in lower case.
 fn service_on(service: &str, host: &str) -> String {
     match service.split_once('/') {
-        Some((name, ANY_HOST)) => format!("{name}/{}", host.to_ascii_lowercase()),
+        Some((name, HOST_PLACEHOLDER)) => format!("{name}/{}", host.to_ascii_lowercase()),
         _ => service.to_owned(),
     }
 }
@@ -137,33 +139,38 @@ pub fn read(
     ensemble: Option<&EnsembleSettings>,
 ) -> Result<Option<QuorumSasl>, Refusal> {
     let enabled = values.flag(ENABLED);
-    let (dials, insists) = (values.flag(DIALS), values.flag(INSISTS));
+    let dials = values.flag(LEARNER_REQUIRES_SASL);
+    let insists = values.flag(SERVER_REQUIRES_SASL);
     let [learner, server, service] = [LEARNER, SERVER, SERVICE].map(|key| {
         let default = || keys::find(key)?.default_value().map(str::to_owned);
         sasl::text(values, key).or_else(default).unwrap_or_default()
     });
     let Some(ensemble) = ensemble else {
-        for (key, on) in [(ENABLED, enabled), (DIALS, dials), (INSISTS, insists)] {
+        for (key, on) in
+            [(ENABLED, enabled), (LEARNER_REQUIRES_SASL, dials), (SERVER_REQUIRES_SASL, insists)]
+        {
             if on {
                 values.warn(key, format!("{NO_EFFECT}: this server is standalone"));
             }
         }
         return Ok(None);
     };
-    for (key, on, needed, has) in [
-        (DIALS, dials, ENABLED, enabled),
-        (INSISTS, insists, ENABLED, enabled),
-        (INSISTS, insists, DIALS, dials),
+
+    for (key, on, prerequisite, has_prerequisite) in [
+        (LEARNER_REQUIRES_SASL, dials, ENABLED, enabled),
+        (SERVER_REQUIRES_SASL, insists, ENABLED, enabled),
+        (SERVER_REQUIRES_SASL, insists, LEARNER_REQUIRES_SASL, dials),
     ] {
-        if on && !has {
-            let reason = format!("{needed} is not true");
-            let remedy = format!("set {needed}=true on all servers first, then this");
+        if on && !has_prerequisite {
+            let reason = format!("{prerequisite} is not true");
+            let remedy = format!("set {prerequisite}=true on all servers first, then this");
             return Err(values.refuse(key, &reason, remedy));
         }
     }
     if !enabled {
         return Ok(None);
     }
+
     let logins = match sections(values, source, [&learner, &server])? {
         Some([own, others]) => logins(values, &own, &others, &service)?,
         None => None,
@@ -186,10 +193,13 @@ fn sections(
     let Some(text) = sasl::read_file(values, JAAS, &path)? else { return Ok(None) };
     let file = sasl::parse(source, &path, &text)?;
     let [learner, server] = names;
-    Ok(Some([find(values, &file, LEARNER, learner)?, find(values, &file, SERVER, server)?]))
+    Ok(Some([
+        find_section(values, &file, LEARNER, learner)?,
+        find_section(values, &file, SERVER, server)?,
+    ]))
 }
 
-fn find(values: &Values, file: &File, key: &str, name: &str) -> Result<Section, Refusal> {
+fn find_section(values: &Values, file: &File, key: &str, name: &str) -> Result<Section, Refusal> {
     if let Some(section) = file.section(name) {
         return Ok(section.clone());
     }
@@ -206,24 +216,25 @@ fn logins(
     others: &Section,
     service: &str,
 ) -> Result<Option<Logins>, Refusal> {
-    let lacks = |reason: String, remedy: String| Err(values.refuse(JAAS, &reason, remedy));
+    let jaas_error = |reason: String, remedy: String| Err(values.refuse(JAAS, &reason, remedy));
     match (own.mechanism(), others.mechanism()) {
         (Some(Mechanism::DigestMd5), Some(Mechanism::DigestMd5)) => {}
         (Some(Mechanism::Gssapi), Some(Mechanism::Gssapi)) => {
             return kerberos(values, own, others, service);
         }
         (Some(_), Some(_)) => {
-            let (own, others) = (&own.name, &others.name);
-            let reason = format!("its section {own} has another mechanism than {others}");
+            let reason =
+                format!("its section {} has another mechanism than {}", own.name, others.name);
             let remedy = "use DigestLoginModule in both, or Krb5LoginModule in both";
-            return lacks(reason, remedy.to_owned());
+            return jaas_error(reason, remedy.to_owned());
         }
         (own_mechanism, _) => {
             let section = if own_mechanism.is_none() { own } else { others };
             let reason = format!("no module of its section {} is known here", section.name);
-            return lacks(reason, "use DigestLoginModule or Krb5LoginModule".to_owned());
+            return jaas_error(reason, "use DigestLoginModule or Krb5LoginModule".to_owned());
         }
     }
+
     if values.flag(FIPS) {
         let reason = "servers authenticate by DIGEST-MD5, which it forbids";
         let remedy = "use Kerberos (Krb5LoginModule), or leave it out".to_owned();
@@ -231,12 +242,12 @@ fn logins(
     }
     let (Some(user), Some(password)) = (own.option("username"), own.option("password")) else {
         let reason = format!("its section {} lacks username or password", own.name);
-        return lacks(reason, format!("write {DIGEST} username=\"zk\" password=\"...\";"));
+        return jaas_error(reason, format!("write {DIGEST} username=\"zk\" password=\"...\";"));
     };
     let users = Users::from_section(others);
     if users.is_empty() {
         let reason = format!("its section {} has no users, so each server is refused", others.name);
-        return lacks(reason, format!("write {DIGEST} user_{user}=\"...\";"));
+        return jaas_error(reason, format!("write {DIGEST} user_{user}=\"...\";"));
     }
     let own = Own::DigestMd5(user.to_owned(), password.to_owned());
     Ok(Some(Logins { own, others: Others::DigestMd5(Arc::new(users)) }))
@@ -258,6 +269,7 @@ fn kerberos(
         let remedy = "add keyTab=\"/path\" and principal=\"zkquorum/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
+
     let own_keytab = own.keytab();
     let own_principal = own.option("principal");
     let keytabs = [keytab, own_keytab.unwrap_or(keytab)];

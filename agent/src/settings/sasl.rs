@@ -47,11 +47,11 @@ pub const FIPS: &str = "fips-mode";
 pub const BETWEEN_SERVERS: &str = "quorum.auth.enableSasl";
 
 /// Keys that have an effect only if clients can authenticate.
-const DETAILS: [&str; 7] =
+const DEPENDENT_KEYS: [&str; 7] =
     [SUPER_PASSWORD, SUPER_USER, ANYONE, ADMITS_FAILED, REMOVE_HOST, REMOVE_REALM, RULES];
 /// A larger file cannot be a JAAS file or a list of users.
 const FILE_BYTES_MAX: u64 = 4 << 20;
-const NAME_A_FILE: &str =
+const NO_USERS_REMEDY: &str =
     "name a JAAS file with users, java.security.auth.login.config=/path, or sasl.users=/path";
 
 /// How clients authenticate by SASL, for the shell. The core has the rules.
@@ -102,31 +102,35 @@ pub fn read(
     core: Config,
     clients: PortKind,
 ) -> Result<(Config, Option<SaslSettings>), Refusal> {
-    let (rules, forbidden) = (rules(values), values.flag(FIPS));
+    let rules = rules(values);
+    let fips_mode = values.flag(FIPS);
     let verifier = verifier(values, source)?;
     if let Verifier::DigestMd5(_) = verifier {
-        check_digest(values, clients, forbidden)?;
+        check_digest(values, clients, fips_mode)?;
     }
     let naming = naming(values, &verifier)?;
     let authenticates = !matches!(verifier, Verifier::NoUsers);
     let enforced_schemes = enforced_schemes(values, &core, authenticates)?;
-    let known = values.with_prefix("authProvider.");
-    let known = known.into_iter().find(|(_, class)| class.ends_with("SASLAuthenticationProvider"));
+
+    let providers = values.with_prefix("authProvider.");
+    let provider =
+        providers.into_iter().find(|(_, class)| class.ends_with("SASLAuthenticationProvider"));
     if !authenticates {
-        for key in DETAILS {
+        for key in DEPENDENT_KEYS {
             if values.text(key).is_some_and(|text| !text.eq_ignore_ascii_case("false")) {
                 values.warn(
                     key,
-                    format!("{NO_EFFECT}: no client can authenticate by SASL; {NAME_A_FILE}"),
+                    format!("{NO_EFFECT}: no client can authenticate by SASL; {NO_USERS_REMEDY}"),
                 );
             }
         }
-        let Some((key, _)) = known else {
+        let Some((key, _)) = provider else {
             return Ok((Config { enforced_schemes, ..core }, None));
         };
         let text = "the scheme sasl is known in ACLs, but no client can authenticate by it";
-        values.warn(key, format!("{text}; {NAME_A_FILE}"));
+        values.warn(key, format!("{text}; {NO_USERS_REMEDY}"));
     }
+
     // Without users a token is answered as if there were no SASL: the client stays, without an id.
     let sasl = SaslConfig { admits_failed: rules.admits_failed || !authenticates, ..rules };
     let core = Config { sasl: Some(sasl), enforced_schemes, ..core };
@@ -151,30 +155,33 @@ pub fn text(values: &Values, key: &str) -> Option<String> {
 
 /// The rules for the core.
 fn rules(values: &Values) -> SaslConfig {
-    let numbered = values.with_prefix("superUser.").into_iter().map(|(key, _)| key);
-    let supers = [SUPER_USER].into_iter().chain(numbered).filter_map(|key| text(values, key));
-    let (admits_failed, anyone) = (values.flag(ADMITS_FAILED), text(values, ANYONE));
-    SaslConfig { admits_failed, supers: supers.collect(), anyone }
+    let mut supers = Vec::from_iter(text(values, SUPER_USER));
+    for (key, _) in values.with_prefix("superUser.") {
+        supers.extend(text(values, key));
+    }
+    SaslConfig { admits_failed: values.flag(ADMITS_FAILED), supers, anyone: text(values, ANYONE) }
 }
 
 fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
     let jaas = jaas_file(values);
-    let users = text(values, USERS).map(PathBuf::from);
-    let (wanted, super_password) = (text(values, SECTION), text(values, SUPER_PASSWORD));
+    let users_file = text(values, USERS).map(PathBuf::from);
+    let section_name = text(values, SECTION);
+    let super_password = text(values, SUPER_PASSWORD);
     let section = match &jaas {
-        None if wanted.is_some() => {
+        None if section_name.is_some() => {
             let remedy = format!("name it: {JAAS}=/path");
             return Err(values.refuse(SECTION, "no JAAS file is given", remedy));
         }
         None => None,
         Some(path) => match read_file(values, JAAS, path)? {
-            Some(text) => find_section(values, source, path, &text, wanted.as_deref())?,
+            Some(text) => find_section(values, source, path, &text, section_name.as_deref())?,
             None => return Ok(Verifier::Elsewhere),
         },
     };
+
     if let Some(section) = &section {
         match section.mechanism() {
-            Some(Mechanism::Gssapi) if users.is_none() => return kerberos(values, section),
+            Some(Mechanism::Gssapi) if users_file.is_none() => return kerberos(values, section),
             Some(Mechanism::Gssapi) => {
                 let reason = "clients authenticate by Kerberos, according to the JAAS file";
                 let remedy = "leave this out, or the section of the JAAS file".to_owned();
@@ -187,23 +194,24 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
                 return Err(values.refuse(JAAS, &reason, remedy));
             }
         }
-    } else if users.is_none() {
+    } else if users_file.is_none() {
         return Ok(Verifier::NoUsers);
     }
-    let mut known = section.as_ref().map(Users::from_section).unwrap_or_default();
-    if let Some(path) = &users {
+
+    let mut users = section.as_ref().map(Users::from_section).unwrap_or_default();
+    if let Some(path) = &users_file {
         let Some(text) = read_file(values, USERS, path)? else { return Ok(Verifier::Elsewhere) };
-        known.add_lines(&text).map_err(|what| fault(path, None, USERS, &what))?;
+        users.add_lines(&text).map_err(|reason| content_error(path, None, USERS, &reason))?;
     }
     if let Some(password) = super_password {
-        known.set_super_password(&password);
+        users.set_super_password(&password);
     }
-    if known.is_empty() {
+    if users.is_empty() {
         let remedy = "add user_NAME=\"password\" to the module";
         values.warn(JAAS, format!("has no users, so each client is refused; {remedy}"));
         values.warn(USERS, "has no users, so each client is refused; add lines name:password");
     }
-    Ok(Verifier::DigestMd5(Arc::new(known)))
+    Ok(Verifier::DigestMd5(Arc::new(users)))
 }
 
 /// The JAAS file, if one is given.
@@ -227,6 +235,7 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
             return Ok(None);
         }
     };
+
     if bytes.len() as u64 > FILE_BYTES_MAX {
         let reason = format!("the file has more than {FILE_BYTES_MAX} bytes");
         return Err(values.refuse(key, &reason, "give a file of users".to_owned()));
@@ -240,13 +249,16 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
 }
 
 /// A refusal of a file's content. `what` is the cause, including any advice.
-fn fault(path: &Path, line: Option<usize>, given: &str, what: &str) -> Refusal {
+fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) -> Refusal {
     let path = path.to_owned();
-    let origin = line.map_or(Origin::WholeFile(path.clone()), |line| Origin::File(path, line));
+    let origin = match line {
+        Some(line) => Origin::File(path, line),
+        None => Origin::WholeFile(path),
+    };
     Refusal {
         origin,
         given: given.to_owned(),
-        reason: what.to_owned(),
+        reason: reason.to_owned(),
         remedy: String::new(),
         may_pass: false,
     }
@@ -265,9 +277,9 @@ pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Ref
             given => given.map(|(_, value)| value.clone()),
         }
     };
-    jaas::parse(text, &property).map_err(|fault_at| {
-        let column = format!("column {}", fault_at.column);
-        fault(path, Some(fault_at.line), &column, &fault_at.what)
+    jaas::parse(text, &property).map_err(|error| {
+        let column = format!("column {}", error.column);
+        content_error(path, Some(error.line), &column, &error.what)
     })
 }
 
@@ -277,22 +289,25 @@ fn find_section(
     source: &Source,
     path: &Path,
     text: &str,
-    wanted: Option<&str>,
+    section_name: Option<&str>,
 ) -> Result<Option<Section>, Refusal> {
     let mut file = parse(source, path, text)?;
     for warning in &file.warnings {
         values.warn_at(Origin::WholeFile(path.to_owned()), JAAS, warning);
     }
-    let name = wanted.unwrap_or("Server");
-    if let Some(at) = file.sections.iter().position(|section| section.name == name) {
-        return Ok(Some(file.sections.swap_remove(at)));
+
+    let name = section_name.unwrap_or("Server");
+    if let Some(index) = file.sections.iter().position(|section| section.name == name) {
+        return Ok(Some(file.sections.swap_remove(index)));
     }
+
     let names: Vec<&str> = file.sections.iter().map(|section| section.name.as_str()).collect();
     let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     let reason = format!("the JAAS file has no section {name}; its sections are: {names}");
-    let is_slip = file.sections.iter().any(|section| section.name.eq_ignore_ascii_case(name));
-    if wanted.is_some() || is_slip {
-        let key = if wanted.is_some() { SECTION } else { JAAS };
+    let has_wrong_case =
+        file.sections.iter().any(|section| section.name.eq_ignore_ascii_case(name));
+    if section_name.is_some() || has_wrong_case {
+        let key = if section_name.is_some() { SECTION } else { JAAS };
         let remedy = "give the section's name exactly, by sasl.serverconfig".to_owned();
         return Err(values.refuse(key, &reason, remedy));
     }
@@ -322,15 +337,22 @@ pub fn with_kerberos<T>(
     keytabs: &[&str],
     attempt: impl FnOnce(Library) -> Result<T, String>,
 ) -> Option<T> {
-    let done = use_krb5_conf(values).and_then(|()| {
+    let result = use_krb5_conf(values).and_then(|()| {
         Library::load().and_then(attempt).map_err(|reason| {
-            let unread = |path: &&str| Some(scope(Path::new(path), &File::open(path).err()?));
+            let scope_if_unreadable =
+                |path: &&str| Some(scope(Path::new(path), &File::open(path).err()?));
             let remedy = "correct keyTab and principal of the section, or the keytab".to_owned();
-            let scope = keytabs.iter().find_map(unread).unwrap_or(Scope::Host);
+            let scope = keytabs.iter().find_map(scope_if_unreadable).unwrap_or(Scope::Host);
             (scope, values.refuse(JAAS, &reason, remedy))
         })
     });
-    done.map_err(|(scope, refusal)| values.defer(scope, refusal)).ok()
+    match result {
+        Ok(value) => Some(value),
+        Err((scope, refusal)) => {
+            values.defer(scope, refusal);
+            None
+        }
+    }
 }
 
 /// The library finds its settings only by a variable, and would pass over a missing file in silence.
@@ -346,7 +368,9 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
         values.warn(KRB5_CONF, format!("{error}; ${VARIABLE} or /etc/krb5.conf is used instead"));
         return Ok(());
     }
-    if std::env::var_os(VARIABLE).is_some_and(|it| it == *path) || set_variable(VARIABLE, &path) {
+    if std::env::var_os(VARIABLE).is_some_and(|value| value == *path)
+        || set_variable(VARIABLE, &path)
+    {
         return Ok(());
     }
     let remedy = format!("restart the server; if it does not start, set ${VARIABLE} to this path");
@@ -354,8 +378,8 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
 }
 
 /// Refuses DIGEST-MD5 where the settings forbid MD5, and warns of it where clients have no TLS.
-fn check_digest(values: &Values, clients: PortKind, forbidden: bool) -> Result<(), Refusal> {
-    if forbidden {
+fn check_digest(values: &Values, clients: PortKind, fips_mode: bool) -> Result<(), Refusal> {
+    if fips_mode {
         let reason = "clients authenticate by DIGEST-MD5, which it forbids";
         let remedy = "use Kerberos (Krb5LoginModule), or leave it out".to_owned();
         return Err(values.refuse(FIPS, reason, remedy));
@@ -363,9 +387,10 @@ fn check_digest(values: &Values, clients: PortKind, forbidden: bool) -> Result<(
     if clients != PortKind::Secure {
         let key = if values.has(USERS) { USERS } else { JAAS };
         let text = "passwords are not sent, but without TLS an eavesdropper can guess them offline";
-        let remedy = match values.has("secureClientPort") {
-            true => "close clientPort once all clients use TLS",
-            false => "give clients a port with TLS, secureClientPort=2281",
+        let remedy = if values.has("secureClientPort") {
+            "close clientPort once all clients use TLS"
+        } else {
+            "give clients a port with TLS, secureClientPort=2281"
         };
         values.warn(key, format!("{text}; {remedy}"));
     }
@@ -380,7 +405,8 @@ fn naming(values: &Values, verifier: &Verifier) -> Result<Naming, Refusal> {
     let rules = text(values, RULES);
     let rules = Rules::parse(rules.as_deref().unwrap_or("DEFAULT"), realm.as_deref());
     Ok(Naming {
-        rules: rules.map_err(|what| values.refuse(RULES, &what, "correct the rule".to_owned()))?,
+        rules: rules
+            .map_err(|reason| values.refuse(RULES, &reason, "correct the rule".to_owned()))?,
         remove_host: values.flag(REMOVE_HOST),
         remove_realm: values.flag(REMOVE_REALM),
     })
@@ -389,13 +415,15 @@ fn naming(values: &Values, verifier: &Verifier) -> Result<Naming, Refusal> {
 /// The schemes in which each client must have an identity. If one is not available the server does
 /// not start, because it would let no client in.
 fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<String>, Refusal> {
-    let (required, enforced) = (values.flag(REQUIRED), values.flag(ENFORCED));
+    let required = values.flag(REQUIRED);
+    let enforced = values.flag(ENFORCED);
     let schemes = values.word(SCHEMES).split(',').map(str::trim);
-    let schemes: Vec<String> = schemes.filter(|s| !s.is_empty()).map(str::to_owned).collect();
+    let schemes: Vec<String> =
+        schemes.filter(|scheme| !scheme.is_empty()).map(str::to_owned).collect();
     if required {
         if !sasl {
             let reason = "no client can authenticate by SASL";
-            return Err(values.refuse(REQUIRED, reason, NAME_A_FILE.to_owned()));
+            return Err(values.refuse(REQUIRED, reason, NO_USERS_REMEDY.to_owned()));
         }
         values.warn(SCHEMES, format!("{NO_EFFECT}: {REQUIRED}=true asks for sasl alone"));
         return Ok(vec!["sasl".to_owned()]);
@@ -406,19 +434,20 @@ fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<St
         }
         return Ok(Vec::new());
     }
+
     if schemes.is_empty() {
         let remedy = "name the schemes, such as enforce.auth.schemes=digest".to_owned();
         return Err(values.refuse(ENFORCED, "no schemes are given", remedy));
     }
     for scheme in &schemes {
-        let (known, remedy) = match scheme.as_str() {
+        let (is_available, remedy) = match scheme.as_str() {
             "world" | "ip" => (true, ""),
             "x509" => (core.x509, "give clients a port with TLS, secureClientPort=2281"),
-            "sasl" => (sasl, NAME_A_FILE),
+            "sasl" => (sasl, NO_USERS_REMEDY),
             "digest" => (core.password_digest.is_some(), "switch the digest scheme on"),
             _ => (false, "name digest, sasl, x509, ip or world"),
         };
-        if !known {
+        if !is_available {
             let reason = format!("the scheme {scheme} is not available");
             return Err(values.refuse(SCHEMES, &reason, remedy.to_owned()));
         }

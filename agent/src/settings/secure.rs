@@ -43,6 +43,7 @@ pub fn read(
         let remedy = "leave it out: certificates are checked by the scheme x509".to_owned();
         return Err(values.refuse(PROVIDER, "no such scheme for certificates", remedy));
     }
+
     let mut stores = Stores::read(values, "ssl.")?;
     stores.take_credentials(source.credentials.as_deref());
     stores.settle(values);
@@ -55,6 +56,7 @@ pub fn read(
         let reason = "not given, and clients have to show certificates";
         return Err(values.refuse("ssl.trustStore.location", reason, remedy.to_owned()));
     }
+
     let handshakes = values.int("netty.server.outstandingHandshake.limit")?;
     let mut settings = SecureSettings {
         address,
@@ -72,7 +74,7 @@ pub fn read(
             settings.opened = Some((server, opened.own.map(|own| own.not_after)));
         }
         // The files may exist only on the target host.
-        Err(fault) => defer(values, fault),
+        Err(error) => defer(values, error),
     }
     Ok(settings)
 }
@@ -93,7 +95,7 @@ pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
 }
 
 /// Defers an error of the stores as a refusal.
-pub fn defer(values: &Values, fault: Fault) {
-    let refusal = values.refuse(&fault.key, &fault.text, String::new());
-    values.defer(fault.scope, Refusal { may_pass: fault.may_pass, ..refusal });
+pub fn defer(values: &Values, error: Fault) {
+    let refusal = values.refuse(&error.key, &error.text, String::new());
+    values.defer(error.scope, Refusal { may_pass: error.may_pass, ..refusal });
 }

@@ -72,28 +72,34 @@ impl Stores {
     /// If a value is invalid or cannot be honoured.
     pub fn read(values: &Values, family: &'static str) -> Result<Stores, Refusal> {
         let key = |name: &str| format!("{family}{name}");
-        refuse_what_is_missing(values, family)?;
-        let parsed = |name: &str, warnings: Vec<String>| {
-            warnings.into_iter().for_each(|text| values.warn(&key(name), text));
+        reject_unsupported(values, family)?;
+        let add_warnings = |name: &str, warnings: Vec<String>| {
+            for text in warnings {
+                values.warn(&key(name), text);
+            }
         };
-        let refused =
+        let invalid_value =
             |name: &str, reason: String| values.refuse(&key(name), &reason, String::new());
+
         let mut protocols = Protocols::default();
         let has_list = values.text(&key("enabledProtocols")).is_some();
         let name = if has_list { "enabledProtocols" } else { "protocol" };
         if let Some(text) = values.text(&key(name)) {
             let both = !has_list && means_both_versions(family, text);
             let (given, warnings) = Protocols::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
-                .map_err(|reason| refused(name, reason))?;
-            parsed(name, warnings);
+                .map_err(|reason| invalid_value(name, reason))?;
+            add_warnings(name, warnings);
             protocols = given;
         }
+
         let mut ciphers = Ciphers::default();
         if let Some(text) = values.text(&key("ciphersuites")) {
-            let given = Ciphers::parse(text).map_err(|reason| refused("ciphersuites", reason))?;
-            parsed("ciphersuites", given.1);
-            ciphers = given.0;
+            let (given, warnings) =
+                Ciphers::parse(text).map_err(|reason| invalid_value("ciphersuites", reason))?;
+            add_warnings("ciphersuites", warnings);
+            ciphers = given;
         }
+
         let clients = match &*values.word(&key("clientAuth")).to_ascii_lowercase() {
             "need" | "" => ClientCertificates::Need,
             "want" => ClientCertificates::Want,
@@ -103,6 +109,7 @@ impl Stores {
                 return Err(values.refuse(&key("clientAuth"), "not understood", remedy));
             }
         };
+
         Ok(Stores {
             family,
             key: store(values, family, "keyStore"),
@@ -141,8 +148,8 @@ impl Stores {
                 values.settle(&format!("{}{name}.location", self.family), file.path.display());
             }
         }
-        let asked = format!("{:?}", self.clients).to_ascii_lowercase();
-        values.settle(&format!("{}clientAuth", self.family), asked);
+        let client_auth = format!("{:?}", self.clients).to_ascii_lowercase();
+        values.settle(&format!("{}clientAuth", self.family), client_auth);
     }
 
     /// The file with our certificate, for the log.
@@ -163,11 +170,13 @@ impl Stores {
             names: Names::Unchecked,
             ..Tls::default()
         };
-        let (mut warnings, mut own) = (Vec::new(), None);
+        let mut warnings = Vec::new();
+        let mut own = None;
         if let Some(file) = &self.key {
             let identity = self.take("keyStore", file, &mut warnings, store::identity)?;
             own = identity.chain.first().and_then(|leaf| certificate::read(leaf).ok());
-            (tls.chain, tls.key) = (identity.chain, Some(identity.key));
+            tls.chain = identity.chain;
+            tls.key = Some(identity.key);
         }
         if let Some(file) = &self.trust {
             tls.trusted = self.take("trustStore", file, &mut warnings, store::trusted)?;
@@ -193,16 +202,17 @@ impl Stores {
         open: impl Fn(&[u8], &str) -> Result<Loaded<T>, StoreError>,
     ) -> Result<T, Fault> {
         let key = |suffix: &str| format!("{}{name}.{suffix}", self.family);
-        let unread = |path: &Path, error: io::Error| Fault {
+        let read_error = |path: &Path, error: io::Error| Fault {
             may_pass: files::may_pass(&error),
             scope: files::scope(path, &error),
             ..self.fault(&format!("{name}.location"), path, files::unread(&error))
         };
+
         let bytes = read(&file.path, store::BYTES_MAX as u64);
         let password = match &file.password {
             Password::Text(text) => text.clone(),
             Password::File(path) => {
-                let contents = PasswordFile::read(path).map_err(|error| unread(path, error))?;
+                let contents = PasswordFile::read(path).map_err(|error| read_error(path, error))?;
                 if std::fs::metadata(path).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
                     let text = "every user can read this password; run chmod o-r on it";
                     warnings.push((key("passwordPath"), format!("{}: {text}", path.display())));
@@ -212,28 +222,26 @@ impl Stores {
                 })
             }
         };
-        let bytes = bytes.map_err(|error| unread(&file.path, error))?;
+        let bytes = bytes.map_err(|error| read_error(&file.path, error))?;
+
         let fault = |error: StoreError| {
             // Only the server's unit may have the password, as a credential.
             let is_locked = matches!(
                 error,
                 StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
             ) && password.is_empty();
-            let text = match is_locked {
-                true => format!("it needs a password; set {}{name}.password", self.family),
-                false => error.to_string(),
-            };
-            let fault = self.fault(&format!("{name}.location"), &file.path, text);
-            match is_locked {
-                true if Path::new(SYSTEMD).exists() => Fault { scope: Scope::Process, ..fault },
-                true => Fault { scope: Scope::Host, ..fault },
-                false => fault,
+            let location = format!("{name}.location");
+            if !is_locked {
+                return self.fault(&location, &file.path, error.to_string());
             }
+            let text = format!("it needs a password; set {}{name}.password", self.family);
+            let scope = if Path::new(SYSTEMD).exists() { Scope::Process } else { Scope::Host };
+            Fault { scope, ..self.fault(&location, &file.path, text) }
         };
         let loaded = open(&bytes, &password).map_err(fault)?;
-        let told = loaded.warnings.into_iter();
-        warnings
-            .extend(told.map(|text| (key("location"), format!("{}: {text}", file.path.display()))));
+        for text in loaded.warnings {
+            warnings.push((key("location"), format!("{}: {text}", file.path.display())));
+        }
         Ok(loaded.value)
     }
 
@@ -275,7 +283,10 @@ impl Stores {
 /// The stamp of a file as it is now. A write changes its ctime, and so does `chmod` or `chown`.
 pub fn stamp(path: &Path) -> Stamp {
     let meta = std::fs::metadata(path).ok();
-    (path.to_owned(), meta.map(|it| (it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec())))
+    (
+        path.to_owned(),
+        meta.map(|meta| (meta.dev(), meta.ino(), meta.len(), meta.ctime(), meta.ctime_nsec())),
+    )
 }
 
 fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
@@ -295,7 +306,8 @@ fn means_both_versions(family: &str, protocol: &str) -> bool {
 /// Revoked certificates come only from a file: a lookup over the network for each client would make
 /// the server depend on other services.
 fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
-    let (key, file) = (format!("{family}crl"), format!("{family}crlFile"));
+    let key = format!("{family}crl");
+    let file = format!("{family}crlFile");
     let given = paths::file(values, &file);
     if values.flag(&key) && given.is_none() {
         let reason = "this server fetches no lists of revoked certificates";
@@ -305,7 +317,7 @@ fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
 }
 
 /// Refuses unsupported settings that control access, instead of ignoring them.
-fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> {
+fn reject_unsupported(values: &Values, family: &str) -> Result<(), Refusal> {
     let key = |name: &str| format!("{family}{name}");
     let ocsp = key("ocsp");
     if values.flag(&ocsp) {
@@ -347,7 +359,9 @@ mod tests {
         }
         let read = |given: &[(&str, &str)]| {
             let mut values = Values::default();
-            given.iter().for_each(|(key, value)| values.set(key, value, Origin::CommandLine));
+            for (key, value) in given {
+                values.set(key, value, Origin::CommandLine);
+            }
             let mut stores = Stores::read(&values, "ssl.").unwrap();
             stores.take_credentials(Some(dir));
             let key = stores.key.unwrap();
@@ -355,7 +369,8 @@ mod tests {
                 matches!(key.password, Password::File(path) if path.starts_with(dir));
             (key.path, is_credential, stores.trust.unwrap().path)
         };
-        let (key, trust) = (dir.join("tls-keystore"), dir.join("tls-truststore"));
+        let key = dir.join("tls-keystore");
+        let trust = dir.join("tls-truststore");
         assert_eq!(read(&[]), (key, true, trust.clone()));
         let named = [("ssl.keyStore.location", "/k"), ("ssl.keyStore.password", "hidden")];
         assert_eq!(read(&named[..1]), (PathBuf::from("/k"), true, trust.clone()));

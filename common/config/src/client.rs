@@ -15,9 +15,9 @@ use crate::{hosts, names, stores};
 
 /// The port of a server that is started without a file.
 pub const DEFAULT_PORT: u16 = 2181;
-const PLAIN: Keys = Keys { port: names::CLIENT_PORT, address: names::CLIENT_PORT_ADDRESS };
-const SECURE: Keys =
-    Keys { port: names::SECURE_CLIENT_PORT, address: names::SECURE_CLIENT_PORT_ADDRESS };
+const PLAIN: PortKeys = PortKeys { port: names::CLIENT_PORT, address: names::CLIENT_PORT_ADDRESS };
+const SECURE: PortKeys =
+    PortKeys { port: names::SECURE_CLIENT_PORT, address: names::SECURE_CLIENT_PORT_ADDRESS };
 
 /// Whether a port uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub enum PortKind {
 
 /// The setting keys of one port.
 #[derive(Clone, Copy, Debug)]
-struct Keys {
+struct PortKeys {
     port: &'static str,
     address: &'static str,
 }
@@ -74,10 +74,10 @@ pub(crate) fn endpoints(
     values: &Values,
     source: &Source,
     list: &ServerList,
-    own: Option<&ServerLine>,
+    own_line: Option<&ServerLine>,
 ) -> Result<ClientEndpoints, Refusal> {
     let has_file = source.file.is_some();
-    let endpoint = |keys: Keys, listed_host: Option<&str>, default_port: Option<u16>| {
+    let endpoint = |keys: PortKeys, listed_host: Option<&str>, default_port: Option<u16>| {
         if !values.has(keys.port) && default_port.is_none() {
             return Ok(None);
         }
@@ -86,11 +86,12 @@ pub(crate) fn endpoints(
         let host = host.unwrap_or(if has_file { "::" } else { "127.0.0.1" });
         Ok::<_, Refusal>(Some(HostPort { host: hosts::bare(host).to_owned(), port }))
     };
-    let listed = own.and_then(|line| line.member.secure_client.as_ref());
-    let (host, port) = listed.map(|place| (place.host.as_str(), place.port)).unzip();
-    let secure = endpoint(SECURE, host, port)?.filter(|place| place.port != 0);
 
-    let listed = plain_line(list, own).and_then(|line| line.client.as_ref());
+    let listed = own_line.and_then(|line| line.member.secure_client.as_ref());
+    let (host, port) = listed.map(|endpoint| (endpoint.host.as_str(), endpoint.port)).unzip();
+    let secure = endpoint(SECURE, host, port)?.filter(|endpoint| endpoint.port != 0);
+
+    let listed = plain_line(list, own_line).and_then(|line| line.client.as_ref());
     let (host, port) = listed.map(|(host, port)| (host.as_str(), *port)).unzip();
     let mut plain = endpoint(PLAIN, host, if has_file { port } else { Some(DEFAULT_PORT) })?;
     // Port 0 means any free port, unless there is a TLS port.
@@ -101,8 +102,11 @@ pub(crate) fn endpoints(
 }
 
 /// A standalone server can have a line too, of which only the plaintext port applies.
-fn plain_line<'a>(list: &'a ServerList, own: Option<&'a ServerLine>) -> Option<&'a ServerLine> {
-    own.or(list.servers.values().find(|line| line.client.is_some()))
+fn plain_line<'a>(
+    list: &'a ServerList,
+    own_line: Option<&'a ServerLine>,
+) -> Option<&'a ServerLine> {
+    own_line.or(list.servers.values().find(|line| line.client.is_some()))
 }
 
 /// Checks the client ports and looks up their addresses. `own` is this server's line in an ensemble.
@@ -113,19 +117,20 @@ pub fn ports(
     values: &Values,
     source: &Source,
     list: &ServerList,
-    own: Option<&ServerLine>,
+    own_line: Option<&ServerLine>,
 ) -> Result<ClientPorts, Refusal> {
-    let ClientEndpoints { plain, secure } = endpoints(values, source, list, own)?;
+    let ClientEndpoints { plain, secure } = endpoints(values, source, list, own_line)?;
     let unified = values.flag(names::CLIENT_PORT_UNIFICATION);
     let Some(plain) = plain else {
-        let secure = secure.ok_or_else(|| no_port(values, list))?;
-        let (address, host) = look_up(values, SECURE, own, &secure)?;
+        let secure = secure.ok_or_else(|| missing_port_error(values, list))?;
+        let (address, host) = look_up(values, SECURE, own_line, &secure)?;
         // Scripts find the main port's address under this key.
         values.settle(PLAIN.address, host);
         values.settle_as_unset(PLAIN.port);
         return Ok(ClientPorts { address, kind: PortKind::Secure, secure: None });
     };
-    let (address, _) = look_up(values, PLAIN, plain_line(list, own), &plain)?;
+
+    let (address, _) = look_up(values, PLAIN, plain_line(list, own_line), &plain)?;
     let kind = if unified { PortKind::Either } else { PortKind::Plain };
     let mut ports = ClientPorts { address, kind, secure: None };
     if let Some(secure) = secure {
@@ -135,14 +140,14 @@ pub fn ports(
                           takes both, and leave this out";
             return Err(values.refuse(SECURE.port, reason, remedy.to_owned()));
         }
-        ports.secure = Some(look_up(values, SECURE, own, &secure)?.0);
+        ports.secure = Some(look_up(values, SECURE, own_line, &secure)?.0);
     } else if !unified {
         check_stores(values, plain.port)?;
     }
     Ok(ports)
 }
 
-fn no_port(values: &Values, list: &ServerList) -> Refusal {
+fn missing_port_error(values: &Values, list: &ServerList) -> Refusal {
     list.empty_file_refusal().unwrap_or_else(|| {
         let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
         values.refuse(PLAIN.port, "missing, and there is no other port for clients", remedy)
@@ -168,15 +173,16 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
 /// Returns the address of a port, and its host as it is printed.
 fn look_up(
     values: &Values,
-    keys: Keys,
+    keys: PortKeys,
     line: Option<&ServerLine>,
     HostPort { host, port }: &HostPort,
 ) -> Result<(SocketAddr, String), Refusal> {
     let remedy = "give an address of this machine, or leave it out for all";
-    if let Some(odd) = hosts::odd_character(host) {
-        let reason = format!("not a host name or address: it contains {odd:?}");
+    if let Some(character) = hosts::odd_character(host) {
+        let reason = format!("not a host name or address: it contains {character:?}");
         return Err(values.refuse(keys.address, &reason, remedy.to_owned()));
     }
+
     let address = hosts::look_up(host, *port).first().copied();
     if address.is_none() {
         let reason = format!("the name {host} does not resolve");
@@ -186,6 +192,7 @@ fn look_up(
         };
         values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
     }
+
     let printed = address.map_or_else(|| host.clone(), |address| address.ip().to_string());
     values.settle(keys.address, &printed);
     values.settle(keys.port, port);

@@ -11,19 +11,24 @@ use crate::values::{Origin, Refusal, Scope};
 /// A larger file cannot be a config file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-fn refuse_file(path: &Path, what: &str, reason: String, remedy: &str) -> Refusal {
-    let (given, remedy) = (what.to_owned(), remedy.to_owned());
-    Refusal { origin: Origin::WholeFile(path.to_owned()), given, reason, remedy, may_pass: false }
+fn refuse_file(path: &Path, label: &str, reason: String, remedy: &str) -> Refusal {
+    Refusal {
+        origin: Origin::WholeFile(path.to_owned()),
+        given: label.to_owned(),
+        reason,
+        remedy: remedy.to_owned(),
+        may_pass: false,
+    }
 }
 
 pub const SAVE_AS_UTF8: &str = "save it as UTF-8";
 
 /// Parses a file into entries; `what` names the file in a refusal.
-pub fn parse(path: &Path, what: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusal> {
+pub fn parse(path: &Path, label: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusal> {
     let text = without_mark(bytes);
-    let bytes = text.map_err(|e| refuse_file(path, what, e.to_owned(), SAVE_AS_UTF8))?;
+    let bytes = text.map_err(|error| refuse_file(path, label, error.to_owned(), SAVE_AS_UTF8))?;
     let remedy = "write \\\\ for a backslash";
-    parse_bytes(bytes).map_err(|e| refuse_file(path, what, e.to_string(), remedy))
+    parse_bytes(bytes).map_err(|error| refuse_file(path, label, error.to_string(), remedy))
 }
 
 /// Whether a read error may be temporary: caused by a disk, a mount or a limit, not by the
@@ -32,9 +37,9 @@ pub fn may_pass(error: &io::Error) -> bool {
     use io::ErrorKind::{
         InvalidData, InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied,
     };
-    let written =
+    let permanent =
         [NotFound, PermissionDenied, IsADirectory, NotADirectory, InvalidFilename, InvalidData];
-    !written.contains(&error.kind())
+    !permanent.contains(&error.kind())
 }
 
 /// Why a file with keys or certificates cannot be read, with the remedy if it is a matter of rights.
@@ -49,26 +54,27 @@ pub fn unread(error: &io::Error) -> String {
 
 /// For whom it holds that a file cannot be read.
 pub fn scope(path: &Path, error: &io::Error) -> Scope {
-    let is_hidden = error.kind() == io::ErrorKind::PermissionDenied;
-    if is_hidden || path.starts_with("/run/credentials") { Scope::Process } else { Scope::Host }
+    let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+    if is_denied || path.starts_with("/run/credentials") { Scope::Process } else { Scope::Host }
 }
 
 /// Reads a file; `what` names the file in a refusal.
-pub fn read_entries(path: &Path, what: &str) -> Result<Vec<Entry>, Refusal> {
-    let refuse = |reason: String, remedy: &str| refuse_file(path, what, reason, remedy);
-    let unread = |error: io::Error| match error.kind() {
+pub fn read_entries(path: &Path, label: &str) -> Result<Vec<Entry>, Refusal> {
+    let refuse = |reason: String, remedy: &str| refuse_file(path, label, reason, remedy);
+    let read_error = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => refuse("there is no such file".to_owned(), "correct its path"),
         _ => Refusal {
             may_pass: may_pass(&error),
             ..refuse(error.to_string(), "give a readable file")
         },
     };
-    let length = fs::metadata(path).map(|meta| meta.len()).map_err(unread)?;
+
+    let length = fs::metadata(path).map(|meta| meta.len()).map_err(read_error)?;
     if length > FILE_BYTES_MAX {
         return Err(refuse(format!("the file is too large ({length} bytes)"), "give a zoo.cfg"));
     }
-    let bytes = fs::read(path).map_err(unread)?;
-    parse(path, what, &bytes)
+    let bytes = fs::read(path).map_err(read_error)?;
+    parse(path, label, &bytes)
 }
 
 #[cfg(test)]

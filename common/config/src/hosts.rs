@@ -22,8 +22,10 @@ pub fn odd_character(host: &str) -> Option<char> {
 
 /// The addresses of a host; empty if the name is unknown or the resolver does not answer.
 pub fn look_up(host: &str, port: u16) -> Vec<SocketAddr> {
-    let found = (bare(host), port).to_socket_addrs().into_iter().flatten();
-    ipv4_first(found.collect())
+    match (bare(host), port).to_socket_addrs() {
+        Ok(addresses) => ipv4_first(addresses.collect()),
+        Err(_) => Vec::new(),
+    }
 }
 
 fn ipv4_first(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
@@ -42,9 +44,12 @@ mod tests {
 
     #[test]
     fn ipv4_is_first_and_else_the_order_stays() {
-        let of = |texts: [&str; 4]| texts.map(|text| text.parse().unwrap()).to_vec();
-        let found = of(["[::2]:1", "10.0.0.2:1", "[::1]:1", "10.0.0.1:1"]);
-        assert_eq!(ipv4_first(found), of(["10.0.0.2:1", "10.0.0.1:1", "[::2]:1", "[::1]:1"]));
+        let parse_all = |texts: [&str; 4]| texts.map(|text| text.parse().unwrap()).to_vec();
+        let resolved = parse_all(["[::2]:1", "10.0.0.2:1", "[::1]:1", "10.0.0.1:1"]);
+        assert_eq!(
+            ipv4_first(resolved),
+            parse_all(["10.0.0.2:1", "10.0.0.1:1", "[::2]:1", "[::1]:1"])
+        );
     }
 
     #[test]

@@ -32,16 +32,16 @@ impl DynamicSearch {
     pub fn find(self, value: &str, config: Option<&Path>) -> Option<PathBuf> {
         let directory = directory_of(config);
         let utf8 = paths::as_utf8(value);
-        let readings = [Some(value), utf8.as_deref()].into_iter().flatten().map(Path::new);
+        let decoded_paths = [Some(value), utf8.as_deref()].into_iter().flatten().map(Path::new);
         let mut candidates = Vec::new();
         if self != DynamicSearch::Migration {
             candidates
-                .extend(readings.clone().flat_map(|path| [path.into(), directory.join(path)]));
+                .extend(decoded_paths.clone().flat_map(|path| [path.into(), directory.join(path)]));
         }
         if self != DynamicSearch::Server
             && let Ok(directory) = std::path::absolute(directory.join("."))
         {
-            for path in readings {
+            for path in decoded_paths {
                 candidates.extend(directory.ancestors().take(2).map(|base| base.join(path)));
                 candidates.extend(path.file_name().map(|name| directory.join(name)));
             }
@@ -71,6 +71,7 @@ pub(crate) fn server_list(
         let remedy = "keep the list in one file".into();
         return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
     }
+
     // The list is printed instead, and each reconfig names another file.
     values.settle_as_unset(DYNAMIC_CONFIG_FILE);
     let path = search.find(value, file).unwrap_or_else(|| directory_of(file).join(value));
@@ -98,7 +99,7 @@ pub fn static_list(values: &Values) -> Result<ServerList, Refusal> {
 }
 
 fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(), Refusal> {
-    let mut before: BTreeMap<String, (String, usize)> = BTreeMap::new();
+    let mut earlier_entries: BTreeMap<String, (String, usize)> = BTreeMap::new();
     for entry in read_entries(path, DYNAMIC_CONFIG_FILE)? {
         let origin = Origin::File(path.to_owned(), entry.line);
         let refuse = |reason: &str, remedy: &str| Refusal {
@@ -117,7 +118,8 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
             let remedy = "only server, group and weight are allowed here";
             return Err(refuse("unexpected key in a dynamic file", remedy));
         }
-        match before.insert(entry.key.clone(), (entry.value.clone(), entry.line)) {
+
+        match earlier_entries.insert(entry.key.clone(), (entry.value.clone(), entry.line)) {
             None => list.add(&entry.key, &entry.value, origin.clone())?,
             Some((value, line)) if value == entry.value => {
                 values.warn_at(origin, &entry.key, format!("is given on line {line} too"));
@@ -142,10 +144,12 @@ fn version_of(path: &Path) -> i64 {
 pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Result<(), Refusal> {
     let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
     let path = data_dir.join("myid");
-    if let Some(given) = stored_id(data_dir).filter(|given| given != id) {
+    if let Some(myid) = stored_id(data_dir)
+        && myid != *id
+    {
         return Err(Refusal {
             origin: Origin::WholeFile(path),
-            given: format!("myid={given}"),
+            given: format!("myid={myid}"),
             reason: format!("the server list has only {id}"),
             remedy: "add the lines of the other servers, or correct the number".to_owned(),
             may_pass: false,
@@ -161,36 +165,37 @@ pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> R
 
 /// A single voter is standalone unless `standaloneEnabled=false`.
 pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> {
-    let may_stand_alone = values.flag(STANDALONE_ENABLED);
+    let standalone_enabled = values.flag(STANDALONE_ENABLED);
     let (voters, observers) = list.counts();
     let last = list.servers.values().next_back();
     if voters == 0 && observers > 0 {
         let remedy = "add a server line without :observer";
         return Err(last.expect("there is one").refuse("observers need voters", remedy));
     }
-    if voters == 0 && !may_stand_alone {
+    if voters == 0 && !standalone_enabled {
         let remedy = "add server lines, or leave it out".into();
         let refusal = values.refuse(STANDALONE_ENABLED, "there are no server lines", remedy);
         return Err(list.empty_file_refusal().unwrap_or(refusal));
     }
-    if voters == 1 && observers > 0 && may_stand_alone {
+    if voters == 1 && observers > 0 && standalone_enabled {
         let observer = list.servers.values().find(|line| line.member.observer);
         let reason = "a single voter is standalone and cannot have observers";
         let remedy = "add voters, or standaloneEnabled=false";
         return Err(observer.expect("there is one").refuse(reason, remedy));
     }
-    Ok(voters > 1 || (voters == 1 && !may_stand_alone))
+    Ok(voters > 1 || (voters == 1 && !standalone_enabled))
 }
 
 /// No address may be used twice, by two servers or by two ports of one server.
 pub fn check_places(list: &ServerList) -> Result<(), Refusal> {
-    let mut taken: BTreeMap<HostPort, i64> = BTreeMap::new();
+    let mut owners: BTreeMap<HostPort, i64> = BTreeMap::new();
     for (id, line) in &list.servers {
-        let mut own: BTreeSet<HostPort> = line.peer_endpoints().collect();
-        own.extend(line.client.clone().filter(|(host, _)| !host.is_empty()));
-        for place in own {
-            if let Some(other) = taken.insert(place.clone(), *id) {
-                let reason = format!("{}:{} is also used by server {other}", place.0, place.1);
+        let mut endpoints: BTreeSet<HostPort> = line.peer_endpoints().collect();
+        endpoints.extend(line.client.clone().filter(|(host, _)| !host.is_empty()));
+        for endpoint in endpoints {
+            if let Some(other) = owners.insert(endpoint.clone(), *id) {
+                let reason =
+                    format!("{}:{} is also used by server {other}", endpoint.0, endpoint.1);
                 return Err(line.refuse(&reason, "give each server ports of its own"));
             }
         }
@@ -233,9 +238,10 @@ pub fn my_id(
         may_pass: false,
     };
     const REMEDY: &str = "write this server's number from the server list into this file";
+
     let id: i64 = match (fs::read(&path), own_addresses) {
-        (Err(error), Some(own)) if error.kind() == io::ErrorKind::NotFound => {
-            match own_id::find(list, &own()) {
+        (Err(error), Some(local_addresses)) if error.kind() == io::ErrorKind::NotFound => {
+            match own_id::find(list, &local_addresses()) {
                 Ok((id, ip)) => {
                     let text = format!("is missing: this is server {id}, by its address {ip}");
                     values.warn_at(Origin::WholeFile(path.clone()), "myid", text);
@@ -254,12 +260,14 @@ pub fn my_id(
             return Ok(None);
         }
         (Ok(text), _) => {
-            let first = first_line(&text);
-            let first = first.map_err(|e| refuse("myid", e.to_owned(), files::SAVE_AS_UTF8))?;
-            let number = || "not a whole number".to_owned();
-            first.parse().map_err(|_| refuse(&format!("myid={first:?}"), number(), REMEDY))?
+            let line = first_line(&text)
+                .map_err(|error| refuse("myid", error.to_owned(), files::SAVE_AS_UTF8))?;
+            line.parse().map_err(|_| {
+                refuse(&format!("myid={line:?}"), "not a whole number".to_owned(), REMEDY)
+            })?
         }
     };
+
     let given = format!("myid={id}");
     if !list.servers.contains_key(&id) {
         let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();

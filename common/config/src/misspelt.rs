@@ -8,9 +8,10 @@ use zk_wire::ensemble::{Rules, Server};
 use crate::keys::{self, distance};
 
 /// The prefixes of the keys of the server list.
-const LIST: [&str; 3] = ["server", "group", "weight"];
+const MEMBERSHIP_WORDS: [&str; 3] = ["server", "group", "weight"];
 
-const FORM: &str = "write each server on a line of its own, such as server.1=zk1:2888:3888";
+const SERVER_LINE_REMEDY: &str =
+    "write each server on a line of its own, such as server.1=zk1:2888:3888";
 
 /// Fewest digits of a port for servers.
 const PORT_DIGITS_MIN: usize = 4;
@@ -22,7 +23,7 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     {
         return Some(("has no effect by this name".to_owned(), format!("write {rest}")));
     }
-    if let Some(word) = nearly_of_the_list(name) {
+    if let Some(word) = nearest_membership_word(name) {
         let example = match word {
             "server" => "server.1=zk1:2888:3888",
             "group" => "group.1=1:2:3",
@@ -30,14 +31,15 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
         };
         return Some((format!("no such key, but nearly {word}.N"), format!("write {example}")));
     }
+
     // `zk1:2888:3888` alone on a line parses as a key too, because a colon ends a key. `12:30` is a
     // time.
-    let ports = value.split(':').take(2).all(|port| port.len() >= PORT_DIGITS_MIN);
-    let whole = if ports { format!("{name}:{value}") } else { String::new() };
-    let servers = value.split([' ', '\t', ',', ';', '"']).any(names_a_server);
-    if servers || names_a_server(&whole) || name.to_ascii_lowercase().ends_with("servers") {
+    let has_ports = value.split(':').take(2).all(|port| port.len() >= PORT_DIGITS_MIN);
+    let line = if has_ports { format!("{name}:{value}") } else { String::new() };
+    let lists_servers = value.split([' ', '\t', ',', ';', '"']).any(names_a_server);
+    if lists_servers || names_a_server(&line) || name.to_ascii_lowercase().ends_with("servers") {
         let reason = "no such key, but it seems to name servers of an ensemble";
-        return Some((reason.to_owned(), FORM.to_owned()));
+        return Some((reason.to_owned(), SERVER_LINE_REMEDY.to_owned()));
     }
     None
 }
@@ -50,12 +52,12 @@ pub fn names_a_server(word: &str) -> bool {
 }
 
 /// `sever.1`, `Server.1`, `server1`, `servers.1`, `server`: the word that was meant.
-fn nearly_of_the_list(name: &str) -> Option<&'static str> {
+fn nearest_membership_word(name: &str) -> Option<&'static str> {
     let letters = name.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(name.len());
     let (word, rest) = name.split_at(letters);
     let word = word.to_ascii_lowercase();
     let numbered = rest.chars().all(|c| c.is_ascii_digit() || c.is_ascii_punctuation());
-    LIST.into_iter().find(|known| numbered && distance(&word, known) <= 1)
+    MEMBERSHIP_WORDS.into_iter().find(|known| numbered && distance(&word, known) <= 1)
 }
 
 #[cfg(test)]

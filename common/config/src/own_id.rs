@@ -20,11 +20,11 @@ pub struct NotFound {
 
 /// The addresses of this host's interfaces.
 pub fn own_addresses() -> Vec<IpAddr> {
-    let Ok(all) = nix::ifaddrs::getifaddrs() else { return Vec::new() };
-    let addresses = all.filter_map(|interface| interface.address);
+    let Ok(interfaces) = nix::ifaddrs::getifaddrs() else { return Vec::new() };
+    let addresses = interfaces.filter_map(|interface| interface.address);
     let ips = addresses.filter_map(|address| {
-        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
-        v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
+        let v4 = address.as_sockaddr_in().map(|socket| IpAddr::V4(socket.ip()));
+        v4.or_else(|| address.as_sockaddr_in6().map(|socket| IpAddr::V6(socket.ip())))
     });
     let mut own: Vec<IpAddr> = ips.collect();
     own.sort();
@@ -37,43 +37,44 @@ pub fn own_addresses() -> Vec<IpAddr> {
 /// # Errors
 /// If no server of the list, or more than one, is on this host.
 pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound> {
-    let mut here: Vec<(i64, IpAddr)> = Vec::new();
+    let mut local_members: Vec<(i64, IpAddr)> = Vec::new();
     let mut unresolved = false;
-    let mut all = Vec::new();
+    let mut descriptions = Vec::new();
     for (id, line) in &list.servers {
         let mut names: Vec<&str> = line.peer_hosts().collect();
         names.sort();
         names.dedup();
         let answers: Vec<Vec<IpAddr>> = names.iter().map(|name| hosts::addresses(name)).collect();
         unresolved |= answers.iter().any(Vec::is_empty);
-        let found = answers.into_iter().flatten().find(|ip| is_own(*ip, own));
-        here.extend(found.map(|ip| (*id, ip)));
-        all.push(format!("server.{id} {}", names.join("|")));
+        let matching = answers.into_iter().flatten().find(|ip| is_own(*ip, own));
+        local_members.extend(matching.map(|ip| (*id, ip)));
+        descriptions.push(format!("server.{id} {}", names.join("|")));
     }
-    match here[..] {
-        [found] => Ok(found),
+
+    match local_members[..] {
+        [matching] => Ok(matching),
         [] => Err(NotFound {
             why: format!(
                 "the file is missing, and no server of the list has an address of this host \
                  ({}): {}",
-                texts(own.iter().filter(|ip| !ip.is_loopback())),
-                all.join(", ")
+                comma_separated(own.iter().filter(|ip| !ip.is_loopback())),
+                descriptions.join(", ")
             ),
             may_pass: unresolved || own.iter().all(IpAddr::is_loopback),
         }),
         _ => Err(NotFound {
             why: format!(
                 "the file is missing, and more than one server of the list is on this host: {}",
-                texts(here.iter().map(|(id, ip)| format!("server.{id} {ip}")))
+                comma_separated(local_members.iter().map(|(id, ip)| format!("server.{id} {ip}")))
             ),
             may_pass: false,
         }),
     }
 }
 
-fn texts<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
-    let all: Vec<String> = all.into_iter().map(|one| one.to_string()).collect();
-    all.join(", ")
+fn comma_separated<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    items.join(", ")
 }
 
 /// Some operators write the wildcard address in a server's own line.

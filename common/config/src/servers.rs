@@ -75,16 +75,22 @@ impl ServerList {
     /// If the line is invalid, or its server is already in the list.
     pub fn add(&mut self, key: &str, value: &str, origin: Origin) -> Result<(), Refusal> {
         let given = format!("{key}={value}");
-        let refuse = |reason: String, remedy: &str| {
-            let (origin, given, remedy) = (origin.clone(), given.clone(), remedy.to_owned());
-            Refusal { origin, given, reason, remedy, may_pass: false }
+        let refuse = |reason: String, remedy: &str| Refusal {
+            origin: origin.clone(),
+            given: given.clone(),
+            reason,
+            remedy: remedy.to_owned(),
+            may_pass: false,
         };
-        let added = self.ensemble.add(key, value, &RULES);
-        let remedy = match key.starts_with("server.") {
-            true => "correct the line, as in server.1=zk1:2888:3888",
-            false => "correct the line",
+        let remedy = if key.starts_with("server.") {
+            "correct the line, as in server.1=zk1:2888:3888"
+        } else {
+            "correct the line"
         };
-        added.map_err(|fault: Fault| refuse(fault.to_string(), remedy))?;
+        self.ensemble
+            .add(key, value, &RULES)
+            .map_err(|error: Fault| refuse(error.to_string(), remedy))?;
+
         let Some(id) = key.strip_prefix("server.").and_then(|id| id.parse().ok()) else {
             return Ok(());
         };
@@ -92,15 +98,16 @@ impl ServerList {
             let reason = format!("{} has this number already ({})", line.given, line.origin);
             return Err(refuse(reason, "give each server a number of its own"));
         }
+
         let member = self.ensemble.servers[&id].clone();
-        let client = member.client.as_ref().map(|place| {
-            let host = if hosts::is_wildcard(&place.host) { "" } else { &place.host };
-            (host.to_owned(), place.port)
+        let client = member.client.as_ref().map(|endpoint| {
+            let host = if hosts::is_wildcard(&endpoint.host) { "" } else { &endpoint.host };
+            (host.to_owned(), endpoint.port)
         });
         let line = ServerLine { member, client, given: given.clone(), origin: origin.clone() };
-        let odd = line.hosts().find_map(|host| Some((host, hosts::odd_character(host)?)));
-        if let Some((host, odd)) = odd {
-            let reason = format!("{host:?} is not a host name: it contains {odd:?}");
+        let invalid = line.hosts().find_map(|host| Some((host, hosts::odd_character(host)?)));
+        if let Some((host, invalid)) = invalid {
+            let reason = format!("{host:?} is not a host name: it contains {invalid:?}");
             return Err(refuse(reason, "write a name or an address"));
         }
         self.servers.insert(id, line);
@@ -128,15 +135,14 @@ impl ServerList {
     /// Validates the list as a whole.
     pub fn complete(&mut self) -> Result<(), Refusal> {
         let Err(error) = self.ensemble.complete(&RULES) else { return Ok(()) };
-        let key = error.key.strip_prefix("server.").and_then(|id| id.parse().ok());
+        let server_id = error.key.strip_prefix("server.").and_then(|id| id.parse().ok());
         let remedy = "correct the groups, or leave out groups and weights";
-        let line = key.and_then(|id: i64| self.servers.get(&id)).or(self.servers.values().next());
+        let line =
+            server_id.and_then(|id: i64| self.servers.get(&id)).or(self.servers.values().next());
         let line = line.expect("a list without servers has no groups");
-        let named = format!("server.{}", key.unwrap_or(-1));
-        let reason = match error.key == named {
-            true => error.fault.to_string(),
-            false => error.to_string(),
-        };
+        let server_key = format!("server.{}", server_id.unwrap_or(-1));
+        let reason =
+            if error.key == server_key { error.fault.to_string() } else { error.to_string() };
         Err(line.refuse(&reason, remedy))
     }
 }
@@ -176,9 +182,8 @@ mod tests {
             list.add(key, value, Origin::CommandLine).unwrap();
         }
         let refusal = list.complete().unwrap_err();
-        assert_eq!((refusal.given.as_str(), refusal.reason.as_str()), {
-            ("server.2=b:1:2", "votes and is in no group")
-        });
+        assert_eq!(refusal.given, "server.2=b:1:2");
+        assert_eq!(refusal.reason, "votes and is in no group");
     }
 
     #[test]

@@ -63,29 +63,32 @@ pub enum MemberNameCheck {
 /// # Errors
 /// If the value is invalid.
 pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
-    const NAMES: &str = "ssl.quorum.hostnameVerification";
-    const ALL: &str =
+    const VERIFICATION_KEY: &str = "ssl.quorum.hostnameVerification";
+    const UNCHECKED_WARNING: &str =
         "every certificate of a trusted issuer is accepted as a member, including those of clients";
     let given = values.text(QUORUM_MEMBERS).map(|text| text.trim().to_ascii_lowercase());
     match given.as_deref() {
-        None | Some("") if is_off(values, NAMES) => {
-            values.warn(NAMES, format!("{ALL}; remove it, or set ssl.quorum.members=true"));
+        None | Some("") if is_off(values, VERIFICATION_KEY) => {
+            values.warn(
+                VERIFICATION_KEY,
+                format!("{UNCHECKED_WARNING}; remove it, or set ssl.quorum.members=true"),
+            );
             Ok(MemberNameCheck::Ignored)
         }
         None | Some("" | "true") => {
-            let names = "ssl.quorum.clientHostnameVerification";
-            if is_off(values, names) {
+            let key = "ssl.quorum.clientHostnameVerification";
+            if is_off(values, key) {
                 let text = format!(
                     "{NO_EFFECT}: certificates are compared with the server list; set \
                             ssl.quorum.members=warn if they don't name the hosts there"
                 );
-                values.warn(names, text);
+                values.warn(key, text);
             }
             Ok(MemberNameCheck::Required)
         }
         Some("warn") => Ok(MemberNameCheck::Warned),
         Some("false") => {
-            values.warn(QUORUM_MEMBERS, ALL);
+            values.warn(QUORUM_MEMBERS, UNCHECKED_WARNING);
             Ok(MemberNameCheck::Ignored)
         }
         Some(_) => {

@@ -97,7 +97,7 @@ impl fmt::Display for Warning {
 }
 
 #[derive(Clone, Debug)]
-struct Given {
+struct ConfiguredValue {
     value: String,
     origin: Origin,
 }
@@ -107,9 +107,9 @@ struct Given {
 pub struct Values {
     /// The main config file.
     file: Option<PathBuf>,
-    given: BTreeMap<String, Given>,
+    given: BTreeMap<String, ConfiguredValue>,
     /// Values that a later line with the same key has replaced.
-    replaced: Vec<(String, Given)>,
+    replaced: Vec<(String, ConfiguredValue)>,
     /// Refusals that need not hold for the server itself.
     deferred: RefCell<Vec<(Refusal, Scope)>>,
     warnings: RefCell<Vec<Warning>>,
@@ -126,9 +126,9 @@ impl Values {
 
     /// Sets a value; the last one wins, and [`Values::check_names`] reports repeated keys.
     pub fn set(&mut self, key: &str, value: &str, origin: Origin) {
-        let given = Given { value: value.to_owned(), origin };
-        if let Some(before) = self.given.insert(key.to_owned(), given) {
-            self.replaced.push((key.to_owned(), before));
+        let given = ConfiguredValue { value: value.to_owned(), origin };
+        if let Some(previous) = self.given.insert(key.to_owned(), given) {
+            self.replaced.push((key.to_owned(), previous));
         }
     }
 
@@ -178,7 +178,7 @@ impl Values {
 
     /// The whole number given for a key that need not be honoured here.
     pub fn number(&self, key: &str) -> Option<i64> {
-        whole_number(&self.given.get(key)?.value)
+        parse_integer(&self.given.get(key)?.value)
     }
 
     /// All keys with this prefix and their values.
@@ -195,7 +195,7 @@ impl Values {
         known.sort_by_key(
             |(_, given)| if let Origin::File(_, line) = given.origin { line } else { usize::MAX },
         );
-        let mask = |(key, given): (&String, &Given)| {
+        let mask = |(key, given): (&String, &ConfiguredValue)| {
             let is_hidden = is_secret(key) || key.to_ascii_lowercase().contains("secret");
             (key.clone(), if is_hidden { "***".to_owned() } else { given.value.clone() })
         };
@@ -218,10 +218,10 @@ impl Values {
         if let Some(settled) = self.settled.borrow().get(name) {
             return (settled.clone(), true);
         }
-        let Some(Given { value, .. }) = self.given.get(name) else {
+        let Some(ConfiguredValue { value, .. }) = self.given.get(name) else {
             return (key.default_value().map(str::to_owned), false);
         };
-        let value = match (key.value_type, whole_number(value)) {
+        let value = match (key.value_type, parse_integer(value)) {
             (ValueType::Int { least, floor, .. }, Some(number)) if number >= least => {
                 number.max(floor).to_string()
             }
@@ -257,7 +257,7 @@ impl Values {
             (i64::MIN, most) => format!("give {most} or less"),
             (least, most) => format!("give a number from {least} to {most}"),
         };
-        match whole_number(text) {
+        match parse_integer(text) {
             Some(number) if (least..=most).contains(&number) => Ok(number.max(floor)),
             Some(_) => Err(self.refuse(key, "out of range", remedy())),
             None => Err(self.refuse(key, "not a whole number", remedy())),
@@ -265,7 +265,7 @@ impl Values {
     }
 
     fn default_int(&self, key: &str) -> i64 {
-        let default = self.row(key).default_value().and_then(whole_number);
+        let default = self.row(key).default_value().and_then(parse_integer);
         default.unwrap_or_else(|| panic!("{key} has no number for a default"))
     }
 
@@ -275,10 +275,10 @@ impl Values {
         if self.row(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number) {
             return Err(self.refuse(key, "not a fraction", "give a number from 0 to 1".into()));
         }
-        match number.is_finite() {
-            true => Ok(number),
-            false => Err(self.refuse(key, "not a number", "give one such as 0.33".into())),
+        if !number.is_finite() {
+            return Err(self.refuse(key, "not a number", "give one such as 0.33".into()));
         }
+        Ok(number)
     }
 
     /// Whether a key is `true`.
@@ -336,12 +336,12 @@ impl Values {
         for (name, given) in &self.given {
             match (keys::find(name), in_correct_case(name)) {
                 // A metrics provider takes arbitrary keys, so a wrong case is rarely an error.
-                (_, Some(meant)) if meant.starts_with("metricsProvider.") => {
+                (_, Some(intended)) if intended.starts_with("metricsProvider.") => {
                     self.check_ignored(
                         name,
                         &given.value,
-                        meant,
-                        format!("did you mean {meant}?"),
+                        intended,
+                        format!("did you mean {intended}?"),
                     )?;
                 }
                 (Some(key), _) => self.check_known(name, &given.value, key)?,
@@ -354,18 +354,18 @@ impl Values {
     /// The last value of a key counts, as in Apache's server. Two different servers with one number
     /// are refused: dropping one would change the ensemble.
     fn check_repeated(&self) -> Result<(), Refusal> {
-        for (key, before) in &self.replaced {
-            let now = &self.given[key];
-            let place = match (&before.origin, &now.origin) {
+        for (key, previous) in &self.replaced {
+            let current = &self.given[key];
+            let location = match (&previous.origin, &current.origin) {
                 (Origin::File(a, line), Origin::File(b, _)) if a == b => format!("line {line}"),
                 (other, _) => other.to_string(),
             };
-            if keys::is_server_list_key(key) && before.value != now.value {
-                let reason = format!("{key} is given twice, on {place} as {}", before.value);
+            if keys::is_server_list_key(key) && previous.value != current.value {
+                let reason = format!("{key} is given twice, on {location} as {}", previous.value);
                 let remedy = "give each server, group and weight a number of its own".to_owned();
                 return Err(self.refuse(key, &reason, remedy));
             }
-            self.warn(key, format!("is given on {place} too; the last one counts"));
+            self.warn(key, format!("is given on {location} too; the last one counts"));
         }
         Ok(())
     }
@@ -375,7 +375,9 @@ impl Values {
         let is_false = value.eq_ignore_ascii_case("false");
         match key.value_type {
             // An unused provider of metrics may have any text for its ports.
-            ValueType::Int { .. } if whole_number(value).is_none() && key.part != Part::Metrics => {
+            ValueType::Int { .. }
+                if parse_integer(value).is_none() && key.part != Part::Metrics =>
+            {
                 return Err(self.refuse(name, "not a whole number", "give digits only".into()));
             }
             ValueType::Decimal | ValueType::Fraction if value.parse::<f64>().is_err() => {
@@ -394,6 +396,7 @@ impl Values {
             }
             _ => {}
         }
+
         let off = key.is_boolean() && !is_true;
         match key.support {
             Support::Later(reason) if !off => self.warn(name, format!("{NO_EFFECT_YET}: {reason}")),
@@ -409,18 +412,23 @@ impl Values {
         &self,
         name: &str,
         value: &str,
-        meant: &str,
+        intended: &str,
         remedy: String,
     ) -> Result<(), Refusal> {
         let reason = format!("{NO_EFFECT} by this name");
         // No server has applied such a line, so no data is stored in the directory that it names.
-        let is_directory = keys::find(meant).is_some_and(|key| key.decides == Some(Decides::Data));
-        let is_decided = self
+        let is_directory =
+            keys::find(intended).is_some_and(|key| key.decides == Some(Decides::Data));
+        let is_already_set = self
             .given
-            .get(meant)
-            .is_some_and(|given| given.value == value || !keys::is_server_list_key(meant));
-        let is_idle = keys::tunes_disabled_feature(meant, |key| self.given(key));
-        if keys::is_essential(meant, value) && !is_idle && !is_directory && !is_decided {
+            .get(intended)
+            .is_some_and(|given| given.value == value || !keys::is_server_list_key(intended));
+        let is_feature_off = keys::tunes_disabled_feature(intended, |key| self.given(key));
+        if keys::is_essential(intended, value)
+            && !is_feature_off
+            && !is_directory
+            && !is_already_set
+        {
             return Err(self.refuse(name, &reason, remedy));
         }
         self.warn(name, format!("{reason}; {remedy}"));
@@ -428,9 +436,9 @@ impl Values {
     }
 
     fn check_unknown(&self, name: &str, value: &str) -> Result<(), Refusal> {
-        if let Some(meant) = without_stray_prefix(name) {
-            let remedy = format!("begin the line with {meant}, without -D or a byte order mark");
-            return self.check_ignored(name, value, meant, remedy);
+        if let Some(intended) = without_stray_prefix(name) {
+            let remedy = format!("begin the line with {intended}, without -D or a byte order mark");
+            return self.check_ignored(name, value, intended, remedy);
         }
         if let Some((reason, remedy)) = misspelt::decisive(name, value) {
             return Err(self.refuse(name, &reason, remedy));
@@ -441,10 +449,11 @@ impl Values {
             self.warn(name, format!("{NO_EFFECT}; in a file write {rest}"));
             return Ok(());
         }
-        if let Some(meant) = keys::nearest(name) {
-            let remedy = format!("did you mean {meant}?");
+        if let Some(intended) = keys::nearest(name) {
+            let remedy = format!("did you mean {intended}?");
             return Err(self.refuse(name, "no such key", remedy));
         }
+
         let text = match (name, self.origin(name)) {
             ("requireClientAuthScheme", _) => {
                 format!(
@@ -476,13 +485,16 @@ fn in_correct_case(name: &str) -> Option<&'static str> {
 }
 
 /// Reads decimal digits, or hexadecimal ones after `0x` or `#` as in Java's properties.
-fn whole_number(text: &str) -> Option<i64> {
+fn parse_integer(text: &str) -> Option<i64> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
     let hex = ["0x", "0X", "#"].iter().find_map(|prefix| digits.strip_prefix(prefix));
-    let (digits, radix) = hex.map_or((digits, 10), |hex| (hex, 16));
+    let (digits, radix) = match hex {
+        Some(hex) => (hex, 16),
+        None => (digits, 10),
+    };
     if digits.starts_with(['-', '+']) {
         return None;
     }
@@ -510,7 +522,7 @@ mod tests {
             ("1.0", None),
             ("99999999999999999999", None),
         ] {
-            assert_eq!(whole_number(text), number, "{text:?}");
+            assert_eq!(parse_integer(text), number, "{text:?}");
         }
     }
 

@@ -9,7 +9,7 @@ use crate::server_config::ServerConfig;
 use crate::servers::ServerList;
 
 /// Keys that only zk-agent has, and that admit somebody.
-const OURS_ONLY: [&str; 1] = [SASL_USERS];
+const ZK_AGENT_ONLY: [&str; 1] = [SASL_USERS];
 
 /// Returns where ZooKeeper looks for a key.
 ///
@@ -30,7 +30,7 @@ fn source_of(name: &str) -> ZooKeeperSource {
 
 /// Whether a key of zoo.cfg has an effect on zk-agent, and none on ZooKeeper.
 pub fn apache_passes_over(key: &str) -> bool {
-    source_of(key) == ZooKeeperSource::OptionOnly || OURS_ONLY.contains(&key)
+    source_of(key) == ZooKeeperSource::OptionOnly || ZK_AGENT_ONLY.contains(&key)
 }
 
 /// The key that `-Dname` sets for ZooKeeper, if it sets one.
@@ -45,10 +45,11 @@ pub fn key_of_option(name: &str) -> Option<&str> {
 
 /// Whether the value of a key is the path of a file that the server reads.
 pub fn names_a_file(key: &str) -> bool {
-    let of_tls = [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end));
+    let is_tls_file =
+        [".location", ".passwordPath", ".crlFile"].iter().any(|suffix| key.ends_with(suffix));
     [JAAS_FILE, KRB5_CONF].contains(&key)
-        || OURS_ONLY.contains(&key)
-        || key.contains("ssl.") && of_tls
+        || ZK_AGENT_ONLY.contains(&key)
+        || key.contains("ssl.") && is_tls_file
 }
 
 /// Whether the value of a key is the path of a file or a directory.
@@ -73,7 +74,7 @@ pub fn client_endpoints(
         endpoints.plain = own.client.clone().or(endpoints.plain);
         endpoints.secure = own.secure_client.clone().or(endpoints.secure);
     }
-    endpoints.plain.take_if(|place| place.port == 0);
+    endpoints.plain.take_if(|endpoint| endpoint.port == 0);
     endpoints
 }
 

@@ -55,8 +55,8 @@ impl Id {
     /// Reads scheme and id.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Id> {
         Ok(Id {
-            scheme: reader.ustring("Id.scheme")?.map(|s| s.into_owned()),
-            id: reader.ustring("Id.id")?.map(|s| s.into_owned()),
+            scheme: reader.ustring("Id.scheme")?.map(|text| text.into_owned()),
+            id: reader.ustring("Id.id")?.map(|text| text.into_owned()),
         })
     }
 

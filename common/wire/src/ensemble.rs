@@ -89,20 +89,25 @@ impl Server {
     /// Parses the value of `server.N=`, or of `N=` in a reconfig.
     pub fn parse(line: &str, rules: &Rules) -> Result<Server, Fault> {
         let parts = split(line, ';');
-        if parts.len() > if rules.secure_clients { 3 } else { 2 } {
+        let parts_max = if rules.secure_clients { 3 } else { 2 };
+        if parts.len() > parts_max {
             return Err(Fault::Form);
         }
+
         // In Apache's order, so that of two faults the same one is reported.
-        let client = |at: usize| match parts.get(at).filter(|text| !text.is_empty()) {
+        let parse_client = |index: usize| match parts.get(index).filter(|text| !text.is_empty()) {
             Some(text) => HostPort::of_client(text).map(Some),
             None => Ok(None),
         };
-        let (client, secure_client) = (client(1)?, client(2)?);
+        let client = parse_client(1)?;
+        let secure_client = parse_client(2)?;
+
         let texts = split(parts[0], '|');
         if texts.len() > 1 && !rules.several_addresses {
             return Err(Fault::SeveralAddresses);
         }
-        let (mut addresses, mut role) = (Vec::<Address>::new(), None);
+        let mut addresses: Vec<Address> = Vec::new();
+        let mut role = None;
         for text in texts {
             let fields = host::fields(text)?;
             let [host, quorum, election, rest @ ..] = &fields[..] else {
@@ -114,14 +119,16 @@ impl Server {
             if quorum_port == election_port {
                 return Err(Fault::SamePorts);
             }
-            let same = |other: &Address| {
+            let overlaps = |other: &Address| {
                 let ports = [other.quorum_port, other.election_port];
-                other.host == host && [quorum_port, election_port].iter().any(|p| ports.contains(p))
+                other.host == host
+                    && [quorum_port, election_port].iter().any(|port| ports.contains(port))
             };
-            if addresses.iter().any(same) {
+            if addresses.iter().any(overlaps) {
                 return Err(Fault::SameHost);
             }
             addresses.push(Address { host, quorum_port, election_port });
+
             let observer = match rest {
                 [] => continue,
                 [text] if text.trim().eq_ignore_ascii_case("participant") => false,
@@ -140,10 +147,10 @@ impl Server {
 
 impl std::fmt::Display for Server {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for (at, address) in self.addresses.iter().enumerate() {
-            let between = if at == 0 { "" } else { "|" };
+        for (index, address) in self.addresses.iter().enumerate() {
+            let separator = if index == 0 { "" } else { "|" };
             let host = host::bracketed(&address.host);
-            write!(f, "{between}{host}:{}:{}", address.quorum_port, address.election_port)?;
+            write!(f, "{separator}{host}:{}:{}", address.quorum_port, address.election_port)?;
         }
         f.write_str(if self.observer { ":observer" } else { ":participant" })?;
         match (&self.client, &self.secure_client) {
@@ -244,13 +251,14 @@ impl Ensemble {
                 );
             }
         }
+
         let observers = self.servers.len() - voters.len();
-        let alone = match voters.len() {
+        let has_too_few_voters = match voters.len() {
             0 => !rules.standalone || observers > 0,
             1 => rules.standalone && observers > 0,
             _ => false,
         };
-        if alone { Err(Fault::Voters.at("the text")) } else { Ok(()) }
+        if has_too_few_voters { Err(Fault::Voters.at("the text")) } else { Ok(()) }
     }
 
     /// The servers with a vote.

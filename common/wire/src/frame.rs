@@ -20,9 +20,9 @@ pub fn cut(bytes: &[u8], length_max: usize) -> Cut {
     let length = i32::from_be_bytes(*prefix);
     match usize::try_from(length) {
         Ok(count) if count <= length_max => {
-            let have = bytes.len() - 4;
-            if have < count {
-                Cut::Wait { missing: count - have }
+            let available = bytes.len() - 4;
+            if available < count {
+                Cut::Wait { missing: count - available }
             } else {
                 Cut::Frame { length: count }
             }
@@ -34,16 +34,16 @@ pub fn cut(bytes: &[u8], length_max: usize) -> Cut {
 /// Reserves the length of a frame in `out` and returns its offset.
 #[inline]
 pub fn begin(out: &mut Vec<u8>) -> usize {
-    let at = out.len();
+    let offset = out.len();
     out.extend_from_slice(&[0; 4]);
-    at
+    offset
 }
 
 /// Fills in the length of the frame that was begun at `at`.
 #[inline]
-pub fn end(out: &mut [u8], at: usize) {
-    let length = i32::try_from(out.len() - at - 4).expect("a frame is below 2 GiB");
-    out[at..at + 4].copy_from_slice(&length.to_be_bytes());
+pub fn end(out: &mut [u8], offset: usize) {
+    let length = i32::try_from(out.len() - offset - 4).expect("a frame is below 2 GiB");
+    out[offset..offset + 4].copy_from_slice(&length.to_be_bytes());
 }
 
 #[cfg(test)]
@@ -62,9 +62,9 @@ mod tests {
     #[test]
     fn a_frame_is_closed_with_its_length() {
         let mut out = vec![9];
-        let at = begin(&mut out);
+        let offset = begin(&mut out);
         out.extend_from_slice(b"abc");
-        end(&mut out, at);
+        end(&mut out, offset);
         assert_eq!(out, [9, 0, 0, 0, 3, b'a', b'b', b'c']);
     }
 }

@@ -151,8 +151,8 @@ impl<'a> Reader<'a> {
     /// A vector of strings, `None` when null. A null element is an error.
     pub fn strings(&mut self, field: &'static str) -> Result<Option<Vec<Cow<'a, str>>>> {
         let Some(list) = self.ustrings(field)? else { return Ok(None) };
-        let some = list.into_iter().map(|text| text.ok_or(DecodeError::Null { field }));
-        some.collect::<Result<_>>().map(Some)
+        let strings = list.into_iter().map(|text| text.ok_or(DecodeError::Null { field }));
+        strings.collect::<Result<_>>().map(Some)
     }
 
     /// A vector of strings that may be null, `None` when the vector is.
@@ -183,14 +183,14 @@ fn lossy(mut bytes: &[u8]) -> String {
                 return out;
             }
             Err(error) => {
-                let (good, bad) = bytes.split_at(error.valid_up_to());
-                out.push_str(std::str::from_utf8(good).expect("checked by valid_up_to"));
+                let (valid, invalid) = bytes.split_at(error.valid_up_to());
+                out.push_str(std::str::from_utf8(valid).expect("checked by valid_up_to"));
                 out.push('\u{fffd}');
-                let skip = match bad {
+                let skip = match invalid {
                     [0xed, 0xa0..=0xbf, 0x80..=0xbf, ..] => 3,
-                    _ => error.error_len().unwrap_or(bad.len()),
+                    _ => error.error_len().unwrap_or(invalid.len()),
                 };
-                bytes = &bad[skip..];
+                bytes = &invalid[skip..];
             }
         }
     }
@@ -247,9 +247,10 @@ impl Writer for Vec<u8> {
     #[inline]
     fn put_string(&mut self, value: &str) {
         if !value.is_ascii() && value.bytes().any(|b| b >= 0xf0) {
-            return put_cesu(self, value);
+            put_cesu(self, value);
+        } else {
+            self.put_buffer(Some(value.as_bytes()));
         }
-        self.put_buffer(Some(value.as_bytes()));
     }
 
     fn put_ustring(&mut self, value: Option<&str>) {
@@ -268,7 +269,7 @@ impl Writer for Vec<u8> {
 }
 
 fn put_cesu(out: &mut Vec<u8>, value: &str) {
-    let at = out.len();
+    let start = out.len();
     out.put_int(0);
     for c in value.chars() {
         let mut units = [0u16; 2];
@@ -279,14 +280,14 @@ fn put_cesu(out: &mut Vec<u8>, value: &str) {
             out.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes());
             continue;
         }
-        for unit in units.iter().map(|u| u32::from(*u)) {
+        for unit in units.iter().map(|unit| u32::from(*unit)) {
             out.push(0xe0 | (unit >> 12) as u8);
             out.push(0x80 | ((unit >> 6) & 0x3f) as u8);
             out.push(0x80 | (unit & 0x3f) as u8);
         }
     }
-    let length = i32::try_from(out.len() - at - 4).expect("a string is below 2 GiB");
-    out[at..at + 4].copy_from_slice(&length.to_be_bytes());
+    let length = i32::try_from(out.len() - start - 4).expect("a string is below 2 GiB");
+    out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 
 #[cfg(test)]

@@ -94,14 +94,15 @@ impl<'a> SubRequests<'a> {
         if self.done {
             return Ok(None);
         }
+
         let sub = match op {
             Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER => {
                 let request = CreateRequest::decode(reader)?;
-                SubRequest::Create(normal(op, &request)?, request)
+                SubRequest::Create(normalize_create_op(op, &request)?, request)
             }
             Op::CREATE_TTL => {
                 let mut request = CreateRequest::decode_ttl(reader)?;
-                let op = normal(op, &request)?;
+                let op = normalize_create_op(op, &request)?;
                 if op != Op::CREATE_TTL {
                     request.ttl_ms = -1;
                 }
@@ -125,8 +126,9 @@ impl<'a> SubRequests<'a> {
 }
 
 /// The operation that a create inside a multi becomes by its flags; an error for invalid flags.
-fn normal(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
-    let bad = DecodeError::Value { field: "CreateRequest.flags", value: request.flags.into() };
+fn normalize_create_op(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
+    let invalid_flags =
+        DecodeError::Value { field: "CreateRequest.flags", value: request.flags.into() };
     if op == Op::CREATE_TTL {
         // Flags without a TTL turn it into a plain create, which validates them.
         return Ok(match request.flags {
@@ -140,7 +142,7 @@ fn normal(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
         flags::PERSISTENT..=flags::EPHEMERAL_SEQUENTIAL => op,
         // A null ACL is reported before flags that need a TTL, and after unknown flags.
         flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL if request.acl.is_null() => op,
-        _ => return Err(bad),
+        _ => return Err(invalid_flags),
     };
     if request.acl.is_null() {
         return Err(DecodeError::Null { field: "CreateRequest.acl" });

@@ -33,7 +33,7 @@ impl std::fmt::Display for PathError {
 impl std::error::Error for PathError {}
 
 /// Characters that no path may hold. Whatever needs a surrogate pair in UTF-16 is among them.
-fn forbidden(c: char) -> bool {
+fn is_forbidden(c: char) -> bool {
     matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}'
         | '\u{fff0}'..='\u{ffff}' | '\u{10000}'..)
 }
@@ -48,16 +48,16 @@ pub fn check(path: &str) -> Result<(), PathError> {
 /// path is so, and one pass decides it.
 fn is_plain(path: &[u8]) -> bool {
     let [b'/', rest @ ..] = path else { return false };
-    let mut before = b'/';
+    let mut previous = b'/';
     for &byte in rest {
         // Digits and letters come after the slash, which comes right after the dot.
         let is_usual = (b'0'..0x7f).contains(&byte);
-        if !is_usual && (!(b' '..=b'/').contains(&byte) || (before == b'/' && byte >= b'.')) {
+        if !is_usual && (!(b' '..=b'/').contains(&byte) || (previous == b'/' && byte >= b'.')) {
             return false;
         }
-        before = byte;
+        previous = byte;
     }
-    before != b'/'
+    previous != b'/'
 }
 
 fn check_rules(path: &str) -> Result<(), PathError> {
@@ -77,7 +77,7 @@ fn check_rules(path: &str) -> Result<(), PathError> {
             _ => {}
         }
     }
-    match rest.chars().find(|c| forbidden(*c)) {
+    match rest.chars().find(|c| is_forbidden(*c)) {
         Some(c) => Err(PathError::Character(c)),
         None => Ok(()),
     }
@@ -87,13 +87,13 @@ fn check_rules(path: &str) -> Result<(), PathError> {
 /// `None` when there is no `/` at all.
 #[inline]
 pub fn parent(path: &str) -> Option<&str> {
-    last_slash(path).map(|at| &path[..at])
+    last_slash(path).map(|index| &path[..index])
 }
 
 /// The part after the last `/`.
 #[inline]
 pub fn name(path: &str) -> &str {
-    &path[last_slash(path).map_or(0, |at| at + 1)..]
+    &path[last_slash(path).map_or(0, |index| index + 1)..]
 }
 
 /// Names are short: a plain loop ends before `rfind` has set itself up.
@@ -104,7 +104,8 @@ fn last_slash(path: &str) -> Option<usize> {
 
 /// Whether `inner` is `outer`, or a path below it.
 pub fn is_inside(outer: &str, inner: &str) -> bool {
-    outer == "/" || inner.strip_prefix(outer).is_some_and(|it| it.is_empty() || it.starts_with('/'))
+    outer == "/"
+        || inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 #[cfg(test)]
@@ -142,7 +143,9 @@ mod tests {
             let longer =
                 |path| "/.-0 ~\u{1f}\u{7f}\u{80}".chars().map(move |c| format!("{path}{c}"));
             paths = paths.iter().flat_map(longer).collect();
-            paths.iter().for_each(|path| assert_eq!(check(path), check_rules(path), "{path:?}"));
+            for path in &paths {
+                assert_eq!(check(path), check_rules(path), "{path:?}");
+            }
         }
         assert!(is_plain(b"/app/lock-0000000001/a.b"));
     }

@@ -92,6 +92,7 @@ impl<'a> NaturalLines<'a> {
         if first.is_empty() || first.starts_with(['#', '!']) {
             return Ok(None);
         }
+
         let mut logical = first.to_owned();
         while ends_with_open_backslash(&logical) {
             logical.pop();
@@ -100,6 +101,7 @@ impl<'a> NaturalLines<'a> {
                 None => break,
             }
         }
+
         let (key, value) = split(&logical);
         let key = unescape(key).ok_or(BadEscape { line })?;
         let value = unescape(value).ok_or(BadEscape { line })?;
@@ -129,10 +131,10 @@ fn ends_with_open_backslash(line: &str) -> bool {
 
 /// Cuts at the first `=`, `:` or blank that no backslash protects.
 fn split(line: &str) -> (&str, &str) {
-    let mut protected = false;
+    let mut is_escaped = false;
     let end = line.find(|c: char| {
-        let ends = !protected && (is_blank(c) || matches!(c, '=' | ':'));
-        protected = !protected && c == '\\';
+        let ends = !is_escaped && (is_blank(c) || matches!(c, '=' | ':'));
+        is_escaped = !is_escaped && c == '\\';
         ends
     });
     let (key, rest) = line.split_at(end.unwrap_or(line.len()));
@@ -187,7 +189,7 @@ mod tests {
         entries.into_iter().map(|e| (e.key, e.value, e.line)).collect()
     }
 
-    fn one(text: &str) -> (String, String) {
+    fn single_entry(text: &str) -> (String, String) {
         let all = pairs(text);
         assert_eq!(all.len(), 1, "{all:?}");
         (all[0].0.clone(), all[0].1.clone())
@@ -196,18 +198,18 @@ mod tests {
     #[test]
     fn separators_and_blanks() {
         for text in ["a=b", "a = b", "  a\t:\tb", "a b", "a:b", "a   b", "a=b\r\n", "\x0ca=b\r"] {
-            assert_eq!(one(text), ("a".into(), "b".into()), "{text:?}");
+            assert_eq!(single_entry(text), ("a".into(), "b".into()), "{text:?}");
         }
-        assert_eq!(one("a==b"), ("a".into(), "=b".into()));
-        assert_eq!(one("a = : b"), ("a".into(), ": b".into()));
-        assert_eq!(one("a"), ("a".into(), String::new()));
-        assert_eq!(one("=b"), (String::new(), "b".into()));
+        assert_eq!(single_entry("a==b"), ("a".into(), "=b".into()));
+        assert_eq!(single_entry("a = : b"), ("a".into(), ": b".into()));
+        assert_eq!(single_entry("a"), ("a".into(), String::new()));
+        assert_eq!(single_entry("=b"), (String::new(), "b".into()));
     }
 
     #[test]
     fn comments_and_empty_lines_are_not_entries() {
         assert_eq!(pairs("# a=b\n\n  ! c=d\n \t\n"), []);
-        assert_eq!(one("a=b # not a comment"), ("a".into(), "b # not a comment".into()));
+        assert_eq!(single_entry("a=b # not a comment"), ("a".into(), "b # not a comment".into()));
     }
 
     #[test]
@@ -219,15 +221,15 @@ mod tests {
 
     #[test]
     fn continuation_needs_an_odd_number_of_backslashes() {
-        assert_eq!(one("a=b\\\\\n"), ("a".into(), "b\\".into()));
-        assert_eq!(one("a=b\\\n # c"), ("a".into(), "b# c".into()));
-        assert_eq!(one("a=b\\"), ("a".into(), "b".into()));
+        assert_eq!(single_entry("a=b\\\\\n"), ("a".into(), "b\\".into()));
+        assert_eq!(single_entry("a=b\\\n # c"), ("a".into(), "b# c".into()));
+        assert_eq!(single_entry("a=b\\"), ("a".into(), "b".into()));
     }
 
     #[test]
     fn escapes() {
-        assert_eq!(one("a\\=b\\ c=\\u0041\\t\\q\\\\"), ("a=b c".into(), "A\tq\\".into()));
-        assert_eq!(one("a=\\uD83D\\uDE00"), ("a".into(), "\u{1f600}".into()));
+        assert_eq!(single_entry("a\\=b\\ c=\\u0041\\t\\q\\\\"), ("a=b c".into(), "A\tq\\".into()));
+        assert_eq!(single_entry("a=\\uD83D\\uDE00"), ("a".into(), "\u{1f600}".into()));
         assert_eq!(parse("\na=\\u00g0"), Err(BadEscape { line: 2 }));
         assert_eq!(parse("a=\\u00"), Err(BadEscape { line: 1 }));
     }

@@ -257,10 +257,10 @@ pub struct SetWatchesRequest<'a> {
 
 impl<'a> SetWatchesRequest<'a> {
     /// Reads the record; `two` for setWatches2.
-    pub fn decode(reader: &mut Reader<'a>, two: bool) -> Result<SetWatchesRequest<'a>> {
+    pub fn decode(reader: &mut Reader<'a>, with_persistent: bool) -> Result<SetWatchesRequest<'a>> {
         let relative_zxid = reader.long("SetWatches.relativeZxid")?;
         let mut lists = [None, None, None, Some(Vec::new()), Some(Vec::new())];
-        for list in lists.iter_mut().take(if two { 5 } else { 3 }) {
+        for list in lists.iter_mut().take(if with_persistent { 5 } else { 3 }) {
             *list = reader.ustrings("SetWatches.watches")?;
         }
         Ok(SetWatchesRequest { relative_zxid, lists })
@@ -355,14 +355,16 @@ pub fn encode_auth(out: &mut Vec<u8>, scheme: &str, auth: &[u8]) {
 
 impl SetWatchesRequest<'_> {
     /// Writes a SetWatches, or with `two` a SetWatches2.
-    pub fn encode(&self, out: &mut Vec<u8>, two: bool) {
+    pub fn encode(&self, out: &mut Vec<u8>, with_persistent: bool) {
         out.put_long(self.relative_zxid);
-        for list in self.lists.iter().take(if two { 5 } else { 3 }) {
+        for list in self.lists.iter().take(if with_persistent { 5 } else { 3 }) {
             match list {
                 None => out.put_int(-1),
                 Some(list) => {
                     out.put_int(list.len() as i32);
-                    list.iter().for_each(|path| out.put_ustring(path.as_deref()));
+                    for path in list {
+                        out.put_ustring(path.as_deref());
+                    }
                 }
             }
         }

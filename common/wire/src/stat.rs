@@ -120,8 +120,11 @@ impl StatPersisted {
     /// The inverse of [`StatPersisted::encode`].
     #[inline]
     pub fn from_bytes(bytes: &[u8; StatPersisted::BYTES]) -> StatPersisted {
-        let long = |at: usize| i64::from_be_bytes(*bytes[at..].first_chunk().expect("eight bytes"));
-        let int = |at: usize| i32::from_be_bytes(*bytes[at..].first_chunk().expect("four bytes"));
+        let long = |offset: usize| {
+            i64::from_be_bytes(*bytes[offset..].first_chunk().expect("eight bytes"))
+        };
+        let int =
+            |offset: usize| i32::from_be_bytes(*bytes[offset..].first_chunk().expect("four bytes"));
         StatPersisted {
             czxid: long(0),
             mzxid: long(8),

@@ -31,14 +31,15 @@ pub fn without_errno(message: &str) -> Cow<'_, str> {
 /// A server's text for a terminal: control characters, and those that reverse the direction of
 /// text, are written as in JSON (`\u001b`).
 pub fn printable(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
-        match c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
-            true => shown.push_str(&format!("\\u{:04x}", u32::from(c))),
-            false => shown.push(c),
+        if c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(c)));
+        } else {
+            escaped.push(c);
         }
     }
-    shown
+    escaped
 }
 
 /// Like [`printable`], but keeps tabs and the ends of lines.

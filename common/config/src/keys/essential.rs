@@ -60,7 +60,7 @@ pub fn tunes_disabled_feature<'a>(name: &str, value_of: impl Fn(&str) -> Option<
         return !provider.ends_with("PrometheusMetricsProvider");
     }
     let is_on = |key: &&str| {
-        value_of(key).is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("false"))
+        value_of(key).is_some_and(|value| !value.is_empty() && !value.eq_ignore_ascii_case("false"))
     };
     let feature = FEATURE_SWITCHES.iter().find(|(prefix, _)| name.starts_with(prefix));
     feature.is_some_and(|(_, switches)| !switches.iter().any(is_on))

@@ -153,7 +153,8 @@ pub const fn secret(name: &'static str) -> Key {
 }
 
 pub const fn int(name: &'static str, range: RangeInclusive<i64>) -> Key {
-    let (least, most) = (*range.start(), *range.end());
+    let least = *range.start();
+    let most = *range.end();
     key(name, ValueType::Int { least, most, floor: least }, Preset::None)
 }
 
@@ -191,8 +192,8 @@ impl Key {
         Key { preset: Preset::Value(value), ..self }
     }
 
-    pub(super) const fn derived(self, how: &'static str) -> Key {
-        Key { preset: Preset::Derived(how), ..self }
+    pub(super) const fn derived(self, description: &'static str) -> Key {
+        Key { preset: Preset::Derived(description), ..self }
     }
 
     pub(super) const fn no_effect(self, reason: &'static str) -> Key {
@@ -203,8 +204,12 @@ impl Key {
         Key { reloads: true, ..self }
     }
 
-    pub(super) const fn decides(self, what: Decides) -> Key {
-        Key { decides: Some(what), binds_connections: matches!(what, Decides::Access), ..self }
+    pub(super) const fn decides(self, concern: Decides) -> Key {
+        Key {
+            decides: Some(concern),
+            binds_connections: matches!(concern, Decides::Access),
+            ..self
+        }
     }
 
     /// Overrides what [`Key::decides`] implies, and must come after it.

@@ -88,28 +88,31 @@ pub fn is_server_list_key(name: &str) -> bool {
 /// The known key of which the unknown `name` is probably a misspelling.
 pub fn nearest(name: &str) -> Option<String> {
     let known = all().filter(|key| key.prefix().is_none());
-    let wanted = name.to_ascii_lowercase();
-    let near = known.map(|key| (distance(&wanted, &key.name.to_ascii_lowercase()), key.name));
-    let (distance, key) = near.min()?;
+    let lowercase = name.to_ascii_lowercase();
+    let candidates =
+        known.map(|key| (distance(&lowercase, &key.name.to_ascii_lowercase()), key.name));
+    let (distance, key) = candidates.min()?;
     // A short name is close to many keys, so at most a quarter of the letters may differ.
-    let allowed = (name.chars().count() / 4).min(2);
-    (distance <= allowed).then(|| key.to_owned())
+    let distance_max = (name.chars().count() / 4).min(2);
+    (distance <= distance_max).then(|| key.to_owned())
 }
 
 /// The edit distance of two words: insertions, deletions, replacements and swaps of neighbours.
 pub fn distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
+    let a: Vec<char> = a.chars().collect();
+    let b: Vec<char> = b.chars().collect();
     if a.len().abs_diff(b.len()) > 2 {
         return usize::MAX;
     }
+
     let mut rows = vec![vec![0; b.len() + 1]; a.len() + 1];
     rows[0] = (0..=b.len()).collect();
     for i in 1..=a.len() {
         rows[i][0] = i;
         for j in 1..=b.len() {
-            let same = usize::from(a[i - 1] != b[j - 1]);
+            let substitution_cost = usize::from(a[i - 1] != b[j - 1]);
             let mut best = (rows[i - 1][j] + 1).min(rows[i][j - 1] + 1);
-            best = best.min(rows[i - 1][j - 1] + same);
+            best = best.min(rows[i - 1][j - 1] + substitution_cost);
             if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
                 best = best.min(rows[i - 2][j - 2] + 1);
             }
@@ -126,9 +129,9 @@ mod tests {
 
     #[test]
     fn each_name_finds_its_own_row() {
-        for (at, key) in all().enumerate() {
+        for (index, key) in all().enumerate() {
             assert_eq!(find(key.name).unwrap().name, key.name);
-            assert!(all().take(at).all(|other| other.name != key.name), "{}", key.name);
+            assert!(all().take(index).all(|other| other.name != key.name), "{}", key.name);
         }
     }
 
@@ -144,10 +147,15 @@ mod tests {
     #[test]
     fn families_are_known() {
         assert!(matches!(find("metricsProvider.maxQueueSize").unwrap().support, NoEffect(_)));
-        for name in ["server.1", "group.1", "authProvider.sasl", "ssl.keyStore.location", "dataDir"]
-            .into_iter()
-            .chain(["ssl.quorum.clientAuth", "ssl.quorum.members"])
-        {
+        for name in [
+            "server.1",
+            "group.1",
+            "authProvider.sasl",
+            "ssl.keyStore.location",
+            "dataDir",
+            "ssl.quorum.clientAuth",
+            "ssl.quorum.members",
+        ] {
             assert_eq!(find(name).unwrap().support, Honoured, "{name}");
         }
         for name in ["ssl.nope", "datadir", "foo", ""] {

@@ -11,7 +11,7 @@ pub const OPTION_VARIABLES: [(&str, bool); 5] = [
 ];
 
 /// The beginnings of the properties that Apache's server reads.
-const OF_THE_SERVER: [&str; 6] = [
+const SERVER_PROPERTY_PREFIXES: [&str; 6] = [
     "zookeeper.",
     "java.security.auth.",
     "java.security.krb5.",
@@ -30,7 +30,7 @@ pub fn key_in(option: &str) -> &str {
 
 /// Name and value of each `-Dname=value` in a list of options, in order.
 pub fn defined(flags: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
-    flags.split_whitespace().filter_map(|it| it.strip_prefix("-D")?.split_once('='))
+    flags.split_whitespace().filter_map(|flag| flag.strip_prefix("-D")?.split_once('='))
 }
 
 /// The options of all variables, in order. `variable` returns the value of a variable.
@@ -38,11 +38,12 @@ pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (name, is_shared) in OPTION_VARIABLES {
         let flags = variable(name);
-        let is_ours =
-            |name: &str| !is_shared || OF_THE_SERVER.iter().any(|it| name.starts_with(it));
-        let ours =
-            defined(&flags).filter(|(name, _)| is_ours(name) && !CLIENT_PROPERTIES.contains(name));
-        all.extend(ours.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let is_for_server = |name: &str| {
+            !is_shared || SERVER_PROPERTY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        };
+        let server_options = defined(&flags)
+            .filter(|(name, _)| is_for_server(name) && !CLIENT_PROPERTIES.contains(name));
+        all.extend(server_options.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     all
 }

@@ -56,8 +56,8 @@ pub fn port(text: &str) -> Result<u16, Fault> {
 /// A host as Java prints it: addresses in full, names as they are.
 pub fn normal(host: &str) -> Result<String, Fault> {
     // Java accepts these characters, but the text would change when it is written again.
-    let odd = |c: char| c.is_control() || c.is_whitespace() || "\\=#!".contains(c);
-    if host.is_empty() || host.contains(odd) {
+    let is_invalid = |c: char| c.is_control() || c.is_whitespace() || "\\=#!".contains(c);
+    if host.is_empty() || host.contains(is_invalid) {
         return Err(Fault::Form);
     }
     if let Ok(address) = host.parse::<Ipv6Addr>() {
@@ -75,8 +75,8 @@ pub fn normal(host: &str) -> Result<String, Fault> {
 /// An IPv4 address in one to four decimal parts, of which the last fills what is left.
 fn short_ipv4(host: &str) -> Option<Ipv4Addr> {
     let parts: Vec<&str> = host.split('.').collect();
-    let decimal = |part: &&str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
-    if parts.len() > 4 || !parts.iter().all(decimal) {
+    let is_decimal = |part: &&str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
+    if parts.len() > 4 || !parts.iter().all(is_decimal) {
         return None;
     }
     let (last, first) = parts.split_last()?;

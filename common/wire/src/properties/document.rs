@@ -8,26 +8,26 @@ use super::{Entry, NaturalLines, ends_with_open_backslash, latin_1, trimmed, wit
 /// The contents of a file such as `zoo.cfg`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Document {
-    lines: Vec<Line>,
+    lines: Vec<LogicalLine>,
 }
 
 /// An entry with its continuations, a comment, or an empty line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Line {
+struct LogicalLine {
     /// One character for each byte, with the end of the line.
     text: String,
     /// Key and value.
     entry: Option<(String, String)>,
 }
 
-impl Line {
+impl LogicalLine {
     fn content(&self) -> &str {
         let text = self.text.strip_suffix('\n').unwrap_or(&self.text);
         text.strip_suffix('\r').unwrap_or(text)
     }
 
-    fn has(&self, key: impl Fn(&str) -> bool) -> bool {
-        self.entry.as_ref().is_some_and(|(own, _)| key(own))
+    fn has(&self, predicate: impl Fn(&str) -> bool) -> bool {
+        self.entry.as_ref().is_some_and(|(key, _)| predicate(key))
     }
 }
 
@@ -38,15 +38,19 @@ impl Document {
     /// Why servers refuse the file, with the remedy.
     pub fn parse(bytes: &[u8]) -> Result<Document, String> {
         let body =
-            without_mark(bytes).map_err(|why| format!("the file {why}; save it as UTF-8"))?;
+            without_mark(bytes).map_err(|error| format!("the file {error}; save it as UTF-8"))?;
         let text = latin_1(body);
-        let (mut natural, mut lines) = (NaturalLines { rest: &text, line: 0 }, Vec::new());
-        while !natural.rest.is_empty() {
-            let from = natural.rest;
+        let mut input = NaturalLines { rest: &text, line: 0 };
+        let mut lines = Vec::new();
+        while !input.rest.is_empty() {
+            let start = input.rest;
             let entry =
-                natural.entry().map_err(|why| format!("{why}; write \\\\ for a backslash"))?;
+                input.entry().map_err(|error| format!("{error}; write \\\\ for a backslash"))?;
             let entry = entry.map(trimmed).map(|Entry { key, value, .. }| (key, value));
-            lines.push(Line { text: from[..from.len() - natural.rest.len()].to_owned(), entry });
+            lines.push(LogicalLine {
+                text: start[..start.len() - input.rest.len()].to_owned(),
+                entry,
+            });
         }
         Ok(Document { lines })
     }
@@ -63,7 +67,7 @@ impl Document {
 
     /// The last value of a key, unless it is empty.
     pub fn value(&self, key: &str) -> Option<&str> {
-        let (_, value) = self.entries().filter(|(own, _)| *own == key).last()?;
+        let (_, value) = self.entries().filter(|(name, _)| *name == key).last()?;
         Some(value).filter(|value| !value.is_empty())
     }
 
@@ -80,18 +84,18 @@ impl Document {
     }
 
     /// Removes the entries whose key fits.
-    pub fn remove(&mut self, fits: impl Fn(&str) -> bool) {
-        self.lines.retain(|line| !line.has(&fits));
+    pub fn remove(&mut self, predicate: impl Fn(&str) -> bool) {
+        self.lines.retain(|line| !line.has(&predicate));
     }
 
     /// Gives a key, which needs no escapes, one entry: in place of its first, or else at the end.
     pub fn set(&mut self, key: &str, value: &str) {
         let text = format!("{key}={}{}", escaped(value), self.line_end());
-        let line = Line { text, entry: Some((key.to_owned(), value.to_owned())) };
-        let first = self.lines.iter().position(|line| line.has(|own| own == key));
-        self.remove(|own| own == key);
+        let line = LogicalLine { text, entry: Some((key.to_owned(), value.to_owned())) };
+        let first = self.lines.iter().position(|line| line.has(|name| name == key));
+        self.remove(|name| name == key);
         match first {
-            Some(at) => self.lines.insert(at, line),
+            Some(index) => self.lines.insert(index, line),
             None => self.push(line),
         }
     }
@@ -103,7 +107,7 @@ impl Document {
 
     /// Adds a comment, which is one line of ASCII with its `#`, at the end.
     pub fn add_comment(&mut self, comment: &str) {
-        self.push(Line { text: format!("{comment}{}", self.line_end()), entry: None });
+        self.push(LogicalLine { text: format!("{comment}{}", self.line_end()), entry: None });
     }
 
     /// Removes the lines that are this comment.
@@ -116,7 +120,7 @@ impl Document {
         if is_windows { "\r\n" } else { "\n" }
     }
 
-    fn push(&mut self, line: Line) {
+    fn push(&mut self, line: LogicalLine) {
         let end = self.line_end();
         if let Some(last) = self.lines.last_mut() {
             if !last.text.ends_with('\n') {
@@ -174,8 +178,8 @@ mod tests {
             assert_eq!(file.bytes(), bytes);
             let value = "=\n\u{1f600}\\";
             file.set("a", value);
-            let wanted = (vec![("a".to_owned(), value.to_owned())], read(&bytes).1);
-            assert_eq!(read(&file.bytes()), wanted, "{bytes:?}");
+            let expected = (vec![("a".to_owned(), value.to_owned())], read(&bytes).1);
+            assert_eq!(read(&file.bytes()), expected, "{bytes:?}");
         }
     }
 }

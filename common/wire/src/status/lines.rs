@@ -15,7 +15,7 @@ impl<'a> LabeledLines<'a> {
     }
 
     pub fn text(&self, label: &str) -> Option<&'a str> {
-        self.entries().find(|(found, _)| *found == label).map(|(_, value)| value)
+        self.entries().find(|(name, _)| *name == label).map(|(_, value)| value)
     }
 
     /// Returns `None` if the line is missing or malformed.
@@ -34,5 +34,8 @@ pub fn write_optional(
     label: &str,
     value: Option<impl fmt::Display>,
 ) -> fmt::Result {
-    value.map_or(Ok(()), |value| writeln!(out, "{label}: {value}"))
+    match value {
+        Some(value) => writeln!(out, "{label}: {value}"),
+        None => Ok(()),
+    }
 }
