@@ -1,4 +1,5 @@
-//! The admin port, the port for Prometheus, and the unix socket for local tools.
+//! Reads the settings for the admin port, the Prometheus metrics port and the Unix socket used by
+//! local tools.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -14,89 +15,89 @@ use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{PortKind, hosts, keys, quorum, secure};
 
 const INT_MAX: i64 = i32::MAX as i64;
-/// The prefix of the keys for TLS on the port for Prometheus.
+/// The prefix of the TLS settings for the metrics port.
 pub const METRICS_TLS: &str = "metricsProvider.ssl.";
 
-/// A port for HTTP.
+/// The configuration of an HTTP listener.
 #[derive(Clone, Debug)]
 pub struct HttpPort {
-    /// The host as it was given.
+    /// The configured host, before name resolution.
     pub host: String,
-    /// Where it listens.
     pub address: SocketAddr,
-    /// Whether it takes TLS.
+    /// Whether the port accepts HTTP, HTTPS or both.
     pub kind: PortKind,
-    /// Its certificates, unless it is plain.
+    /// The TLS settings, or `None` if the port accepts only HTTP.
     pub stores: Option<Stores>,
-    /// The TLS server and the expiry of its certificate; `None` also if the settings are only checked.
+    /// The TLS server and its certificate's expiry time. This is `None` for a plaintext port, or if
+    /// a configuration check could not open the stores.
     pub opened: Option<(Server, Option<i64>)>,
 }
 
-/// The version of Apache's server whose names of metrics are used.
+/// The ZooKeeper version whose metric names are exported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Naming {
-    /// 3.9.
+    /// The names used by ZooKeeper 3.9.
     Old,
-    /// 3.10: counters end in `_total`.
+    /// The names used by ZooKeeper 3.10, in which counters end in `_total`.
     New,
     Both,
 }
 
-/// Who may use the console and read the tree over HTTP.
+/// The callers that may use the console and read the tree over HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Console {
-    /// Only callers on the unix socket.
+    /// Only callers on the Unix socket have access.
     Off,
-    /// Callers on this host. It is the default, because Apache's admin port shows no data of znodes, and
-    /// may be open to hosts that cannot reach the client port.
+    /// Callers on this host have access. This is the default because ZooKeeper's admin port does
+    /// not expose znode data, so it may be open to hosts that cannot reach the client port.
     Local,
-    /// All callers.
+    /// All callers have access.
     On,
 }
 
-/// The settings of everything that speaks HTTP.
+/// The settings for all HTTP endpoints.
 #[derive(Clone, Debug)]
 pub struct AdminSettings {
-    /// The admin port, if it is on.
+    /// The admin port, if it is enabled.
     pub port: Option<HttpPort>,
     /// The port that serves only `/metrics`.
     pub metrics_port: Option<HttpPort>,
-    /// The unix socket: `None` for the default, an empty path for none.
+    /// The path of the Unix socket. `None` selects the default, and an empty path disables the
+    /// socket.
     pub socket: Option<PathBuf>,
-    /// How long a connection may be silent, in ms.
+    /// How long a connection may be idle before it is closed.
     pub idle_ms: u64,
-    /// The path of Apache's commands, without a slash at its end.
+    /// The URL path of the ZooKeeper-compatible commands, without a trailing slash.
     pub command_path: String,
-    /// Whether the command `snapshot` is on.
+    /// Whether the `snapshot` command is enabled.
     pub snapshot: bool,
-    /// Whether the command `restore` is on.
+    /// Whether the `restore` command is enabled.
     pub restore: bool,
-    /// The least time between two restores in ms, and between two snapshots in µs, as in Apache's server.
+    /// The minimum interval between commands. As in ZooKeeper, the unit is milliseconds for
+    /// `restore` and microseconds for `snapshot`.
     pub rate_interval: u64,
     /// Whether an open ACL on `/` makes every caller an administrator.
     pub trusts_open_root: bool,
-    /// Users of this host whose connections count like root's, as they were given and with their ids.
+    /// The configured names and the UIDs of the local users who are trusted like root.
     pub trusted_users: Vec<(String, u32)>,
-    /// Whether each request needs READ on `/`.
+    /// Whether requests require READ permission on `/`.
     pub needs_read: bool,
-    /// Addresses and networks whose X-Forwarded-For is believed.
+    /// The addresses and networks whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<String>,
-    /// Who may use the console.
     pub console: Console,
     /// Whether the console may change znodes.
     pub console_writes: bool,
-    /// The names of metrics.
     pub naming: Naming,
-    /// Whether the heap of a JVM is reported, from the memory of this process.
+    /// Whether the memory usage of this process is also exported as JVM heap metrics.
     pub jvm_names: bool,
-    /// All keys as they were given, with secrets masked.
+    /// The configured keys and values, with secrets masked.
     pub given: Vec<(String, String)>,
 }
 
-/// Reads the settings.
+/// Reads the admin and metrics settings.
 ///
 /// # Errors
-/// If a value is invalid, or a store cannot be used.
+/// Fails if a value is invalid, or if HTTPS is enabled without the stores that it needs.
 pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> {
     let naming = match values.word("metricsProvider.naming") {
         "3.9" => Naming::Old,
@@ -121,7 +122,7 @@ pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> 
         metrics_port: metrics_port(values)?,
         socket: values.text("agent.adminSocket").map(PathBuf::from),
         idle_ms: match values.int("admin.idleTimeout")? {
-            // Jetty's "never".
+            // Jetty, ZooKeeper's HTTP server, treats these values as no timeout.
             ..=0 => INT_MAX as u64,
             ms => ms as u64,
         },
@@ -231,7 +232,7 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
         return Ok(Some(port));
     }
 
-    // Apache's server has only the first choice.
+    // ZooKeeper uses only the `ssl.quorum.*` stores. Falling back to `ssl.*` is an extension.
     let mut stores = Stores::read(values, quorum::FAMILY)?;
     if stores.key.is_none() {
         stores = Stores::read(values, "ssl.")?;
@@ -299,7 +300,7 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
 }
 
 fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpPort, Refusal> {
-    // As for the client ports, an empty value means the default.
+    // An empty value selects the default, as it does for the client ports.
     let default = keys::find(key).and_then(|row| row.default_value()).unwrap_or_default();
     let host = if host.is_empty() { default } else { host };
     if hosts::odd_character(host).is_some() {

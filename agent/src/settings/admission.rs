@@ -1,8 +1,10 @@
-//! The settings by which connections were admitted and got their identities. A restart keeps
-//! connections only while these stay the same, so that no identity outlives the rule that granted it.
+//! Tracks the settings under which client connections were admitted and authenticated.
 //!
-//! It holds hashes of values. Only keys that are set count, so a version with new keys agrees with an
-//! older one.
+//! A restart preserves connections only if these settings are unchanged, so that no identity
+//! outlives the rule that granted it.
+//!
+//! Values are stored as hashes. Settings that are not configured are left out, so that a release
+//! with additional settings still produces the same fingerprint.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,11 +14,12 @@ use super::keys::{Key, Part};
 use super::sasl::{SaslSettings, Verifier};
 use super::{PortKind, Settings};
 
+/// A fingerprint of the settings that control client access.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Admission {
-    /// The hash of each setting; 0 for one that a reload has changed.
+    /// The hash of each setting's value, or 0 if a reload has changed the value.
     pub settings: BTreeMap<String, u64>,
-    /// A hash of name and password of each user of SASL that was ever known to this process.
+    /// A hash of the name and password of every SASL user that this process has ever loaded.
     pub users: BTreeSet<u64>,
 }
 
@@ -25,7 +28,7 @@ fn affects_admission(key: &Key) -> bool {
     applies_to_clients && key.binds_connections
 }
 
-/// The hashes for [`Admission::users`].
+/// Returns a hash of the name and password of each SASL user.
 pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
     let Some(Verifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
         return Vec::new();
@@ -38,7 +41,7 @@ pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
 impl Admission {
     pub fn of(settings: &Settings) -> Admission {
         let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_admission).collect();
-        // The client port counts with its address, wherever that is written.
+        // Use the resolved client address, since several different settings can define it.
         let port =
             format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
         hashes.insert("the client port".to_owned(), hash(0, port.as_bytes()));
@@ -57,17 +60,19 @@ impl Admission {
         names.filter(|name| self.settings.get(*name) != other.settings.get(*name))
     }
 
-    /// After a reload there may be connections of both the old and the new value of a key.
+    /// Marks the settings that a reload has changed, since open connections may now have been
+    /// admitted under either the old or the new value.
     pub fn on_reloaded(&mut self, new: &Admission) {
         let reloads = |name: &&String| super::keys::find(name).is_some_and(|key| key.reloads);
         let changed: Vec<String> = self.differing(new).filter(reloads).cloned().collect();
         self.settings.extend(changed.into_iter().map(|name| (name, 0)));
     }
 
-    /// Verifies that the `new` settings admit what these have. Users may be added.
+    /// Checks that existing connections remain valid under the `new` settings. Adding users is
+    /// allowed.
     ///
     /// # Errors
-    /// What has changed.
+    /// Returns a description of the first incompatible change.
     pub fn check(&self, new: &Admission) -> Result<(), String> {
         if let Some(name) = self.differing(new).next() {
             return Err(format!("{name} has changed"));

@@ -1,5 +1,7 @@
-//! Secrets that the service manager passes as files: a digest, which overrides the settings, and
-//! TLS files, which are used if the settings name none.
+//! Reads the secrets that the service manager provides as credential files.
+//!
+//! A superuser digest credential overrides the configuration. TLS credentials are used only if the
+//! corresponding settings are absent.
 
 use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -13,7 +15,8 @@ use crate::settings::values::{Origin, Refusal};
 /// break. Returns `None` if it does not exist.
 ///
 /// # Errors
-/// If the file is unreadable, not UTF-8, or empty. The refusal never shows its content.
+/// Fails if the file is unreadable, empty or not valid UTF-8. The error never includes its
+/// contents.
 pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refusal> {
     let Some(path) = directory.map(|dir| dir.join(name)) else { return Ok(None) };
     let refuse = |reason: String| Refusal {
@@ -35,7 +38,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
     }
 }
 
-/// The path of the credential `name`, if it exists.
+/// Returns the path of the credential `name`, if it exists.
 pub fn file(directory: Option<&Path>, name: &str) -> Option<PathBuf> {
     directory.map(|directory| directory.join(name)).filter(|path| path.exists())
 }

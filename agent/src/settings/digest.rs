@@ -1,11 +1,12 @@
-//! Password digests of the `digest` scheme, one pure function per algorithm.
+//! Provides the password hash functions for the `digest` authentication scheme.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::digest::Digest;
 use zk_core::config::PasswordDigest;
 
-/// The function for a name of Java's `MessageDigest`, in any case; `None` if it is not supported.
+/// Returns the hash function for a Java `MessageDigest` algorithm name, ignoring case. Returns
+/// `None` if the algorithm is not supported.
 pub fn by_name(name: &str) -> Option<PasswordDigest> {
     Some(match name.to_ascii_uppercase().as_str() {
         "SHA1" | "SHA-1" | "SHA" => base64_digest::<sha1::Sha1>,
@@ -35,7 +36,7 @@ mod tests {
     #[test]
     fn digests_are_javas() {
         let digest = |name: &str| by_name(name).unwrap()(b"super:test");
-        // The pair that Apache's documentation and tests use.
+        // This test vector comes from ZooKeeper's documentation and tests.
         assert_eq!(digest("SHA1"), "D/InIHSb7yEEbrWz8b9l71RjZJU=");
         assert_eq!(digest("sha-1"), digest("SHA1"));
         assert_eq!(digest("MD5").len(), 24);

@@ -1,7 +1,8 @@
-//! The value of each key as the server understands it: what `check-config` prints, and what a reload
-//! compares.
+//! Records the effective value of each setting, for `check-config` to print and for reloads to
+//! compare.
 //!
-//! Pure. It follows the table of keys and knows none by name. Of a secret it keeps only a hash.
+//! This module is driven by the settings table and has no special cases for individual settings.
+//! Secrets are stored only as hashes.
 
 use std::fmt;
 
@@ -11,9 +12,10 @@ use crate::settings::keys::{self, Key, Part, Support};
 use crate::settings::paths::as_utf8;
 use crate::settings::values::Values;
 
+/// The values that the server actually uses, after defaults and limits have been applied.
 #[derive(Clone, Debug, Default)]
 pub struct Effective {
-    /// In the order of the table.
+    /// The settings, in the same order as in the settings table.
     lines: Vec<EffectiveEntry>,
     parts: Vec<Part>,
 }
@@ -34,22 +36,23 @@ enum EffectiveValue {
     Secret(u64),
 }
 
-/// A difference between the running server and its file.
+/// A setting that differs between the running server and its configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// `key=value`, or only the key if it was removed or is a secret.
+    /// The new setting as `key=value`, or just the key if it was removed or is a secret.
     pub text: String,
-    /// Otherwise it needs a restart.
+    /// Whether the reload applies the change. If not, the change requires a restart.
     pub is_applied: bool,
 }
 
 impl Effective {
-    /// After all settings have been read. `parts`: those that the server has.
+    /// Captures the effective values once all settings have been read. `parts` lists the enabled
+    /// components.
     pub fn of(values: &Values, parts: Vec<Part>) -> Effective {
         let mut lines = Vec::new();
         for key in keys::all().filter(|key| key.support == Support::Honoured) {
             let names = match key.prefix() {
-                // The list is printed as it was parsed.
+                // The membership is printed separately, in its parsed form.
                 Some(prefix) if keys::is_server_list_key(prefix) => Vec::new(),
                 Some(prefix) => values.with_prefix(prefix).iter().map(|(name, _)| *name).collect(),
                 None => vec![key.name],
@@ -74,7 +77,7 @@ impl Effective {
         self.parts.contains(&part)
     }
 
-    /// The names of the `wanted` keys that are set, each with a hash of its value.
+    /// Returns the name and value hash of each configured setting that `include` selects.
     pub fn hashes(&self, include: fn(&Key) -> bool) -> impl Iterator<Item = (String, u64)> {
         let lines = self.lines.iter().filter(move |line| line.is_set && include(&line.key));
         lines.filter_map(|EffectiveEntry { name, value, .. }| match value {
@@ -86,7 +89,7 @@ impl Effective {
         })
     }
 
-    /// Whether a reload would change no key of these parts.
+    /// Returns whether the reloadable settings of the given components are the same in `other`.
     pub fn agrees_with(&self, other: &Effective, parts: &[Part]) -> bool {
         let reloadable_values = |settings: &Effective| -> Vec<(String, EffectiveValue)> {
             let lines = settings
@@ -98,8 +101,10 @@ impl Effective {
         reloadable_values(self) == reloadable_values(other)
     }
 
-    /// Takes over what a reload applies, and returns all differences but those of `passed_over`.
-    /// What needs a restart keeps its value, so that each later reload names it again.
+    /// Adopts the reloadable values from `new`, and returns all differences outside `ignored_keys`.
+    ///
+    /// A setting that requires a restart keeps its old value, so every later reload reports it
+    /// again.
     pub fn reload(&mut self, new: &Effective, ignored_keys: &[&str]) -> Vec<Change> {
         for line in &new.lines {
             if self.line(&line.name).is_none() {
@@ -132,7 +137,7 @@ impl Effective {
     }
 }
 
-/// A value on one line of zoo.cfg.
+/// Escapes backslashes and control characters so that `text` fits on one line of `zoo.cfg`.
 fn escaped(text: &str) -> String {
     let escape = |c: char| match c {
         '\\' => "\\\\".to_owned(),
@@ -143,7 +148,7 @@ fn escaped(text: &str) -> String {
 }
 
 impl fmt::Display for Effective {
-    /// In the syntax of zoo.cfg.
+    /// Writes the settings in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for EffectiveEntry { name, key, value, .. } in
             self.lines.iter().filter(|line| line.is_printed)

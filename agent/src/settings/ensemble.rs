@@ -1,4 +1,4 @@
-//! Whether this server belongs to an ensemble, and if so, the members and its own id.
+//! Reads and validates the settings that apply to a member of an ensemble.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -14,14 +14,14 @@ use crate::settings::values::{Origin, Refusal, Values};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts};
 
 const INT_MAX: i64 = i32::MAX as i64;
-/// How long to wait for a better vote once a quorum agrees, in ms.
+/// How long an election waits for a better vote once a quorum agrees.
 const SETTLE_MS: i64 = 25;
-/// This server's id when the settings are only checked, on a host that is not in the list.
+/// The placeholder ID used when a configuration check cannot determine which member this host is.
 pub const UNKNOWN_ID: i64 = -1;
 /// The address that Debian and cloud images write into /etc/hosts for the host's own name.
 const HOSTNAME_LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
 
-/// The ensemble settings other than the server list.
+/// The ensemble settings other than the membership.
 struct EnsembleOptions {
     init_ticks: i64,
     sync_ticks: i64,
@@ -43,7 +43,7 @@ fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
         return Err(values.refuse("peerType", "no such role", remedy));
     }
 
-    // For a Java socket, 0 means no limit.
+    // Java sockets treat a timeout of 0 as unlimited.
     let connect_timeout_ms = match values.int("cnxTimeout")? {
         0 => INT_MAX,
         given => given,
@@ -70,8 +70,10 @@ fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
     })
 }
 
-/// The configuration that was proposed before this start, if it was saved. It counts only together
-/// with a dynamic file: a list in the config file itself is a fresh start.
+/// Loads the membership that was proposed before the server last stopped, if one was saved.
+///
+/// A saved proposal applies only with a dynamic configuration file. Listing the members in the main
+/// configuration file discards it.
 fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Refusal> {
     let Some(file) = file else { return Ok(None) };
     if !values.has("dynamicConfigFile") || !values.flag("reconfigEnabled") {
@@ -99,7 +101,7 @@ fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Ref
     })
 }
 
-/// The file that stores a proposed configuration, next to the config file.
+/// Returns the path where a proposed membership is saved, next to the configuration file.
 pub fn pending_file(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".dynamic.next");
@@ -108,13 +110,14 @@ pub fn pending_file(file: &Path) -> PathBuf {
 
 #[derive(Clone, Copy, Debug)]
 pub struct Locations<'a> {
-    /// The config file, if there is one.
+    /// The configuration file, if there is one.
     pub file: Option<&'a Path>,
     pub data_dir: &'a Path,
 }
 
-/// Builds the ensemble from the list; `None` for a standalone server. For `own_addresses` see
-/// [`crate::settings::Source`].
+/// Builds the ensemble settings, or returns `None` for a standalone server.
+///
+/// `own_addresses` lists this host's addresses. It is `None` if host names must not be resolved.
 pub fn ensemble(
     values: &Values,
     locations: Locations<'_>,
@@ -145,13 +148,14 @@ pub fn ensemble(
     let me = my_id(values, list, locations.data_dir, own_addresses)?;
     add_warnings(values, list, me);
 
-    // On a host that is not in the list, any line serves to check the remaining settings.
+    // If this server's ID is unknown, any member will do for checking the remaining settings.
     let first = list.servers.first_key_value().expect("an ensemble has servers").0;
     let id = me.unwrap_or(*first);
     let line = &list.servers[&id];
     let members = Members::of(&list.ensemble);
     let member = members.servers[&id].clone();
-    // A reconfig may give this server's line the name by which the others know it.
+    // Keep listening on all addresses even if a reconfig later replaces the wildcard with this
+    // server's public name.
     let listen_on_all = options.listen_on_all || member.has_wildcard();
     if me.is_some() && own_addresses.is_some() && !listen_on_all {
         warn_of_loopback(values, list, line);
@@ -165,7 +169,7 @@ pub fn ensemble(
             init_ticks: options.init_ticks as u32,
             sync_ticks: options.sync_ticks as u32,
             settle_ms: SETTLE_MS,
-            // Filled in later from the data directory.
+            // These fields are filled in later from the data directory.
             list: None,
             provenance: Default::default(),
             cluster: Default::default(),
@@ -186,8 +190,8 @@ pub fn ensemble(
     }))
 }
 
-/// If a server's own name resolves to a loopback address, it listens where the other servers cannot
-/// reach it, and they appear to be down.
+/// Warns if this server's host name resolves to a loopback address. The other members could not
+/// reach it there, and would appear to be down.
 fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     let own: Vec<&str> = line.peer_hosts().collect();
     let addresses: Vec<IpAddr> = own.iter().flat_map(|host| hosts::addresses(host)).collect();
@@ -198,7 +202,7 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
 
     let is_remote = |host: &str| {
         let addresses = hosts::addresses(host);
-        // A name that does not resolve here is not this host's.
+        // A name that does not resolve is assumed to belong to another host.
         !addresses.iter().any(IpAddr::is_loopback)
             || (*ip == HOSTNAME_LOOPBACK && !addresses.contains(ip))
     };
@@ -215,7 +219,7 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     }
 }
 
-/// Largest request in bytes that Apache's servers accept unless a Java property raises it.
+/// The largest request that ZooKeeper accepts unless `-Djute.maxbuffer` raises the limit.
 const ZOOKEEPER_REQUEST_BYTES_MAX: i64 = 0xf_ffff;
 
 fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
@@ -256,8 +260,8 @@ fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
     }
 }
 
-/// The client port must differ from the ports for servers, and must match the client address in
-/// this server's line, if the line has one.
+/// Checks that `clientPort` differs from the quorum and election ports, and that it matches any
+/// client address in this server's `server.N` line.
 pub fn check_client_address(
     values: &Values,
     ensemble: &EnsembleSettings,

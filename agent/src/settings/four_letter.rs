@@ -1,4 +1,4 @@
-//! The four-letter words and which of them are answered.
+//! Defines the four-letter words and the whitelist that enables them.
 
 use std::fmt;
 
@@ -7,9 +7,11 @@ macro_rules! words {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Word {
             $(#[doc = $what] $name,)*
-            /// `self`: the id and what the server stores, also without a quorum. Always enabled.
+            /// The `self` command reports the server's ID and the state of its data, even without a
+            /// quorum. It is always enabled.
             Itself,
-            /// The bytes that telnet sends at an interrupt. Known and never enabled.
+            /// The bytes that telnet sends when it is interrupted. They are recognized but cannot
+            /// be enabled.
             Telnet,
         }
 
@@ -26,7 +28,7 @@ macro_rules! words {
             }
         }
 
-        /// Which word the first four bytes of a connection are, if any.
+        /// Parses the first four bytes of a connection as a four-letter word.
         pub fn four_letter(bytes: &[u8]) -> Option<Word> {
             match std::str::from_utf8(bytes) {
                 $(Ok($text) => Some(Word::$name),)*
@@ -65,7 +67,7 @@ impl fmt::Display for Word {
     }
 }
 
-/// The words that are answered.
+/// The set of enabled four-letter words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Whitelist {
     bits: u32,
@@ -91,14 +93,14 @@ impl Whitelist {
         (whitelist, unknown)
     }
 
-    /// Adds a word. The telnet bytes are never enabled.
+    /// Enables `word`, unless it is the telnet interrupt sequence.
     pub fn enable(&mut self, word: Word) {
         if word != Word::Telnet {
             self.bits |= 1 << word as u32;
         }
     }
 
-    /// Whether a word is answered.
+    /// Returns whether `word` is enabled.
     pub fn allows(&self, word: Word) -> bool {
         word == Word::Itself || self.bits & (1 << word as u32) != 0
     }

@@ -1,5 +1,5 @@
-//! The id that a client gets from its certificate: the subject, or an alternative name
-//! (`ssl.x509.clientCertId*`).
+//! Reads the `ssl.x509.clientCertId*` settings, which select whether a client is identified by its
+//! certificate's subject or by a subject alternative name.
 
 use zk_secure::identity::{Alternative, ClientId, Kind};
 use zk_secure::pattern::Pattern;
@@ -12,10 +12,10 @@ const MATCH_REGEX: &str = "ssl.x509.clientCertIdSanMatchRegex";
 const EXTRACT_REGEX: &str = "ssl.x509.clientCertIdSanExtractRegex";
 const GROUP: &str = "ssl.x509.clientCertIdSanExtractMatcherGroupIndex";
 
-/// Reads the rule.
+/// Reads the rule that derives a client's identity from its certificate.
 ///
 /// # Errors
-/// If the rule is invalid. It is never ignored, because it decides a client's identity.
+/// Fails if the rule is invalid, because ignoring it would give clients the wrong identities.
 pub fn read(values: &Values) -> Result<ClientId, Refusal> {
     let uses_san = match values.word(TYPE) {
         "" => false,

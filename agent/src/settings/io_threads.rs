@@ -1,14 +1,14 @@
-//! `ioThreads`: how many threads read and write the sockets of clients.
+//! Reads the `ioThreads` setting, which sets how many threads handle client sockets.
 
 use crate::settings::values::{Refusal, Values};
 
 const KEY: &str = "ioThreads";
-/// The most threads that can be set.
+/// The largest thread count that can be configured.
 const COUNT_MAX: i64 = 64;
-/// The most threads that `auto` chooses. The loop cannot keep more of them busy.
+/// The largest thread count that `auto` selects. The event loop cannot keep more threads busy.
 const AUTO_MAX: usize = 16;
 
-/// The number of threads. 1 means that the loop drives all sockets itself.
+/// The number of I/O threads. With a count of 1, the event loop handles all sockets itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IoThreads {
     count: usize,
@@ -16,13 +16,13 @@ pub struct IoThreads {
 }
 
 impl IoThreads {
-    /// Reads the key.
+    /// Reads the `ioThreads` setting.
     ///
     /// # Errors
-    /// When it is neither `auto` nor a number in range.
+    /// Fails if the value is neither `auto` nor a number in the allowed range.
     pub fn read(values: &Values) -> Result<IoThreads, Refusal> {
         if values.word(KEY).eq_ignore_ascii_case("auto") {
-            // It follows the process's affinity and its control group's CPU quota.
+            // This respects the process's CPU affinity and its cgroup's CPU quota.
             let cpus = std::thread::available_parallelism().map_or(1, usize::from);
             return Ok(IoThreads::auto(cpus));
         }
@@ -33,17 +33,17 @@ impl IoThreads {
         Ok(IoThreads { count: count as usize, is_auto: false })
     }
 
-    /// Leaves one processor to the loop, and one to the log and the other helpers.
+    /// Chooses a count that leaves one CPU for the event loop, and one for the log writer and other
+    /// background threads.
     fn auto(cpus: usize) -> IoThreads {
         IoThreads { count: cpus.saturating_sub(2).clamp(1, AUTO_MAX), is_auto: true }
     }
 
-    /// The number.
     pub fn count(self) -> usize {
         self.count
     }
 
-    /// Whether the number follows the processors.
+    /// Returns whether the count was derived from the number of CPUs.
     pub fn is_auto(self) -> bool {
         self.is_auto
     }

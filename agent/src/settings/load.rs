@@ -1,4 +1,4 @@
-//! Reads the file, the command line and the environment, and fills in [`Settings`].
+//! Builds the server's settings from the configuration file, the command line and the environment.
 
 use std::path::Path;
 
@@ -20,10 +20,10 @@ use crate::settings::{
 };
 
 const INT_MAX: i64 = i32::MAX as i64;
-/// Minimum time without a leader before read-only clients are served, in ms.
+/// The minimum time without a leader before the server starts serving read-only clients.
 const READ_ONLY_AFTER_MS: i64 = 2000;
 
-/// Reads and checks everything.
+/// Loads and validates all settings.
 pub fn load(source: &Source) -> Result<Settings, Refusal> {
     let (mut settings, skipped) = skip_unusable(source, &|reduced| {
         let mut skipped_options = source.shared_options.clone();
@@ -34,7 +34,7 @@ pub fn load(source: &Source) -> Result<Settings, Refusal> {
     Ok(settings)
 }
 
-/// Checks `bytes` as if they were the content of `file`, which is not read.
+/// Loads the settings from `bytes` as if they were the contents of `file`.
 pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<Settings, Refusal> {
     let source = Source { file: Some(file.to_owned()), ..Source::default() };
     assemble(&with_checked_names(ServerConfig::parse(&source, bytes)?)?)
@@ -78,7 +78,7 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
     };
 
     let core = Config {
-        // As in Apache's server, the scheme exists only if there is a TLS port.
+        // As in ZooKeeper, the `x509` scheme is available only if a client port accepts TLS.
         x509: secure.is_some(),
         x509_any: secure.as_ref().is_some_and(|tls| matches!(tls.ids, ClientId::Alternative(_))),
         x509_super: x509_super(values),
@@ -116,7 +116,10 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
     Ok(Settings { effective, warnings: values.take_warnings(), ..settings })
 }
 
-/// In a check, a deferred refusal is a warning if it need not hold for the server, or if that would wait.
+/// Returns the first deferred error that is fatal.
+///
+/// During a configuration check, an error becomes a warning if it is transient or may not affect
+/// the actual server.
 fn report_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
     for (refusal, scope) in values.take_deferred() {
         if source
@@ -138,7 +141,7 @@ fn backlog(values: &Values) -> Result<Option<i32>, Refusal> {
 }
 
 fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refusal> {
-    // Apache's server has no limit per address when it is started without a file.
+    // ZooKeeper has no per-address limit when it is started without a configuration file.
     let per_ip = values.int_or("maxClientCnxns", if source.file.is_some() { 60 } else { 0 })?;
     values.settle("maxClientCnxns", per_ip);
     let threshold = values.int("largeRequestThreshold")?;
@@ -154,8 +157,10 @@ fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refus
     })
 }
 
-/// The minimum still fits a ConnectRequest. People write Java's largest int for "no limit", so the
-/// value is capped to leave space for a header.
+/// Returns the request size limit, which is always large enough for a `ConnectRequest`.
+///
+/// Operators often use `Integer.MAX_VALUE` to mean unlimited, so the value is capped to leave space
+/// for a header.
 fn request_bytes_max(values: &Values) -> Result<usize, Refusal> {
     let bytes = values.int("jute.maxbuffer")?;
     Ok(bytes.min(INT_MAX - 1024) as usize)
@@ -185,8 +190,11 @@ fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
     })
 }
 
-/// Old snapshots and logs are purged unless the interval is `0`. Apache's default keeps all and
-/// fills disks. The length of the interval is ignored: purging runs after each snapshot.
+/// Returns whether old snapshots and logs are purged, which is the case unless the interval is 0 or
+/// less.
+///
+/// ZooKeeper keeps all files by default, which eventually fills the disk. The length of the
+/// interval is ignored, because purging runs after each snapshot.
 fn is_purge_enabled(values: &Values) -> Result<bool, Refusal> {
     const KEY: &str = "autopurge.purgeInterval";
     let Some(text) = values.text(KEY) else { return Ok(true) };
@@ -245,7 +253,8 @@ fn log_level(values: &Values) -> Result<log::LevelFilter, Refusal> {
     values.word(KEY).parse().map_err(|_| values.refuse(KEY, "no such level", remedy))
 }
 
-/// Whether requests that are too old are dropped. Those of closed connections always are.
+/// Returns whether requests are dropped after waiting too long in the throttle queue. Requests from
+/// closed connections are dropped regardless.
 fn drops_stale_requests(values: &Values) -> bool {
     const DROP: &str = "request_throttle_drop_stale";
     let drops_stale = values.flag(DROP);
@@ -260,7 +269,7 @@ fn drops_stale_requests(values: &Values) -> bool {
     drops_stale && values.flag("request_stale_latency_check")
 }
 
-/// Only servers of an ensemble have local sessions.
+/// Returns the local session mode. Local sessions are available only in an ensemble.
 fn local_sessions(values: &Values, ensemble: Option<&EnsembleSettings>) -> LocalSessions {
     let is_enabled = values.flag("localSessionsEnabled") && ensemble.is_some();
     let allows_upgrade = values.flag("localSessionsUpgradingEnabled");
@@ -299,7 +308,7 @@ fn core(
         throttled_op_wait_ms: values.int("throttled_op_wait_time")?,
         throttle_drops_late: drops_stale_requests(values),
         enforce_quota: values.flag("enforceQuota"),
-        // Any other value leaves it on, as in Apache's server.
+        // As in ZooKeeper, only the exact value `no` turns this off.
         leader_serves: values.text("leaderServes") != Some("no"),
         repair: values.flag("agent.repair"),
         logs_authors: values.int("agent.historyHours")? > 0,
@@ -323,7 +332,8 @@ fn core(
         epoch_txns_max: values.int("agent.epochTxnsMax")? as u32,
         ttl_znodes,
         ttl_if_present: !values.has("extendedTypesEnabled"),
-        // Without extendedTypesEnabled Apache's server deletes such znodes at its start.
+        // This applies even without `extendedTypesEnabled`, whereas ZooKeeper would then delete
+        // such TTL znodes at startup.
         emulate_353_ttl: values.flag("emulate353TTLNodes"),
         session_tag: ensemble.map_or(1, |ensemble| ensemble.core.me as u8),
         ensemble: ensemble.map(|ensemble| ensemble.core.clone()),
@@ -339,7 +349,7 @@ fn core(
     })
 }
 
-/// The least and the largest session timeout, in ms.
+/// Returns the minimum and maximum session timeouts, in milliseconds.
 fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
     let timeout = |key: &str, ticks: i64| -> Result<i64, Refusal> {
         let given = values.int_or(key, -1)?;
@@ -358,13 +368,14 @@ fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
     Ok((min_ms, max_ms))
 }
 
-/// With 0 no request counts as slow.
+/// Returns the threshold for slow requests, or `None` if they are not tracked.
 fn slow_request_ms(values: &Values) -> Result<Option<i64>, Refusal> {
     let ms = values.int("agent.slowRequestMs")?;
     Ok((ms > 0).then_some(ms))
 }
 
-/// How much log may be sent instead of the database, in thousandths of the database's size.
+/// Returns how much of the log the leader may send instead of a snapshot, in thousandths of the
+/// database size. Returns `None` if catching up from the log is disabled.
 fn log_sync_permille(values: &Values) -> Result<Option<u32>, Refusal> {
     const KEY: &str = "snapshotSizeFactor";
     const DEFAULT: f64 = 0.33;
@@ -381,7 +392,7 @@ fn log_sync_permille(values: &Values) -> Result<Option<u32>, Refusal> {
     Ok(Some(if share > 0.0 { permille.max(1) } else { 0 }))
 }
 
-/// Access control.
+/// Returns a core configuration in which only the access control settings are filled in.
 fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal> {
     const DIGEST: &str = "DigestAuthenticationProvider";
     let skip_acl = values.text("skipACL") == Some("yes");
@@ -433,10 +444,11 @@ fn x509_super(values: &Values) -> Option<String> {
     Some(subject.to_owned())
 }
 
-/// The warning, if any, for an `authProvider` class other than the ensemble provider.
+/// Returns a warning if an `authProvider` class is not supported. The caller handles the ensemble
+/// provider.
 fn provider_warning(class: &str) -> Option<String> {
     match class.rsplit('.').next().unwrap_or(class) {
-        // These are always available, as in Apache's server.
+        // These providers are built in, as they are in ZooKeeper.
         "DigestAuthenticationProvider"
         | "IPAuthenticationProvider"
         | "SASLAuthenticationProvider"
@@ -469,8 +481,9 @@ mod tests {
     use super::*;
     use crate::settings::keys::{self, Support};
 
-    /// Goal: whatever a file holds, it is read or refused. Method: lines of known keys and
-    /// nonsense, combined at random.
+    /// Goal: loading a configuration file never panics, whatever it contains.
+    ///
+    /// Method: combine known keys with random, often invalid values.
     #[test]
     fn no_file_panics() {
         let mut state = 3u64;
@@ -486,7 +499,7 @@ mod tests {
             let mut text = String::from("dataDir=/d\nclientPort=1\n");
             for _ in 0..random(4) {
                 let key = names[random(names.len())];
-                // A name would be looked up.
+                // Skip the keys whose values would cause a DNS or file lookup.
                 if key != "clientPortAddress" && key != "dynamicConfigFile" {
                     text.push_str(&format!("{key}={}\n", values[random(values.len())]));
                 }
@@ -511,7 +524,7 @@ mod tests {
         assert_eq!(Config::default().log_sync_permille, share("0.33"));
     }
 
-    /// Goal: a key is marked as honoured if and only if the code reads it.
+    /// Goal: the table marks a key as supported if and only if the code reads it.
     #[test]
     fn every_honoured_key_is_read() {
         let mut text = "enforce.auth.enabled=true enforce.auth.schemes=ip secureClientPort=2281 \
@@ -528,7 +541,7 @@ mod tests {
         let source = Source { overrides, state_dir, only_checks, ..Source::default() };
         let config = read(&source).unwrap();
         assemble(&config).unwrap();
-        // The content of a store decides its type.
+        // The store type settings are never read, because the format is detected from the file.
         let is_read = |key: &keys::Key| {
             let needs_kerberos = key.name == "java.security.krb5.conf";
             key.prefix().is_none() && !key.name.ends_with("Store.type") && !needs_kerberos

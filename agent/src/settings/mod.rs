@@ -1,8 +1,11 @@
-//! The settings: Apache's `zoo.cfg`, checked once, before anything else is touched.
+//! Loads and validates the server's settings from a ZooKeeper-compatible `zoo.cfg`. This happens
+//! before the server touches any data.
 //!
-//! May read files and the environment, and set `$KRB5_CONFIG`; never writes a file, never opens a
-//! socket. A key either does what it does in Apache's server, or is named in a warning with the
-//! reason, or is refused with file, line and remedy.
+//! This module may read files and environment variables, and may set `$KRB5_CONFIG`. It never
+//! writes files or opens sockets.
+//!
+//! No key is ignored silently. A key that cannot be applied as in ZooKeeper causes either a warning
+//! that explains why, or an error with the file, the line and a suggested fix.
 
 pub mod properties;
 pub mod four_letter;
@@ -43,159 +46,154 @@ use servers::ServerLine;
 pub use source::Source;
 pub use values::{Refusal, Warning};
 
-/// Everything that can be set, with Apache's defaults filled in.
+/// The complete settings of a server, with defaults filled in.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The file they came from, if any.
+    /// The configuration file that the settings were read from, if any.
     pub file: Option<PathBuf>,
     /// Whether the ensemble's servers are listed in `file` and not in a dynamic file.
     pub lists_servers: bool,
-    /// Where snapshots are (`version-2` below it holds Apache's).
+    /// The snapshot directory. ZooKeeper's own files are in its `version-2` subdirectory.
     pub data_dir: PathBuf,
-    /// Where the log is; the same as `data_dir` unless set.
+    /// The transaction log directory, which defaults to `data_dir`.
     pub log_dir: PathBuf,
-    /// Where clients connect.
+    /// The address of the main client port.
     pub client_address: SocketAddr,
-    /// Whether that port uses TLS.
+    /// Whether the main client port accepts plaintext, TLS or both.
     pub client_kind: PortKind,
-    /// TLS for clients; `None` if no port accepts it.
+    /// The client TLS settings, or `None` if no client port accepts TLS.
     pub secure: Option<SecureSettings>,
-    /// SASL for clients; `None` if it is not configured.
+    /// The client SASL settings, or `None` if SASL is not configured.
     pub sasl: Option<SaslSettings>,
-    /// The server line of a standalone server, if it has one.
+    /// The `server.N` line of a standalone server, if it has one.
     pub lone_line: Option<String>,
-    /// Length of the accept queue; `None` for the largest that the kernel has.
+    /// The length of the accept queue, or `None` to use the default.
     pub backlog: Option<i32>,
-    /// The tree's share of the memory limit; 0 for no bound.
+    /// The percentage of the memory limit that the tree may use, or 0 for no limit.
     pub tree_memory_percent: u64,
-    /// Resource limits for clients.
     pub limits: ClientLimits,
-    /// Syncing, purging and creating of directories.
     pub disk: DiskSettings,
-    /// Connection throttle; off when its bucket has no tokens.
     pub throttle: ThrottleSettings,
-    /// Which four-letter words are answered.
+    /// The enabled four-letter words.
     pub whitelist: Whitelist,
     pub log_level: log::LevelFilter,
-    /// The admin port and metrics.
     pub admin: admin::AdminSettings,
-    /// How to reach and be reached by the other servers; `None` for a standalone server.
+    /// The settings for connections between members, or `None` for a standalone server.
     pub peers: Option<PeerSettings>,
-    /// The core's configuration. `seed` is still 0: it does not come from a file.
+    /// The core's configuration. Its `seed` is not configurable, and is still 0 after loading.
     pub core: Config,
-    /// The value of each key.
+    /// The effective value of each key, for printing and for comparison during reloads.
     pub effective: Effective,
     /// The shared Java options that were skipped because they are unusable.
     pub skipped_options: Vec<(String, String)>,
     pub warnings: Vec<Warning>,
 }
 
-/// The settings of a member of an ensemble.
+/// The settings that apply only to ensemble members.
 #[derive(Clone, Debug)]
 pub struct EnsembleSettings {
-    /// For the core.
     pub core: EnsembleConfig,
-    /// For the connections to other servers.
     pub peers: PeerSettings,
+    /// This server's own `server.N` line.
     pub line: ServerLine,
 }
 
-/// How to reach and be reached by the other servers.
+/// The settings for connections between ensemble members.
 #[derive(Clone, Debug)]
 pub struct PeerSettings {
-    /// Hosts and ports of this server for votes.
+    /// The addresses of this server's election port.
     pub election: Vec<(String, u16)>,
-    /// Hosts and ports of this server for proposals.
+    /// The addresses of this server's quorum port.
     pub quorum: Vec<(String, u16)>,
-    /// Listen on all addresses of this machine, not only on the listed ones.
+    /// Whether to listen on all local addresses instead of only the configured ones.
     pub listen_on_all: bool,
-    /// Attempts to bind a port, a second apart; `None` for unlimited.
+    /// How many times to try binding a port, at one-second intervals. `None` means no limit.
     pub bind_attempts: Option<u32>,
-    /// Time to connect, all addresses of a server together, in ms.
+    /// The timeout for connecting to another server. One timeout covers all of its addresses.
     pub connect_timeout_ms: i64,
-    /// Whether the kernel probes silent connections.
     pub tcp_keepalive: bool,
-    /// TLS between servers; `None` for none.
     pub tls: Option<QuorumTls>,
-    /// SASL between servers; `None` for none.
     pub sasl: Option<QuorumSasl>,
 }
 
 /// Resource limits for clients.
 #[derive(Clone, Debug)]
 pub struct ClientLimits {
-    /// Connections from one address at most; 0 for no limit.
+    /// The maximum number of connections from one IP address, or 0 for no limit.
     pub connections_per_ip_max: u32,
-    /// Connections at most; 0 for no limit.
+    /// The maximum total number of connections, or 0 if no limit is configured.
     pub connections_max: u32,
-    /// Time to send a whole ConnectRequest, in ms.
+    /// How long a new connection may take to send a complete `ConnectRequest`.
     pub handshake_ms: i64,
-    /// Largest request body in bytes.
+    /// The maximum size of a request body.
     pub request_bytes_max: usize,
-    /// Size in bytes above which a request counts as large; `None` for never.
+    /// The size above which a request is considered large, or `None` if there is no threshold.
     pub large_request_bytes: Option<usize>,
-    /// Bytes of large requests that may be in flight at the same time.
+    /// The maximum total size of the large requests in flight.
     pub large_requests_bytes_max: usize,
-    /// Whether the kernel probes silent connections.
     pub tcp_keepalive: bool,
-    /// The threads that drive their sockets.
     pub io_threads: IoThreads,
 }
 
-/// Syncing, purging and creating of directories.
+/// The settings for disk syncs, file retention and directory creation.
 #[derive(Clone, Debug)]
 pub struct DiskSettings {
-    /// Whether txns are synced before they are acknowledged.
+    /// Whether transactions are synced to disk before they are acknowledged.
     pub sync: bool,
-    /// Duration of a sync in ms above which it is logged.
+    /// The duration above which a disk sync causes a warning.
     pub sync_warning_ms: i64,
-    /// Snapshots to keep; `None` for all.
+    /// The number of snapshots to keep, or `None` to keep all of them.
     pub snapshots_kept: Option<u32>,
-    /// `autopurge.snapRetainCount` is configured, so it holds even when space is short.
+    /// Whether `autopurge.snapRetainCount` is set explicitly. If so, it applies even when disk
+    /// space is low.
     pub has_retain_count: bool,
-    /// `snapCount` is configured, so a snapshot does not wait for more log.
+    /// Whether `snapCount` is set explicitly. If so, snapshots are not postponed while the log is
+    /// small.
     pub has_snap_count: bool,
     pub history: HistoryLimits,
     /// Whether missing directories are created.
     pub create_directories: bool,
 }
 
-/// What is kept beyond the needs of a recovery. With 0 in either field, nothing is.
+/// Limits on the history that is kept in addition to the files needed for recovery. If either limit
+/// is 0, no history is kept.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HistoryLimits {
-    /// How far back the history is to reach.
+    /// How far back the history should reach.
     pub age_ms: i64,
-    /// The size of its files.
+    /// The maximum disk space that the history files may use.
     pub bytes_max: u64,
 }
 
-/// The token bucket in front of handshakes (Apache's "BlueThrottle").
+/// The settings of the token bucket that limits the rate of new connections. It corresponds to
+/// ZooKeeper's `BlueThrottle`.
 #[derive(Clone, Debug)]
 pub struct ThrottleSettings {
-    /// Size of the bucket; 0 for no throttle.
+    /// The capacity of the bucket. A value of 0 disables throttling.
     pub tokens: i64,
-    /// Length of a fill step in ms.
+    /// The interval between refills.
     pub fill_ms: i64,
-    /// Tokens per fill step.
+    /// The number of tokens that each refill adds.
     pub fill_count: i64,
-    /// Time between updates of the drop probability in ms; -1 for no random drops.
+    /// The interval between updates of the drop probability. A value of -1 disables random drops.
     pub freeze_ms: i64,
-    /// Added to the drop probability when the bucket is empty.
+    /// The amount added to the drop probability when the bucket is empty.
     pub drop_increase: f64,
-    /// Subtracted from it when the bucket is full enough.
+    /// The amount subtracted from the drop probability when the bucket has refilled.
     pub drop_decrease: f64,
-    /// Share of used tokens that still counts as full enough.
+    /// The fraction of tokens that may be missing from a bucket that is considered refilled.
     pub decrease_ratio: f64,
-    /// Cost of a new session in tokens.
+    /// The number of tokens charged for a new session.
     pub new_weight: i64,
-    /// Cost of renewing a session in tokens.
+    /// The number of tokens charged for reconnecting to an existing session.
     pub renew_weight: i64,
 }
 
 impl Settings {
     /// Returns the source for reloads, which may skip only the options that startup skipped.
     pub fn source_for_reloads(&self, mut source: Source) -> Source {
-        // Essential options are never skipped, and a shared `dataDir` must still yield to existing data.
+        // Essential options stay marked as shared. They are never skipped anyway, and a shared
+        // `dataDir` must still be ignored if the data is elsewhere.
         source.shared_options.retain(|option| {
             self.skipped_options.contains(option)
                 || keys::is_essential(keys::key_in(&option.0), &option.1)
@@ -203,7 +201,7 @@ impl Settings {
         source
     }
 
-    /// The parts that the server has.
+    /// Returns the components that these settings enable.
     fn parts(&self) -> Vec<Part> {
         let has_stores = |port: &Option<admin::HttpPort>, family| {
             port.iter().flat_map(|port| &port.stores).any(|stores| stores.family == family)
@@ -227,7 +225,8 @@ impl Settings {
         parts.into_iter().filter(|(_, has)| *has).map(|(part, _)| part).collect()
     }
 
-    /// The server list, after a comment with this server's place in it.
+    /// Returns the membership as `zoo.cfg` lines, preceded by a comment with this server's ID and
+    /// role.
     pub fn list(&self) -> Vec<String> {
         let Some(EnsembleConfig { members, me, .. }) = &self.core.ensemble else {
             return match &self.lone_line {
@@ -251,7 +250,7 @@ impl Settings {
 }
 
 impl fmt::Display for Settings {
-    /// The effective settings, one `key=value` a line, in the syntax of zoo.cfg.
+    /// Writes the effective settings and the membership in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.effective.fmt(f)?;
         for line in self.list() {

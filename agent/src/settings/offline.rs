@@ -1,5 +1,7 @@
-//! The settings that the commands on a server's files use. They need no secret, which may be given to
-//! the server's unit alone, and no `myid`.
+//! Loads the subset of the settings needed by commands that work directly on a server's files.
+//!
+//! These commands need neither `myid` nor secrets, which may be available only to the server's
+//! systemd unit.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -12,17 +14,19 @@ use crate::settings::ensemble::{Locations, ensemble};
 use crate::settings::load::read;
 use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, secure};
 
-/// Where a server's files are, and how to ask it.
+/// The location of a server's data, and the information needed to connect to the server.
 pub struct Offline {
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
-    /// What decides how a tree is loaded; the rest has its defaults.
+    /// The core configuration. Only the settings that affect loading the tree are filled in.
     pub core: Config,
-    /// The port for clients, with its TLS if it has only that; `None` if this process cannot use it.
+    /// The client address, with the TLS settings if the port requires TLS. This is `None` if the
+    /// port was not requested or this process cannot use it.
     pub port: Option<(SocketAddr, Option<SecureSettings>)>,
 }
 
-/// Reads them. `asks`: the port is wanted, for which names may be looked up.
+/// Loads the offline settings. If `needs_port` is true, also determines the client port, which may
+/// require DNS lookups.
 pub fn load(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
     skip_unusable(source, &|source| assemble(source, needs_port)).map(|(offline, _)| offline)
 }

@@ -1,6 +1,6 @@
-//! The syntax of `zoo.cfg`: a Java properties file in ISO-8859-1, with the line of each key.
+//! Re-exports the parser for `zoo.cfg`, which is a Java properties file encoded in ISO-8859-1.
 //!
-//! Pure. Parses the file without interpreting it.
+//! The parser records the line number of each entry, but does not interpret the values.
 
 pub use zk_wire::properties::{BadEscape, Entry, parse_bytes as parse_properties};
 

@@ -1,8 +1,7 @@
-//! TLS between servers: whether they dial with it, whether they accept it, and which certificates
-//! identify a member.
+//! Reads the TLS settings for connections between ensemble members.
 //!
-//! `sslQuorum` and `portUnification` are switched on one after the other on all servers, so that an
-//! ensemble gets TLS without downtime, and off in the reverse order.
+//! To adopt TLS without downtime, operators enable `portUnification` on all servers and then
+//! `sslQuorum`. They disable TLS in the reverse order.
 
 use zk_config::names::QUORUM_MEMBERS;
 use zk_config::stores::{MemberNameCheck, member_name_check};
@@ -15,40 +14,40 @@ use crate::settings::stores::{Fault, Opened, Stores, serve_admin};
 use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{EnsembleSettings, PortKind, ensemble, secure};
 
-/// The prefix of the keys.
+/// The prefix of the quorum TLS settings.
 pub const FAMILY: &str = "ssl.quorum.";
 const SSL_QUORUM: &str = "sslQuorum";
 const PORT_UNIFICATION: &str = "portUnification";
 
-/// The settings of TLS between servers.
+/// The TLS settings for connections between members.
 #[derive(Clone, Debug)]
 pub struct QuorumTls {
-    /// Whether this server dials the others by TLS.
+    /// Whether outgoing connections use TLS.
     pub dials: bool,
-    /// Whether incoming connections from servers use TLS.
+    /// Whether incoming connections must use TLS or may also use plaintext.
     pub accepts: PortKind,
-    /// Certificates, and how they are used.
     pub stores: Stores,
-    /// Both ends, and the expiry of our certificate; `None` if the settings are only checked.
+    /// The TLS endpoints and the expiry time of this server's certificate. This is `None` if a
+    /// configuration check could not open the stores.
     pub opened: Option<(Ends, Option<i64>)>,
     /// How to treat a server whose certificate does not name its host.
     pub members: PeerNames,
 }
 
-/// The two ends of a connection between servers.
+/// The server-side and client-side TLS configurations for connections between members.
 #[derive(Clone, Debug)]
 pub struct Ends {
-    /// For servers that connect to this one.
+    /// The configuration for incoming connections.
     pub server: Server,
-    /// For servers that this one dials.
+    /// The configuration for outgoing connections.
     pub client: Client,
 }
 
-/// Reads the settings; `None` where there is no TLS between servers. `has_logins`: servers that connect
-/// must authenticate by SASL.
+/// Reads the quorum TLS settings, or returns `None` if members do not use TLS. `requires_sasl` is
+/// true if incoming connections must authenticate with SASL.
 ///
 /// # Errors
-/// If a value is invalid, or a setting that protects the ensemble cannot be honoured.
+/// Fails if a value is invalid, or if a setting that protects the ensemble cannot be applied.
 pub fn read(
     values: &Values,
     ensemble: Option<&EnsembleSettings>,
@@ -90,7 +89,7 @@ pub fn read(
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (ends, opened) = match open(&tls.stores) {
         Ok(opened) => opened,
-        // The files may exist only on the target host.
+        // This may be a configuration check for another host, where the files do exist.
         Err(error) => {
             secure::defer(values, error);
             return Ok(Some(tls));
@@ -112,7 +111,7 @@ pub fn read(
 /// Opens the stores for both outgoing and incoming connections.
 ///
 /// # Errors
-/// When they cannot be used.
+/// Fails if a store cannot be read, or if its contents are unusable.
 pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
     let (server, opened) = secure::open(stores)?;
     let client = Client::new(&opened.tls).map_err(|refusal| Fault {
@@ -124,7 +123,7 @@ pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
     Ok((Ends { server, client }, opened))
 }
 
-/// The value of `ssl.quorum.members` for a rule.
+/// Returns the value of `ssl.quorum.members` that selects the given policy.
 fn setting_value(members: PeerNames) -> &'static str {
     match members {
         PeerNames::Required => "true",
@@ -141,7 +140,8 @@ fn members(values: &Values) -> Result<PeerNames, Refusal> {
     })
 }
 
-/// `names_members`: only its certificate shows that a server that connects is a member.
+/// Checks that both stores are configured. If `relies_on_certificates` is true, certificates are
+/// the only proof of membership, so client authentication must also be required.
 fn check_stores(
     values: &Values,
     stores: &Stores,
@@ -166,7 +166,7 @@ fn check_stores(
     Ok(())
 }
 
-/// Warns if the other servers will not accept our certificate as this server's.
+/// Warns if this server's certificate does not name the host that the other members expect.
 fn check_own_certificate(
     values: &Values,
     opened: &Opened,
@@ -182,7 +182,8 @@ fn check_own_certificate(
     let names = hosts_named(own);
     let is_me = |sid: &i64| ensemble.core.me == ensemble::UNKNOWN_ID || ensemble.core.me == *sid;
     let servers = ensemble.core.members.servers.iter().filter(|(sid, _)| is_me(sid));
-    // With a wildcard in its own line, a server does not know what the others call it.
+    // If its own line uses the wildcard address, a server cannot tell which host name the other
+    // members use for it.
     if servers.clone().any(|(_, member)| member.has_wildcard()) {
         return;
     }

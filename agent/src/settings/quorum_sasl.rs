@@ -1,9 +1,10 @@
-//! SASL between servers (`quorum.auth.*`): which side authenticates, and with which section of the
-//! JAAS file.
+//! Reads the `quorum.auth.*` settings, which configure SASL authentication between members.
 //!
-//! The three switches are set one after the other on all servers, so that an ensemble gets SASL
-//! without downtime, and removed in the reverse order. A section that cannot be used is refused:
-//! without it this server would be kept out, or others would be let in.
+//! To adopt SASL without downtime, operators enable `enableSasl`, `learnerRequireSasl` and
+//! `serverRequireSasl` in turn on all servers, and disable them in the reverse order.
+//!
+//! An unusable JAAS section is an error. Ignoring it would either lock this server out or admit
+//! unauthenticated servers.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,42 +25,41 @@ const SERVER_REQUIRES_SASL: &str = "quorum.auth.serverRequireSasl";
 const LEARNER: &str = "quorum.auth.learner.saslLoginContext";
 const SERVER: &str = "quorum.auth.server.saslLoginContext";
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
-/// In the service name, this is replaced by the host of the dialled server.
+/// The placeholder in a service principal that stands for the host being connected to.
 const HOST_PLACEHOLDER: &str = "_HOST";
 const DIGEST: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
-/// The settings of SASL between servers.
+/// The SASL settings for connections between members.
 #[derive(Clone, Debug)]
 pub struct QuorumSasl {
-    /// Whether this server authenticates to the servers that it dials.
+    /// Whether this server authenticates on outgoing connections.
     pub dials: bool,
-    /// Whether servers that connect to it must authenticate.
+    /// Whether other servers must authenticate on incoming connections.
     pub insists: bool,
-    /// Users and keys; `None` if the settings are only checked and the files are on another host.
+    /// The credentials, or `None` if a configuration check could not load them on this host.
     pub logins: Option<Logins>,
-    /// The configuration in force at the start, and the one that was proposed.
+    /// The active membership at startup, and the proposed membership if there is one.
     pub members: (Members, Option<Members>),
 }
 
-/// The credentials for both directions.
+/// The credentials for outgoing and incoming connections.
 #[derive(Clone, Debug)]
 pub struct Logins {
-    /// For the servers that this one dials.
+    /// The credentials that this server presents to other members.
     pub own: Own,
-    /// For checking the servers that connect to this one.
+    /// The credentials against which other members are verified.
     pub others: Others,
 }
 
-/// The credentials of this server. `Debug` shows no password.
+/// The credentials that this server logs in with. The `Debug` output omits the password.
 #[derive(Clone)]
 pub enum Own {
-    /// A user and a password.
+    /// A user name and a password.
     DigestMd5(String, String),
-    /// Kerberos tickets.
     Gssapi(Tickets),
 }
 
-/// How a server gets tickets for another one.
+/// The information needed to obtain Kerberos tickets for other members.
 #[derive(Clone)]
 pub struct Tickets {
     library: Library,
@@ -68,12 +68,12 @@ pub struct Tickets {
     service: String,
 }
 
-/// How other servers are authenticated.
+/// The mechanism that verifies the credentials of other members.
 #[derive(Clone)]
 pub enum Others {
-    /// By the passwords of these users.
+    /// Verifies passwords against a list of users.
     DigestMd5(Arc<Users>),
-    /// By their tickets.
+    /// Verifies Kerberos tickets.
     Gssapi(Acceptor),
 }
 
@@ -96,7 +96,7 @@ impl fmt::Debug for Others {
 }
 
 impl Tickets {
-    /// Gets a ticket for the server on `host`, written as in the server list.
+    /// Returns a Kerberos initiator for `host`, which must be spelled as in its `server.N` line.
     pub fn to(&self, host: &str) -> Initiator {
         let service = service_on(&self.service, host);
         Initiator::new(self.library, &service, self.keytab.as_deref(), self.principal.as_deref())
@@ -104,7 +104,8 @@ impl Tickets {
 }
 
 impl Logins {
-    /// Whether the same passwords are known. A keytab is read for each connection.
+    /// Returns whether `other` has the same users and passwords. Keytabs need no comparison,
+    /// because they are read again for each connection.
     pub fn has_same_passwords(&self, other: &Logins) -> bool {
         let is_same_login = match (&self.own, &other.own) {
             (Own::DigestMd5(user, password), Own::DigestMd5(other_user, other_password)) => {
@@ -120,7 +121,7 @@ impl Logins {
     }
 }
 
-/// `name/_HOST` is the service on the host that is dialled, in lower case.
+/// Replaces the `_HOST` placeholder in a service principal with `host` in lowercase.
 fn service_on(service: &str, host: &str) -> String {
     match service.split_once('/') {
         Some((name, HOST_PLACEHOLDER)) => format!("{name}/{}", host.to_ascii_lowercase()),
@@ -128,11 +129,11 @@ fn service_on(service: &str, host: &str) -> String {
     }
 }
 
-/// Reads the settings; `None` where there is no SASL between servers.
+/// Reads the quorum SASL settings, or returns `None` if members do not use SASL.
 ///
 /// # Errors
-/// If a value is invalid or contradicts another, or a setting that protects the ensemble cannot be
-/// honoured.
+/// Fails if the values are invalid or contradictory, or if a setting that protects the ensemble
+/// cannot be applied.
 pub fn read(
     values: &Values,
     source: &Source,
@@ -179,7 +180,8 @@ pub fn read(
     Ok(Some(QuorumSasl { dials, insists, logins, members }))
 }
 
-/// The sections for both sides. `None` if the file cannot be read here; that refusal is deferred.
+/// Returns the learner and server sections of the JAAS file. If the file cannot be read, defers the
+/// error and returns `None`.
 fn sections(
     values: &Values,
     source: &Source,
@@ -253,7 +255,8 @@ fn logins(
     Ok(Some(Logins { own, others: Others::DigestMd5(Arc::new(users)) }))
 }
 
-/// Tries the keytabs, so that their faults are known before another server is dialled.
+/// Loads the Kerberos credentials and tests the keytabs, so that problems are reported before the
+/// first connection to another member.
 fn kerberos(
     values: &Values,
     own: &Section,
@@ -301,7 +304,8 @@ mod tests {
     const SWITCHES: [&str; 3] = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"];
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
-    /// Loads the settings of an ensemble, with these switches on and this JAAS file.
+    /// Loads an ensemble configuration with the `quorum.auth.*` flags in `on` enabled, and with
+    /// `jaas` as the contents of the JAAS file.
     fn load_in(dir: &TempDir, on: &[&str], jaas: &str, more: &str) -> Result<Settings, String> {
         let here = dir.path().display();
         fs::write(dir.path().join("myid"), "1").unwrap();

@@ -1,7 +1,7 @@
-//! SASL for clients: their users or the keytab, the ids that they get, and the schemes that are enforced.
+//! Reads the settings for SASL authentication of clients, and the list of enforced schemes.
 //!
-//! The users are in a JAAS file, as for Apache's server, or in a file of their own (`sasl.users`).
-//! Their passwords appear in no message, `Debug` output or list of settings.
+//! Users are defined in a JAAS file, as in ZooKeeper, or in the file named by `sasl.users`.
+//! Passwords never appear in messages, `Debug` output or printed settings.
 
 use std::fmt;
 use std::fs::File;
@@ -40,43 +40,45 @@ const KRB5_CONF: &str = names::KRB5_CONF;
 const REQUIRED: &str = names::REQUIRE_SASL;
 const ENFORCED: &str = names::ENFORCE_AUTH;
 const SCHEMES: &str = "enforce.auth.schemes";
-/// The key that forbids MD5.
+/// The key that enables FIPS mode, which forbids DIGEST-MD5.
 pub const FIPS: &str = "fips-mode";
 
-/// Enables SASL between servers. The JAAS file then needs no section for clients.
+/// The key that enables SASL between members. When it is set, the JAAS file does not need a section
+/// for clients.
 pub const BETWEEN_SERVERS: &str = "quorum.auth.enableSasl";
 
 /// Keys that have an effect only if clients can authenticate.
 const DEPENDENT_KEYS: [&str; 7] =
     [SUPER_PASSWORD, SUPER_USER, ANYONE, ADMITS_FAILED, REMOVE_HOST, REMOVE_REALM, RULES];
-/// A larger file cannot be a JAAS file or a list of users.
+/// The size limit for a JAAS file or a users file. Larger files are rejected.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const NO_USERS_REMEDY: &str =
     "name a JAAS file with users, java.security.auth.login.config=/path, or sasl.users=/path";
 
-/// How clients authenticate by SASL, for the shell. The core has the rules.
+/// The settings that the shell needs to authenticate clients with SASL. The authorization rules are
+/// part of the core's configuration.
 #[derive(Clone, Debug)]
 pub struct SaslSettings {
-    /// How tokens are verified.
     pub verifier: Verifier,
-    /// Maps names of users and principals to ids.
+    /// The rules that map user names and Kerberos principals to ACL identities.
     pub naming: Naming,
-    /// The file of `sasl.users`.
+    /// The file named by `sasl.users`.
     pub users_file: Option<PathBuf>,
-    /// A hash of the server's principal, its keys and the default realm, as they were read.
+    /// A hash of the server's principal, keytab and default realm at the time they were loaded.
     pub kerberos_hash: Option<u64>,
 }
 
-/// How the tokens of clients are verified.
+/// The mechanism that verifies the SASL tokens of clients.
 #[derive(Clone)]
 pub enum Verifier {
-    /// There are no users: the scheme is valid in ACLs, but no client gets an id.
+    /// No users are configured. ACLs may use the `sasl` scheme, but no client can authenticate.
     NoUsers,
-    /// Unknown here: the settings and their files belong to another host.
+    /// The credentials could not be loaded, for example while checking another host's
+    /// configuration.
     Elsewhere,
-    /// By the passwords of these users.
+    /// Verifies passwords against a list of users.
     DigestMd5(Arc<Users>),
-    /// By Kerberos.
+    /// Verifies Kerberos tickets.
     Gssapi(Acceptor),
 }
 
@@ -95,7 +97,7 @@ impl fmt::Debug for Verifier {
 /// configuration.
 ///
 /// # Errors
-/// If a value is invalid, or would let in clients that the operator wants to keep out.
+/// Fails if a value is invalid, or would admit clients that the operator intends to reject.
 pub fn read(
     values: &Values,
     source: &Source,
@@ -131,7 +133,8 @@ pub fn read(
         values.warn(key, format!("{text}; {NO_USERS_REMEDY}"));
     }
 
-    // Without users a token is answered as if there were no SASL: the client stays, without an id.
+    // Without users, the server behaves as if SASL were disabled. A client that sends a token stays
+    // connected but gains no identity.
     let sasl = SaslConfig { admits_failed: rules.admits_failed || !authenticates, ..rules };
     let core = Config { sasl: Some(sasl), enforced_schemes, ..core };
     let users_file = text(values, USERS).map(PathBuf::from);
@@ -147,13 +150,14 @@ fn kerberos_hash(verifier: &Verifier, naming: &Naming) -> Option<u64> {
     Some(parts.into_iter().fold(0, zk_core::hash::hash))
 }
 
-/// A value decoded as UTF-8 if possible (the file is read as ISO-8859-1). `None` if it is empty.
+/// Returns the value of `key`, or `None` if it is missing or empty. The file is read as ISO-8859-1,
+/// so the value is reinterpreted as UTF-8 where possible.
 pub fn text(values: &Values, key: &str) -> Option<String> {
     let text = values.text(key).filter(|text| !text.is_empty())?;
     Some(as_utf8(text).unwrap_or_else(|| text.to_owned()))
 }
 
-/// The rules for the core.
+/// Reads the SASL authorization rules that the core enforces.
 fn rules(values: &Values) -> SaslConfig {
     let mut supers = Vec::from_iter(text(values, SUPER_USER));
     for (key, _) in values.with_prefix("superUser.") {
@@ -214,13 +218,15 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
     Ok(Verifier::DigestMd5(Arc::new(users)))
 }
 
-/// The JAAS file, if one is given.
+/// Returns the path of the JAAS file, if one is configured.
 pub fn jaas_file(values: &Values) -> Option<PathBuf> {
     text(values, JAAS).map(|text| jaas::config_path(&text).into())
 }
 
-/// The text of a file: UTF-8, or else ISO-8859-1. `None` if it cannot be read; that refusal is
-/// deferred, because the file may be on another host.
+/// Reads a text file as UTF-8, falling back to ISO-8859-1.
+///
+/// If the file cannot be read, defers the error and returns `None`, because the configuration may
+/// be meant for another host.
 pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<String>, Refusal> {
     let read = || -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
@@ -248,7 +254,7 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
     }))
 }
 
-/// A refusal of a file's content. `what` is the cause, including any advice.
+/// Builds an error about the contents of a file. `reason` should include any suggested fix.
 fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) -> Refusal {
     let path = path.to_owned();
     let origin = match line {
@@ -264,10 +270,10 @@ fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) ->
     }
 }
 
-/// Reads the text of a JAAS file.
+/// Parses a JAAS file, expanding references to Java properties.
 ///
 /// # Errors
-/// On a syntax error, with line and column.
+/// Fails on a syntax error, and reports its line and column.
 pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Refusal> {
     let property = |name: &str| {
         let given = source.overrides.iter().rfind(|(key, _)| key == name);
@@ -283,7 +289,7 @@ pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Ref
     })
 }
 
-/// The section for clients. `None` when the file has only sections for others.
+/// Returns the JAAS section used to authenticate clients, or `None` if the file does not have one.
 fn find_section(
     values: &Values,
     source: &Source,
@@ -317,7 +323,8 @@ fn find_section(
     Ok(None)
 }
 
-/// Tries the keytab, so that its faults are known before the first client comes.
+/// Builds a Kerberos verifier and tests its keytab, so that problems are reported before the first
+/// client connects.
 fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
     let (Some(keytab), Some(principal)) = (section.keytab(), section.option("principal")) else {
         let reason = format!("its section {} lacks keyTab or principal", section.name);
@@ -331,7 +338,10 @@ fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
     Ok(acceptor.map_or(Verifier::Elsewhere, Verifier::Gssapi))
 }
 
-/// Loads the library, and tries `keytabs` by `attempt`. `None` after a refusal, which is deferred.
+/// Loads the GSSAPI library and passes it to `attempt`.
+///
+/// On failure, defers the error and returns `None`. The error's scope depends on whether `keytabs`
+/// are readable.
 pub fn with_kerberos<T>(
     values: &Values,
     keytabs: &[&str],
@@ -355,7 +365,10 @@ pub fn with_kerberos<T>(
     }
 }
 
-/// The library finds its settings only by a variable, and would pass over a missing file in silence.
+/// Points the Kerberos library at the configured `krb5.conf`.
+///
+/// The library accepts the path only through an environment variable. It silently skips a missing
+/// file, so the file is checked first.
 fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
     const VARIABLE: &str = "KRB5_CONFIG";
     let Some(path) = text(values, KRB5_CONF) else { return Ok(()) };
@@ -377,7 +390,7 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
     Err((Scope::Host, values.refuse(KRB5_CONF, "it is taken only at the start", remedy)))
 }
 
-/// Refuses DIGEST-MD5 where the settings forbid MD5, and warns of it where clients have no TLS.
+/// Rejects DIGEST-MD5 in FIPS mode, and warns if clients can use it without TLS.
 fn check_digest(values: &Values, clients: PortKind, fips_mode: bool) -> Result<(), Refusal> {
     if fips_mode {
         let reason = "clients authenticate by DIGEST-MD5, which it forbids";
@@ -412,8 +425,8 @@ fn naming(values: &Values, verifier: &Verifier) -> Result<Naming, Refusal> {
     })
 }
 
-/// The schemes in which each client must have an identity. If one is not available the server does
-/// not start, because it would let no client in.
+/// Returns the authentication schemes that are enforced for clients. An unavailable scheme is an
+/// error, because no client could authenticate with it.
 fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<String>, Refusal> {
     let required = values.flag(REQUIRED);
     let enforced = values.flag(ENFORCED);
@@ -466,7 +479,8 @@ mod tests {
 
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
-    /// Writes a JAAS file with this text and loads `lines`, with `jaas` replaced by its setting.
+    /// Writes `text` to a JAAS file and loads the configuration in `lines`. The word `jaas` in
+    /// `lines` expands to the setting that names the file.
     fn load_in(dir: &TempDir, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
         fs::write(dir.path().join("login.conf"), text).unwrap();
         let jaas = format!("{JAAS}={}/login.conf", dir.path().display());
@@ -484,7 +498,8 @@ mod tests {
         }
     }
 
-    /// Goal: a file as editors write it is understood, and no password is ever shown.
+    /// Goal: files with a byte order mark and CRLF line endings are accepted, and passwords never
+    /// appear in the output.
     #[test]
     fn users_are_read_and_passwords_are_not_shown() {
         let dir = tempfile::tempdir().unwrap();

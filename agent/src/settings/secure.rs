@@ -1,4 +1,4 @@
-//! TLS for clients: which port, and what it needs.
+//! Reads the TLS settings for client connections.
 
 use std::net::SocketAddr;
 
@@ -10,28 +10,28 @@ use crate::settings::source::Source;
 use crate::settings::stores::{Fault, Opened, Stores};
 use crate::settings::values::{Refusal, Scope, Values};
 
-/// The settings of TLS for clients.
+/// The TLS settings for client connections.
 #[derive(Clone, Debug)]
 pub struct SecureSettings {
-    /// An additional port for TLS only.
+    /// The address of the TLS-only port, if there is one in addition to the main client port.
     pub address: Option<SocketAddr>,
-    /// Certificates, and how they are used.
     pub stores: Stores,
-    /// The TLS server built from the stores, and the expiry of our certificate in seconds since
-    /// 1970; `None` if the settings are only checked.
+    /// The TLS server and its certificate's expiry time in seconds since the Unix epoch. This is
+    /// `None` if a configuration check could not open the stores.
     pub opened: Option<(Server, Option<i64>)>,
-    /// Which part of a certificate is the client's id.
+    /// The part of a certificate that identifies the client.
     pub ids: ClientId,
-    /// Most concurrent handshakes.
+    /// The maximum number of concurrent handshakes, if there is a limit.
     pub handshakes_max: Option<usize>,
-    /// Whether handshakes are refused while clients are not served.
+    /// Whether to close new connections before the handshake while the server is not serving
+    /// clients.
     pub drops_early: bool,
 }
 
-/// Reads the settings, when a port for TLS is wanted.
+/// Reads the client TLS settings. Call this only if a client port accepts TLS.
 ///
 /// # Errors
-/// If a value is invalid, or a store cannot be used.
+/// Fails if a value is invalid, or if a required store is not configured.
 pub fn read(
     values: &Values,
     address: Option<SocketAddr>,
@@ -73,16 +73,16 @@ pub fn read(
             }
             settings.opened = Some((server, opened.own.map(|own| own.not_after)));
         }
-        // The files may exist only on the target host.
+        // This may be a configuration check for another host, where the files do exist.
         Err(error) => defer(values, error),
     }
     Ok(settings)
 }
 
-/// Opens the stores of a server.
+/// Opens the stores and builds a TLS server from them.
 ///
 /// # Errors
-/// When they cannot be used.
+/// Fails if a store cannot be read, or if its contents are unusable.
 pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
     let opened = stores.open()?;
     let server = Server::new(&opened.tls).map_err(|refusal| Fault {
@@ -94,7 +94,7 @@ pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
     Ok((server, opened))
 }
 
-/// Defers an error of the stores as a refusal.
+/// Records a failure to open the stores as a deferred configuration error.
 pub fn defer(values: &Values, error: Fault) {
     let refusal = values.refuse(&error.key, &error.text, String::new());
     values.defer(error.scope, Refusal { may_pass: error.may_pass, ..refusal });

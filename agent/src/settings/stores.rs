@@ -1,5 +1,7 @@
-//! The settings of one family of TLS (`ssl.` for clients, `ssl.quorum.` between servers), and the files that
-//! they name: certificates, keys, and the authorities that are trusted.
+//! Reads one family of TLS settings, and loads its key store, trust store and revocation lists.
+//!
+//! A family is a group of settings with a common prefix, such as `ssl.` for clients or
+//! `ssl.quorum.` for connections between members.
 
 use std::fs::File;
 use std::io;
@@ -17,59 +19,59 @@ use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as 
 use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{credentials, files, paths};
 
-/// Exists on a host that systemd has booted.
+/// A directory that exists only on hosts that were booted with systemd.
 const SYSTEMD: &str = "/run/systemd/system";
 
-/// The settings of a family.
+/// The TLS settings that share one key prefix.
 #[derive(Clone, Debug)]
 pub struct Stores {
-    /// `ssl.` or `ssl.quorum.`.
+    /// The key prefix, such as `ssl.` or `ssl.quorum.`.
     pub family: &'static str,
-    /// Our certificate and its key.
+    /// The key store, which contains this server's certificate and private key.
     pub key: Option<StoreFile>,
-    /// The authorities that are trusted.
+    /// The trust store, which contains the trusted CA certificates.
     pub trust: Option<StoreFile>,
-    /// Revoked certificates.
+    /// The file that contains the certificate revocation lists.
     pub revoked: Option<PathBuf>,
     pub protocols: Protocols,
     pub ciphers: Ciphers,
     /// Whether the connecting side must present a certificate.
     pub clients: ClientCertificates,
-    /// Whether the certificate of a client has to name the host that it connects from.
+    /// Whether a client's certificate must name the host that the client connects from.
     pub checks_hosts: bool,
 }
 
-/// Why stores cannot be used.
+/// An error from loading a key store, trust store or revocation list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// The key of the settings that names the file.
+    /// The setting that names the file.
     pub key: String,
-    /// The file, the cause and the remedy.
+    /// The message for the operator, including the file, the cause and a suggested fix.
     pub text: String,
-    /// The error may be temporary.
+    /// Whether the error may go away without a configuration change.
     pub may_pass: bool,
     pub scope: Scope,
 }
 
-/// What the files hold.
+/// The keys and certificates loaded from the stores.
 #[derive(Debug)]
 pub struct Opened {
-    /// Everything that a TLS server or client needs.
+    /// The configuration from which a TLS server or client is built.
     pub tls: Tls,
-    /// Our own certificate.
+    /// This server's certificate.
     pub own: Option<Info>,
-    /// Each with the key that it concerns.
+    /// The warnings from loading the stores, as pairs of a setting name and a message.
     pub warnings: Vec<(String, String)>,
 }
 
-/// A file, and the metadata that shows whether it has changed.
+/// A file's path and the metadata used to detect changes: device, inode, size and ctime.
 pub type Stamp = (PathBuf, Option<(u64, u64, u64, i64, i64)>);
 
 impl Stores {
-    /// Reads what is given. Opens no store.
+    /// Reads the settings with the prefix `family`, without opening the stores.
     ///
     /// # Errors
-    /// If a value is invalid or cannot be honoured.
+    /// Fails if a value is invalid or asks for an unsupported feature.
     pub fn read(values: &Values, family: &'static str) -> Result<Stores, Refusal> {
         let key = |name: &str| format!("{family}{name}");
         reject_unsupported(values, family)?;
@@ -118,14 +120,14 @@ impl Stores {
             protocols,
             ciphers,
             clients,
-            // As in Apache's server, the general switch turns this one off too.
+            // As in ZooKeeper, `hostnameVerification=false` also disables the check for clients.
             checks_hosts: values.flag(&key("clientHostnameVerification"))
                 & !is_off(values, &key("hostnameVerification")),
         })
     }
 
-    /// Takes the credentials `tls-keystore`, `tls-keystore-password` and `tls-truststore` of the service
-    /// manager where the settings name no store or no password.
+    /// Falls back to the service manager's credentials `tls-keystore`, `tls-keystore-password` and
+    /// `tls-truststore` for any store or password that is not configured.
     pub fn take_credentials(&mut self, directory: Option<&Path>) {
         let store = |name| {
             let path = credentials::file(directory, name)?;
@@ -141,7 +143,7 @@ impl Stores {
         }
     }
 
-    /// Records the values in effect: a credential may stand in for a store.
+    /// Records the effective values, including store paths that came from credentials.
     pub fn settle(&self, values: &Values) {
         for (name, file) in [("keyStore", &self.key), ("trustStore", &self.trust)] {
             if let Some(file) = file {
@@ -152,15 +154,15 @@ impl Stores {
         values.settle(&format!("{}clientAuth", self.family), client_auth);
     }
 
-    /// The file with our certificate, for the log.
+    /// Returns the path of the key store, for use in log messages.
     pub fn shown(&self) -> String {
         self.key.as_ref().map_or(String::new(), |file| file.path.display().to_string())
     }
 
-    /// Opens the stores. Takes up to a second.
+    /// Reads and decrypts the stores, which can take up to a second.
     ///
     /// # Errors
-    /// When one cannot be used.
+    /// Fails if a store cannot be read, or if its contents are unusable.
     pub fn open(&self) -> Result<Opened, Fault> {
         let mut tls = Tls {
             protocols: self.protocols,
@@ -225,7 +227,7 @@ impl Stores {
         let bytes = bytes.map_err(|error| read_error(&file.path, error))?;
 
         let fault = |error: StoreError| {
-            // Only the server's unit may have the password, as a credential.
+            // The password may be a credential that only the server's systemd unit can read.
             let is_locked = matches!(
                 error,
                 StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
@@ -255,7 +257,7 @@ impl Stores {
         }
     }
 
-    /// The key whose file a refusal is about.
+    /// Returns the setting that names the file responsible for a TLS configuration error.
     pub fn key_of(&self, refusal: &zk_secure::tls::Refusal) -> String {
         use zk_secure::tls::Refusal::{NothingTrusted, Revoked, Trusted};
         let name = match refusal {
@@ -280,7 +282,7 @@ impl Stores {
     }
 }
 
-/// The stamp of a file as it is now. A write changes its ctime, and so does `chmod` or `chown`.
+/// Returns the current stamp of a file. The ctime changes on every write, `chmod` or `chown`.
 pub fn stamp(path: &Path) -> Stamp {
     let meta = std::fs::metadata(path).ok();
     (
@@ -295,16 +297,18 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Whether a value of `protocol` enables both TLS 1.2 and 1.3. Java's generic names do. Except on
-/// the client port, `TLSv1.3` does too, as in ZooKeeper.
+/// Returns whether a `protocol` value enables both TLS 1.2 and TLS 1.3.
+///
+/// Java's generic names `TLS` and `SSL` always do. As in ZooKeeper, `TLSv1.3` also enables both
+/// versions, except on the client port.
 fn means_both_versions(family: &str, protocol: &str) -> bool {
     let protocol = protocol.trim();
     let is_generic = ["TLS", "SSL"].iter().any(|name| protocol.eq_ignore_ascii_case(name));
     is_generic || (family != "ssl." && protocol == "TLSv1.3")
 }
 
-/// Revoked certificates come only from a file: a lookup over the network for each client would make
-/// the server depend on other services.
+/// Returns the path of the CRL file. Only local files are supported, because a network lookup for
+/// each client would make the server depend on other services.
 fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
     let key = format!("{family}crl");
     let file = format!("{family}crlFile");
@@ -316,7 +320,7 @@ fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
     Ok(given)
 }
 
-/// Refuses unsupported settings that control access, instead of ignoring them.
+/// Rejects unsupported settings that affect access control, since ignoring them would be unsafe.
 fn reject_unsupported(values: &Values, family: &str) -> Result<(), Refusal> {
     let key = |name: &str| format!("{family}{name}");
     let ocsp = key("ocsp");

@@ -1,7 +1,9 @@
-//! Where clients connect, with TLS and without: `clientPort`, `secureClientPort` and their addresses, or this
-//! server's line in the list.
+//! Determines the plaintext and TLS ports on which the server accepts clients.
 //!
-//! A port without encryption is opened only if the settings ask for one.
+//! The ports come from `clientPort`, `secureClientPort` and the corresponding address settings, or
+//! from this server's `server.N` line.
+//!
+//! A plaintext port is opened only if the configuration asks for one.
 
 use std::net::{Ipv6Addr, SocketAddr};
 
@@ -13,38 +15,39 @@ use crate::source::Source;
 use crate::values::{Refusal, Scope, Values};
 use crate::{hosts, names, stores};
 
-/// The port of a server that is started without a file.
+/// The client port of a server that is started without a configuration file.
 pub const DEFAULT_PORT: u16 = 2181;
 const PLAIN: PortKeys = PortKeys { port: names::CLIENT_PORT, address: names::CLIENT_PORT_ADDRESS };
 const SECURE: PortKeys =
     PortKeys { port: names::SECURE_CLIENT_PORT, address: names::SECURE_CLIENT_PORT_ADDRESS };
 
-/// Whether a port uses TLS.
+/// The kinds of connections that a port accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortKind {
-    /// No TLS.
+    /// The port accepts only plaintext connections.
     Plain,
-    /// TLS only.
+    /// The port accepts only TLS connections.
     Secure,
-    /// Each client chooses.
+    /// The port accepts both plaintext and TLS connections.
     Either,
 }
 
-/// The setting keys of one port.
+/// The names of the settings that configure one port.
 #[derive(Clone, Copy, Debug)]
 struct PortKeys {
     port: &'static str,
     address: &'static str,
 }
 
+/// The client ports, with their host names resolved.
 #[derive(Clone, Debug)]
 pub struct ClientPorts {
-    /// The main port: the one without TLS, if there is one. The wildcard address if its host name
-    /// does not resolve here.
+    /// The address of the main port, which is the plaintext port if there is one. This is the
+    /// wildcard address if the host name does not resolve.
     pub address: SocketAddr,
     /// Whether the main port uses TLS.
     pub kind: PortKind,
-    /// An additional port for TLS only.
+    /// The address of an additional port that accepts only TLS.
     pub secure: Option<SocketAddr>,
 }
 
@@ -69,7 +72,8 @@ impl ClientEndpoints {
     }
 }
 
-/// Combines the keys with the server's line. `own` is this server's line in an ensemble.
+/// Combines the port settings with `own_line`, which is this server's `server.N` line if it belongs
+/// to an ensemble.
 pub(crate) fn endpoints(
     values: &Values,
     source: &Source,
@@ -101,7 +105,8 @@ pub(crate) fn endpoints(
     Ok(ClientEndpoints { plain, secure })
 }
 
-/// A standalone server can have a line too, of which only the plaintext port applies.
+/// Returns the `server.N` line that may define the plaintext port. A standalone server can have
+/// such a line too, but uses only its plaintext port.
 fn plain_line<'a>(
     list: &'a ServerList,
     own_line: Option<&'a ServerLine>,
@@ -109,10 +114,11 @@ fn plain_line<'a>(
     own_line.or(list.servers.values().find(|line| line.client.is_some()))
 }
 
-/// Checks the client ports and looks up their addresses. `own` is this server's line in an ensemble.
+/// Validates the client ports and resolves their addresses. `own_line` is this server's `server.N`
+/// line if it belongs to an ensemble.
 ///
 /// # Errors
-/// If no port is configured, or the host name is invalid.
+/// Fails if no port is configured, or if a host name is invalid.
 pub fn ports(
     values: &Values,
     source: &Source,
@@ -154,8 +160,9 @@ fn missing_port_error(values: &Values, list: &ServerList) -> Refusal {
     })
 }
 
-/// TLS stores have no effect without a TLS port. Together with `clientPort=0` they are refused: the
-/// operator must have meant a server with TLS only.
+/// Warns that the `ssl.*` settings have no effect because there is no TLS port.
+///
+/// With `clientPort=0` this is an error, since the operator must have intended a TLS-only server.
 fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
     for (key, _) in values.with_prefix("ssl.") {
         if key.starts_with("ssl.quorum.") || (plain_port != 0 && stores::serve_admin(values)) {
@@ -170,7 +177,7 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the address of a port, and its host as it is printed.
+/// Resolves an endpoint, and returns its address together with the host to show in the output.
 fn look_up(
     values: &Values,
     keys: PortKeys,

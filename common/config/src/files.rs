@@ -1,4 +1,4 @@
-//! Reads config files as entries with their line numbers.
+//! Reads configuration files and classifies the errors that occur when reading them.
 
 use std::path::Path;
 use std::{fs, io};
@@ -8,7 +8,7 @@ use zk_wire::properties::{Entry, parse_bytes};
 
 use crate::values::{Origin, Refusal, Scope};
 
-/// A larger file cannot be a config file.
+/// The size limit for a configuration file. Larger files are rejected.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 fn refuse_file(path: &Path, label: &str, reason: String, remedy: &str) -> Refusal {
@@ -23,7 +23,7 @@ fn refuse_file(path: &Path, label: &str, reason: String, remedy: &str) -> Refusa
 
 pub const SAVE_AS_UTF8: &str = "save it as UTF-8";
 
-/// Parses a file into entries; `what` names the file in a refusal.
+/// Parses the contents of a file into entries. Error messages refer to the file as `label`.
 pub fn parse(path: &Path, label: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusal> {
     let text = without_mark(bytes);
     let bytes = text.map_err(|error| refuse_file(path, label, error.to_owned(), SAVE_AS_UTF8))?;
@@ -31,8 +31,8 @@ pub fn parse(path: &Path, label: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refus
     parse_bytes(bytes).map_err(|error| refuse_file(path, label, error.to_string(), remedy))
 }
 
-/// Whether a read error may be temporary: caused by a disk, a mount or a limit, not by the
-/// settings.
+/// Returns whether a read error may be temporary, because it is caused by a disk, a mount or a
+/// resource limit rather than by the configuration.
 pub fn may_pass(error: &io::Error) -> bool {
     use io::ErrorKind::{
         InvalidData, InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied,
@@ -42,7 +42,8 @@ pub fn may_pass(error: &io::Error) -> bool {
     !permanent.contains(&error.kind())
 }
 
-/// Why a file with keys or certificates cannot be read, with the remedy if it is a matter of rights.
+/// Describes why a key or certificate file cannot be read, and suggests a fix for permission
+/// errors.
 pub fn unread(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => format!(
@@ -52,13 +53,13 @@ pub fn unread(error: &io::Error) -> String {
     }
 }
 
-/// For whom it holds that a file cannot be read.
+/// Returns whether a read error affects the whole host or possibly only the current process.
 pub fn scope(path: &Path, error: &io::Error) -> Scope {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
     if is_denied || path.starts_with("/run/credentials") { Scope::Process } else { Scope::Host }
 }
 
-/// Reads a file; `what` names the file in a refusal.
+/// Reads and parses a file. Error messages refer to the file as `label`.
 pub fn read_entries(path: &Path, label: &str) -> Result<Vec<Entry>, Refusal> {
     let refuse = |reason: String, remedy: &str| refuse_file(path, label, reason, remedy);
     let read_error = |error: io::Error| match error.kind() {

@@ -1,26 +1,26 @@
-//! Host names and addresses: syntax check and lookup.
+//! Validates and resolves host names.
 //!
-//! Blocks on the system's resolver. IPv4 addresses come first, as in Java.
+//! Lookups block on the system resolver. As in Java, IPv4 addresses are returned first.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-/// A host without the brackets that an IPv6 address has before a port.
+/// Removes the brackets around an IPv6 address.
 pub fn bare(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
-/// Whether a host is `0.0.0.0` or `::`, with or without brackets.
+/// Returns whether `host` is `0.0.0.0` or `::`, with or without brackets.
 pub fn is_wildcard(host: &str) -> bool {
     zk_wire::ensemble::is_wildcard(bare(host))
 }
 
-/// The first character that cannot occur in a host name or address.
+/// Returns the first character that is not allowed in a host name or IP address.
 pub fn odd_character(host: &str) -> Option<char> {
-    // `_` is part of many container names; `%` precedes the interface of an address.
+    // Many container names contain `_`, and `%` introduces the zone of an IPv6 address.
     host.chars().find(|c| !(c.is_alphanumeric() || "-_.:%[]".contains(*c)))
 }
 
-/// The addresses of a host; empty if the name is unknown or the resolver does not answer.
+/// Resolves a host name. The result is empty if the name is unknown or the resolver fails.
 pub fn look_up(host: &str, port: u16) -> Vec<SocketAddr> {
     match (bare(host), port).to_socket_addrs() {
         Ok(addresses) => ipv4_first(addresses.collect()),
@@ -33,7 +33,7 @@ fn ipv4_first(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses
 }
 
-/// Like [`look_up`], without a port, and with IPv4-mapped addresses as IPv4.
+/// Resolves a host name to IP addresses, converting IPv4-mapped addresses to plain IPv4.
 pub fn addresses(host: &str) -> Vec<IpAddr> {
     look_up(host, 0).into_iter().map(|address| address.ip().to_canonical()).collect()
 }

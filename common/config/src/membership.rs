@@ -1,5 +1,4 @@
-//! The configured membership: where it is written, whether it forms an ensemble, and which member
-//! this server is.
+//! Reads and validates the configured membership, and determines this server's ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,18 +11,20 @@ use crate::servers::{HostPort, ServerList};
 use crate::values::{Origin, Refusal, Scope, Values};
 use crate::{keys, own_id, paths};
 
-/// Bytes of `myid` that are read at most.
+/// The number of bytes at the start of `myid` that are parsed. The rest of the file is ignored.
 const MYID_BYTES_MAX: usize = 64;
 
-/// Where to look for the file that `dynamicConfigFile` names.
+/// The strategy for locating the file named by `dynamicConfigFile`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DynamicSearch {
-    /// In the working directory, and then in the directory of the configuration file.
+    /// Searches the working directory, and then the directory of the configuration file.
     Server,
-    /// Like `Server`, and then like `Migration`. A tool does not know the server's working directory.
+    /// Tries the locations of `Server` and then those of `Migration`, because a tool does not know
+    /// the server's working directory.
     Tool,
-    /// In the directory of the configuration file, in its parent, which is usually ZooKeeper's
-    /// working directory, and finally under the same file name next to the configuration file.
+    /// Searches the directory of the configuration file and then its parent, which is usually
+    /// ZooKeeper's working directory. Finally, looks for the bare file name next to the
+    /// configuration file.
     Migration,
 }
 
@@ -54,14 +55,14 @@ fn directory_of(config: Option<&Path>) -> &Path {
     config.and_then(Path::parent).unwrap_or(Path::new(""))
 }
 
-/// Reads the server list from the config file or from the dynamic file that it names.
+/// Reads the membership from the configuration file, or from the dynamic file if one is set.
 pub(crate) fn server_list(
     values: &Values,
     file: Option<&Path>,
     search: DynamicSearch,
 ) -> Result<ServerList, Refusal> {
     let is_server = search == DynamicSearch::Server;
-    // A tool may be about to repair a file that the server refuses.
+    // Tools are more lenient, because they may be about to fix a file that the server rejects.
     let Some(value) =
         values.text(DYNAMIC_CONFIG_FILE).filter(|value| is_server || !value.is_empty())
     else {
@@ -72,7 +73,7 @@ pub(crate) fn server_list(
         return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
     }
 
-    // The list is printed instead, and each reconfig names another file.
+    // The file name changes with every reconfig, so the output shows the membership instead.
     values.settle_as_unset(DYNAMIC_CONFIG_FILE);
     let path = search.find(value, file).unwrap_or_else(|| directory_of(file).join(value));
     let mut list = ServerList::default();
@@ -89,7 +90,7 @@ fn static_entries(values: &Values) -> impl Iterator<Item = (&str, &str)> {
     keys::LIST_PREFIXES.iter().flat_map(|prefix| values.with_prefix(prefix))
 }
 
-/// Reads the server list from the values themselves, and ignores any dynamic file.
+/// Reads the membership from `values` alone, ignoring any dynamic configuration file.
 pub fn static_list(values: &Values) -> Result<ServerList, Refusal> {
     let mut list = ServerList::default();
     for (key, value) in static_entries(values) {
@@ -140,7 +141,8 @@ fn version_of(path: &Path) -> i64 {
     i64::from_str_radix(digits, 16).map_or(0, |version| version.max(0))
 }
 
-/// A single server line is no ensemble, but the other lines may be missing by mistake.
+/// Checks the `server.N` line of a standalone server, if it has one, because the other members may
+/// have been left out by mistake.
 pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Result<(), Refusal> {
     let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
     let path = data_dir.join("myid");
@@ -163,7 +165,8 @@ pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> R
     Ok(())
 }
 
-/// A single voter is standalone unless `standaloneEnabled=false`.
+/// Returns whether the membership forms an ensemble. A single voter runs standalone unless
+/// `standaloneEnabled` is false.
 pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> {
     let standalone_enabled = values.flag(STANDALONE_ENABLED);
     let (voters, observers) = list.counts();
@@ -186,7 +189,7 @@ pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> 
     Ok(voters > 1 || (voters == 1 && !standalone_enabled))
 }
 
-/// No address may be used twice, by two servers or by two ports of one server.
+/// Checks that no address is used twice, whether by two servers or by two ports of one server.
 pub fn check_places(list: &ServerList) -> Result<(), Refusal> {
     let mut owners: BTreeMap<HostPort, i64> = BTreeMap::new();
     for (id, line) in &list.servers {
@@ -214,15 +217,16 @@ pub fn stored_id(data_dir: &Path) -> Option<i64> {
     first_line(&fs::read(data_dir.join("myid")).ok()?).ok()?.parse().ok()
 }
 
-/// The first line of a `myid` that is not blank.
+/// Returns the first non-blank line of a `myid` file.
 fn first_line(text: &[u8]) -> Result<String, &'static str> {
     let text = without_mark(&text[..text.len().min(MYID_BYTES_MAX)])?;
     Ok(String::from_utf8_lossy(text).trim_start().lines().next().unwrap_or("").trim().to_owned())
 }
 
-/// Reads `myid` in the data directory and checks that the list has this id. Without the file, the
-/// id is that of the only server with an address of this host. Returns `None` if the check is
-/// deferred because only the target host can make it.
+/// Reads this server's ID from `myid` and checks that the ID is in the membership.
+///
+/// If the file is missing, the server is identified by this host's addresses. If the file is
+/// unreadable or the addresses are inconclusive, the error is deferred and the result is `None`.
 pub fn my_id(
     values: &Values,
     list: &ServerList,

@@ -1,22 +1,22 @@
-//! Unknown keys that are refused instead of ignored, because the operator clearly meant to set the
-//! members of the ensemble, the data directory, or access control.
+//! Detects unknown keys that must be rejected rather than ignored, because the operator clearly
+//! meant to configure the membership, the data directory or access control.
 //!
-//! Pure. Simple misspellings of known keys are found by `keys::nearest`.
+//! Ordinary typos in known keys are detected by [`keys::nearest`].
 
 use zk_wire::ensemble::{Rules, Server};
 
 use crate::keys::{self, distance};
 
-/// The prefixes of the keys of the server list.
+/// The words that a membership key can start with.
 const MEMBERSHIP_WORDS: [&str; 3] = ["server", "group", "weight"];
 
 const SERVER_LINE_REMEDY: &str =
     "write each server on a line of its own, such as server.1=zk1:2888:3888";
 
-/// Fewest digits of a port for servers.
+/// The minimum number of digits for a number to be taken for a quorum or election port.
 const PORT_DIGITS_MIN: usize = 4;
 
-/// Returns why an unknown key must be refused, and the remedy.
+/// Returns the reason and a suggested fix if an unknown key must be rejected.
 pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     if let Some(rest) = name.strip_prefix("zookeeper.")
         && keys::find(rest).is_some_and(|key| key.is_strict)
@@ -32,8 +32,8 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
         return Some((format!("no such key, but nearly {word}.N"), format!("write {example}")));
     }
 
-    // `zk1:2888:3888` alone on a line parses as a key too, because a colon ends a key. `12:30` is a
-    // time.
+    // A colon ends a key, so a bare `zk1:2888:3888` parses as a key and a value. The length check
+    // rules out values such as the time `12:30`.
     let has_ports = value.split(':').take(2).all(|port| port.len() >= PORT_DIGITS_MIN);
     let line = if has_ports { format!("{name}:{value}") } else { String::new() };
     let lists_servers = value.split([' ', '\t', ',', ';', '"']).any(names_a_server);
@@ -44,14 +44,15 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     None
 }
 
-/// Whether a word has the form `host:port:port`, and perhaps more after it.
+/// Returns whether `word` is a member address such as `zk1:2888:3888`, ignoring any `key=` prefix.
 pub fn names_a_server(word: &str) -> bool {
     const RULES: Rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
     let word = word.split_once('=').map_or(word, |(_, address)| address);
     Server::parse(word, &RULES).is_ok()
 }
 
-/// `sever.1`, `Server.1`, `server1`, `servers.1`, `server`: the word that was meant.
+/// Returns the intended word for a malformed membership key such as `sever.1`, `Server.1` or
+/// `server1`.
 fn nearest_membership_word(name: &str) -> Option<&'static str> {
     let letters = name.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(name.len());
     let (word, rest) = name.split_at(letters);

@@ -1,24 +1,24 @@
-//! Finds this server in the list by the addresses of its host, so that all hosts can share one
-//! file.
+//! Infers this server's ID from the host's IP addresses, so that all hosts can have identical
+//! configuration.
 //!
-//! Used only without `myid`, and only if exactly one server's line has an address of this host.
-//! This is an extension: Apache's server refuses to start without `myid`.
+//! This applies only if `myid` is missing and exactly one member has an address of this host. It is
+//! a zk-agent extension: ZooKeeper refuses to start without `myid`.
 
 use std::net::IpAddr;
 
 use crate::hosts;
 use crate::servers::ServerList;
 
-/// Why this server was not found in the list.
+/// The error returned when the host's addresses do not identify exactly one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotFound {
-    /// The reason, with all addresses that were compared; one line.
+    /// A one-line explanation that lists the addresses that were compared.
     pub why: String,
-    /// A name does not resolve yet, or this host has no address yet.
+    /// Whether a retry may succeed, because a name did not resolve or the network is not up yet.
     pub may_pass: bool,
 }
 
-/// The addresses of this host's interfaces.
+/// Returns the addresses of this host's network interfaces.
 pub fn own_addresses() -> Vec<IpAddr> {
     let Ok(interfaces) = nix::ifaddrs::getifaddrs() else { return Vec::new() };
     let addresses = interfaces.filter_map(|interface| interface.address);
@@ -32,10 +32,10 @@ pub fn own_addresses() -> Vec<IpAddr> {
     own
 }
 
-/// Returns the id and the address that matched. Blocks on the system's resolver.
+/// Returns the ID of the member on this host and the address that matched. Blocks on DNS lookups.
 ///
 /// # Errors
-/// If no server of the list, or more than one, is on this host.
+/// Fails unless exactly one member has an address of this host.
 pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound> {
     let mut local_members: Vec<(i64, IpAddr)> = Vec::new();
     let mut unresolved = false;
@@ -77,9 +77,10 @@ fn comma_separated<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.join(", ")
 }
 
-/// Some operators write the wildcard address in a server's own line.
+/// Returns whether `ip` refers to this host. This includes the wildcard address, which some
+/// operators use in a server's own `server.N` line.
 fn is_own(ip: IpAddr, own: &[IpAddr]) -> bool {
-    // All of 127.0.0.0/8 is this host, whatever addresses its interfaces have.
+    // Every address in 127.0.0.0/8 is local, even if it is not assigned to an interface.
     ip.is_unspecified() || ip.is_loopback() || own.contains(&ip)
 }
 

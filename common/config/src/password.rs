@@ -1,18 +1,19 @@
-//! Files that contain one password.
+//! Reads files that contain a single password.
 //!
-//! Options differ in which part of such a file is the password, and key stores and ACLs have been
-//! created under each rule. The caller therefore chooses a [`PasswordExtent`]. All rules agree on
-//! a file with one line. No error or warning contains any part of the password.
+//! Different options treat different parts of such a file as the password, and existing key stores
+//! and ACLs depend on each of these rules. The caller therefore chooses a [`PasswordExtent`]. The
+//! rules agree for an ordinary one-line file. Errors and warnings never contain any part of the
+//! password.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
-/// A larger file is rejected.
+/// The size limit for a password file. Larger files are rejected.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Which part of a file is the password.
+/// The part of a file that is used as the password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PasswordExtent {
     FirstLine,
@@ -33,10 +34,10 @@ impl PasswordFile {
         PasswordFile(contents)
     }
 
-    /// Reads a file.
+    /// Reads the password file at `path`.
     ///
     /// # Errors
-    /// If the file cannot be read or is too large.
+    /// Fails if the file cannot be read or is too large.
     pub fn read(path: &Path) -> io::Result<PasswordFile> {
         let mut contents = Vec::new();
         File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut contents)?;
@@ -67,7 +68,7 @@ impl PasswordFile {
     /// Returns the password as text.
     ///
     /// # Errors
-    /// If the password is not UTF-8.
+    /// Fails if the password is not valid UTF-8.
     pub fn text(&self, extent: PasswordExtent) -> io::Result<String> {
         String::from_utf8(self.bytes(extent).to_vec())
             .map_err(|_| io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-8"))
@@ -85,7 +86,8 @@ impl PasswordFile {
         }
     }
 
-    /// Returns the password of a key store: the first line, unless a longer reading `opens` the store.
+    /// Returns the password for a key store. This is the first line of the file, unless the `opens`
+    /// callback accepts a password that spans several lines.
     pub fn store_password(&self, opens: impl Fn(&str) -> bool) -> String {
         let text = |extent| String::from_utf8_lossy(self.bytes(extent)).into_owned();
         let first_line = text(PasswordExtent::FirstLine);

@@ -1,6 +1,6 @@
-//! The server list: `server.N`, `group.G`, `weight.N`, line by line.
+//! Collects the `server.N`, `group.G` and `weight.N` lines that define the membership.
 //!
-//! `zk_wire::ensemble` parses each line; this module adds where it was given.
+//! `zk_wire::ensemble` parses each line. This module records its origin for error messages.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,25 +11,27 @@ use crate::hosts;
 use crate::names::DYNAMIC_CONFIG_FILE;
 use crate::values::{Origin, Refusal};
 
-/// Host and port; an empty host is any.
+/// A host and a port. An empty host stands for the wildcard address.
 pub type HostPort = (String, u16);
 
-/// A file may name several addresses of a server, and its port for clients with TLS.
+/// The parsing rules for configuration files, in which a server may always have multiple addresses
+/// and a TLS client port.
 pub const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_clients: true };
 
+/// A parsed `server.N` line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerLine {
-    /// Its addresses and role.
+    /// The server's addresses and role.
     pub member: Server,
-    /// Where its clients connect, if the line has that; an empty host is any.
+    /// The plaintext client address, if the line has one.
     pub client: Option<HostPort>,
+    /// The line in its original `key=value` form.
     pub given: String,
-    /// Where the line was given.
     pub origin: Origin,
 }
 
 impl ServerLine {
-    /// A refusal of this line.
+    /// Builds an error that points to this line.
     pub fn refuse(&self, reason: &str, remedy: &str) -> Refusal {
         Refusal {
             origin: self.origin.clone(),
@@ -40,39 +42,40 @@ impl ServerLine {
         }
     }
 
-    /// The hosts at which the other servers reach this one.
+    /// Returns the host names that the other members use to reach this server.
     pub fn peer_hosts(&self) -> impl Iterator<Item = &str> {
         self.member.addresses.iter().map(|address| address.host.as_str())
     }
 
-    /// The addresses of the quorum and election ports.
+    /// Returns the addresses of the quorum and election ports.
     pub fn peer_endpoints(&self) -> impl Iterator<Item = HostPort> {
         self.member.addresses.iter().flat_map(|address| {
             [address.quorum_port, address.election_port].map(|port| (address.host.clone(), port))
         })
     }
 
-    /// All hosts that the line names.
+    /// Returns the hosts of the quorum, election and plaintext client ports.
     pub fn hosts(&self) -> impl Iterator<Item = &str> {
         self.peer_hosts().chain(self.client.iter().map(|(host, _)| host.as_str()))
     }
 }
 
+/// The membership as it is written in the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerList {
-    /// Each server by its id.
+    /// The `server.N` lines, indexed by server ID.
     pub servers: BTreeMap<i64, ServerLine>,
-    /// The parsed configuration.
+    /// The parsed membership, including groups and weights.
     pub ensemble: Ensemble,
     /// The dynamic configuration file from which the lines were read.
     pub dynamic_file: Option<PathBuf>,
 }
 
 impl ServerList {
-    /// Adds one key of the list.
+    /// Adds a `server.N`, `group.G` or `weight.N` line.
     ///
     /// # Errors
-    /// If the line is invalid, or its server is already in the list.
+    /// Fails if the line is invalid or repeats a server ID.
     pub fn add(&mut self, key: &str, value: &str, origin: Origin) -> Result<(), Refusal> {
         let given = format!("{key}={value}");
         let refuse = |reason: String, remedy: &str| Refusal {
@@ -114,7 +117,8 @@ impl ServerList {
         Ok(())
     }
 
-    /// Describes a dynamic file without servers, which is the real cause of some other errors.
+    /// Returns an error if the dynamic file lists no servers. Callers report this root cause in
+    /// place of a consequence, such as a missing client port.
     pub fn empty_file_refusal(&self) -> Option<Refusal> {
         let path = self.dynamic_file.as_ref()?;
         self.servers.is_empty().then(|| Refusal {
@@ -126,13 +130,13 @@ impl ServerList {
         })
     }
 
-    /// How many servers vote, and how many don't.
+    /// Returns the number of voters and the number of observers.
     pub fn counts(&self) -> (usize, usize) {
         let voters = self.ensemble.voters().count();
         (voters, self.servers.len() - voters)
     }
 
-    /// Validates the list as a whole.
+    /// Validates the membership as a whole, after all lines have been added.
     pub fn complete(&mut self) -> Result<(), Refusal> {
         let Err(error) = self.ensemble.complete(&RULES) else { return Ok(()) };
         let server_id = error.key.strip_prefix("server.").and_then(|id| id.parse().ok());

@@ -1,26 +1,28 @@
-//! Where the settings come from.
+//! Describes the inputs from which the settings are loaded.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use crate::values::Scope;
 
+/// The configuration file, options and environment that determine a server's settings.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
-    /// The file; none for a standalone server on loopback.
+    /// The configuration file. Without one, the server defaults to running standalone on loopback.
     pub file: Option<PathBuf>,
-    /// `-Dname=value`, as `(name, value)`. As in Apache's server, the last of a name counts, and the file
-    /// wins over these.
+    /// The names and values of the `-Dname=value` options. As in ZooKeeper, the last option with a
+    /// given name wins, and the configuration file takes precedence over all options.
     pub overrides: Vec<(String, String)>,
     /// The `overrides` that may be meant for other programs, as in `JAVA_TOOL_OPTIONS`.
     pub shared_options: Vec<(String, String)>,
-    /// Where data goes without a file and without `dataDir`.
+    /// The data directory to use if there is neither a configuration file nor a `dataDir` option.
     pub state_dir: Option<PathBuf>,
-    /// The service manager's directory of credentials, if any.
+    /// The directory in which the service manager provides credentials, if any.
     pub credentials: Option<PathBuf>,
-    /// Returns the addresses of this host, by which a server without `myid` finds itself in the
-    /// list. `None` if the caller must not look up names.
+    /// A function that lists this host's addresses, which identify a server that has no `myid`
+    /// file. It is `None` if host names must not be resolved.
     pub own_addresses: Option<fn() -> Vec<IpAddr>>,
-    /// The settings are only checked. Refusals of a narrower scope than this become warnings.
+    /// The scope to validate, if the settings are being checked without starting a server. Errors
+    /// with a narrower scope become warnings.
     pub only_checks: Option<Scope>,
 }

@@ -1,4 +1,4 @@
-//! The key stores and trust stores that the configuration names, and their passwords.
+//! Reads the locations and passwords of the configured key stores and trust stores.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,6 +9,7 @@ use crate::names::QUORUM_MEMBERS;
 use crate::paths;
 use crate::values::{Refusal, Values};
 
+/// The location and password of a key store or trust store.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreFile {
     pub path: PathBuf,
@@ -18,18 +19,20 @@ pub struct StoreFile {
 #[derive(Clone, PartialEq, Eq)]
 pub enum Password {
     Text(String),
-    /// See [`crate::password::PasswordFile::store_password`].
+    /// A file that contains the password, as read by
+    /// [`crate::password::PasswordFile::store_password`].
     File(PathBuf),
 }
 
 impl fmt::Debug for StoreFile {
-    /// Without the password.
+    /// Prints only the path, to keep the password out of logs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.path.display())
     }
 }
 
-/// Returns the store `name`, such as `keyStore`, of a family such as `ssl.`.
+/// Reads the settings of one store. `family` is a key prefix such as `ssl.`, and `name` is
+/// `keyStore` or `trustStore`.
 pub fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
     let key = |suffix: &str| format!("{family}{name}.{suffix}");
     let path = paths::file(values, &key("location"))?;
@@ -40,12 +43,12 @@ pub fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
     Some(StoreFile { path, password })
 }
 
-/// Whether the admin port uses stores.
+/// Returns whether the admin port accepts HTTPS, and therefore needs a key store.
 pub fn serve_admin(values: &Values) -> bool {
     values.flag("admin.forceHttps") || values.flag("admin.portUnification")
 }
 
-/// Whether a key of a family is set to `false`.
+/// Returns whether `key` is explicitly set to `false`.
 pub fn is_off(values: &Values, key: &str) -> bool {
     values.text(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
 }
@@ -61,7 +64,7 @@ pub enum MemberNameCheck {
 /// Reads `ssl.quorum.members`, whose default depends on `ssl.quorum.hostnameVerification`.
 ///
 /// # Errors
-/// If the value is invalid.
+/// Fails if the value is not `true`, `warn` or `false`.
 pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
     const VERIFICATION_KEY: &str = "ssl.quorum.hostnameVerification";
     const UNCHECKED_WARNING: &str =

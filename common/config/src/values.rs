@@ -1,4 +1,5 @@
-//! The value and origin of each key, and getters that apply its row in the table of keys.
+//! Stores the value and origin of each setting, and validates the values against the settings
+//! table.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,16 +13,16 @@ use zk_wire::wording::printable;
 use crate::keys::{self, Decides, Key, Part, Support, ValueType};
 use crate::misspelt;
 
-/// Where a value was given.
+/// The place where a setting was defined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// In a file, on this line.
+    /// A file and a line number.
     File(PathBuf, usize),
-    /// In a file, without a line: something is missing from it.
+    /// A file as a whole, for example when a required setting is missing from it.
     WholeFile(PathBuf),
-    /// As `-Dname=value`.
+    /// A `-Dname=value` option.
     CommandLine,
-    /// In the environment variable of this name.
+    /// The environment variable with this name.
     Environment(String),
 }
 
@@ -36,18 +37,18 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Why the settings can't be used: where, which key and value, what is wrong, what to do.
+/// An invalid or missing setting, with an explanation and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Where the value was given.
     pub origin: Origin,
-    /// The key and its value as given, `key=value`; only the key when it is missing.
+    /// The setting as `key=value`, or just the key if the setting is missing.
     pub given: String,
     pub reason: String,
-    /// Empty if the reason is the message of another component, which gives its own advice.
+    /// The suggested fix. It is empty if `reason` comes from another component and already includes
+    /// advice.
     pub remedy: String,
-    /// The error may go away without a change of the settings, such as a name that does not resolve
-    /// yet.
+    /// Whether the error may go away without a configuration change, as when a host name does not
+    /// resolve yet.
     pub may_pass: bool,
 }
 
@@ -70,21 +71,21 @@ impl fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
-/// For whom a refusal holds, from the widest to the narrowest.
+/// How widely a configuration error applies. The variants are ordered from widest to narrowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// On every host.
+    /// The error would occur on every host.
     Anywhere,
-    /// On this host, such as a file that is missing.
+    /// The error may be specific to this host, as with a missing file.
     Host,
-    /// For this process. The server's unit may have other rights, and credentials.
+    /// The error may be specific to this process, because the server's systemd unit can have
+    /// different permissions and credentials.
     Process,
 }
 
-/// Something the operator should know, but no reason not to start.
+/// A problem with a setting that does not prevent the server from starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// Where the value was given.
     pub origin: Origin,
     pub key: String,
     pub text: String,
@@ -102,29 +103,32 @@ struct ConfiguredValue {
     origin: Origin,
 }
 
-/// All values, the last one of each key.
+/// The configured settings, together with the warnings and errors collected while reading them.
 #[derive(Debug, Default)]
 pub struct Values {
-    /// The main config file.
+    /// The main configuration file.
     file: Option<PathBuf>,
     given: BTreeMap<String, ConfiguredValue>,
     /// Values that a later line with the same key has replaced.
     replaced: Vec<(String, ConfiguredValue)>,
-    /// Refusals that need not hold for the server itself.
+    /// Errors that may not affect the actual server, which can run on another host or as another
+    /// user.
     deferred: RefCell<Vec<(Refusal, Scope)>>,
     warnings: RefCell<Vec<Warning>>,
-    /// Values that follow from more than their own key; `None` where it counts for nothing.
+    /// Effective values that were computed rather than read directly. `None` marks a setting that
+    /// does not apply.
     settled: RefCell<BTreeMap<String, Option<String>>>,
+    /// The keys that have been read, which a test compares with the settings table.
     asked: RefCell<BTreeSet<String>>,
 }
 
 impl Values {
-    /// An empty set of values; `file` is the main config file.
+    /// Creates an empty set of values for the configuration file `file`.
     pub fn of(file: Option<PathBuf>) -> Values {
         Values { file, ..Values::default() }
     }
 
-    /// Sets a value; the last one wins, and [`Values::check_names`] reports repeated keys.
+    /// Sets a value, replacing any earlier one. [`Self::check_names`] reports duplicate keys.
     pub fn set(&mut self, key: &str, value: &str, origin: Origin) {
         let given = ConfiguredValue { value: value.to_owned(), origin };
         if let Some(previous) = self.given.insert(key.to_owned(), given) {
@@ -132,7 +136,7 @@ impl Values {
         }
     }
 
-    /// Sets a value unless there is one.
+    /// Sets a value unless the key is already set.
     pub fn set_default(&mut self, key: &str, value: &str, origin: Origin) {
         let Some(given) = self.given.get(key) else { return self.set(key, value, origin) };
         let decides = keys::find(key).is_some_and(|key| key.decides.is_some());
@@ -145,7 +149,8 @@ impl Values {
         self.given.contains_key(key)
     }
 
-    /// Where a key was given; the whole file when it wasn't.
+    /// Returns where `key` was set. A missing key is attributed to the configuration file as a
+    /// whole.
     pub fn origin(&self, key: &str) -> Origin {
         match self.given.get(key) {
             Some(given) => given.origin.clone(),
@@ -153,42 +158,45 @@ impl Values {
         }
     }
 
-    /// The row of a key that the server reads.
+    /// Returns the table entry for `key` and records that the key was read. Panics if the table
+    /// does not list the key as supported.
     fn row(&self, key: &str) -> Key {
         let row = keys::find(key).filter(|row| row.support == Support::Honoured);
         self.asked.borrow_mut().insert(key.to_owned());
         row.unwrap_or_else(|| panic!("{key} is read, and is not honoured in the table"))
     }
 
-    /// The value of a key, if it is given. An empty one counts as given.
+    /// Returns the configured value of `key`, which may be empty, or `None` if the key is not set.
     pub fn text(&self, key: &str) -> Option<&str> {
         self.row(key);
         self.given(key)
     }
 
-    /// The value of a key that need not be in the table, if it is given.
+    /// Returns the configured value of `key` without requiring the key to be in the table.
     pub fn given(&self, key: &str) -> Option<&str> {
         self.given.get(key).map(|given| given.value.as_str())
     }
 
-    /// The value of a key, or else its default, or else an empty text.
+    /// Returns the value of `key`, falling back to its default and then to the empty string.
     pub fn word(&self, key: &str) -> &str {
         self.text(key).or(self.row(key).default_value()).unwrap_or("")
     }
 
-    /// The whole number given for a key that need not be honoured here.
+    /// Parses the configured value of `key` as an integer, without consulting the table.
     pub fn number(&self, key: &str) -> Option<i64> {
         parse_integer(&self.given.get(key)?.value)
     }
 
-    /// All keys with this prefix and their values.
+    /// Returns the keys that start with `prefix`, together with their values.
     pub fn with_prefix(&self, prefix: &str) -> Vec<(&str, &str)> {
         let all = self.given.iter().filter(|(key, _)| key.starts_with(prefix));
         all.map(|(key, given)| (key.as_str(), given.value.as_str())).collect()
     }
 
-    /// All known keys in the order of the file, with `***` for secrets. An unknown key may be a misspelt
-    /// one with a secret, or a line of a password, and is left out.
+    /// Returns the known settings in file order, with secrets replaced by `***`.
+    ///
+    /// Unknown keys are omitted, because they could be misspelled secret settings or stray lines of
+    /// a password.
     pub fn masked(&self) -> Vec<(String, String)> {
         let mut known: Vec<_> =
             self.given.iter().filter(|(key, _)| keys::find(key).is_some()).collect();
@@ -202,18 +210,20 @@ impl Values {
         known.into_iter().map(mask).collect()
     }
 
-    /// Records the value that a key has in effect, where that is not simply the given one.
+    /// Records the effective value of `key`, for cases where it may differ from the configured
+    /// value.
     pub fn settle(&self, key: &str, value: impl fmt::Display) {
         self.row(key);
         self.settled.borrow_mut().insert(key.to_owned(), Some(value.to_string()));
     }
 
-    /// Records that a key counts for nothing in these settings.
+    /// Records that `key` does not apply in this configuration.
     pub fn settle_as_unset(&self, key: &str) {
         self.settled.borrow_mut().insert(key.to_owned(), None);
     }
 
-    /// The value that a key has in effect, and whether it is more than the table's default.
+    /// Returns the effective value of a setting, and a flag that is false if the value is simply
+    /// the default from the table.
     pub fn effective(&self, name: &str, key: &Key) -> (Option<String>, bool) {
         if let Some(settled) = self.settled.borrow().get(name) {
             return (settled.clone(), true);
@@ -231,12 +241,12 @@ impl Values {
         (Some(value), true)
     }
 
-    /// A whole number within its range.
+    /// Returns an integer setting or its default, after checking the range declared in the table.
     pub fn int(&self, key: &str) -> Result<i64, Refusal> {
         self.int_or(key, self.default_int(key))
     }
 
-    /// The same, but a number below `least` means the default, as in Apache's server.
+    /// Returns an integer setting. As in ZooKeeper, a value below `least` selects the default.
     pub fn int_from(&self, key: &str, least: i64) -> Result<i64, Refusal> {
         let number = self.int(key)?;
         if number >= least {
@@ -246,7 +256,7 @@ impl Values {
         Ok(self.default_int(key))
     }
 
-    /// A whole number within its range, for a key whose default is derived.
+    /// Returns a range-checked integer setting, or `default` if the key is not set.
     pub fn int_or(&self, key: &str, default: i64) -> Result<i64, Refusal> {
         let ValueType::Int { least, most, floor } = self.row(key).value_type else {
             panic!("{key} is no whole number in the table")
@@ -269,7 +279,7 @@ impl Values {
         default.unwrap_or_else(|| panic!("{key} has no number for a default"))
     }
 
-    /// A decimal number, or a fraction.
+    /// Returns a floating-point setting. A fraction must be between 0 and 1.
     pub fn decimal(&self, key: &str) -> Result<f64, Refusal> {
         let number = self.word(key).parse().unwrap_or(f64::NAN);
         if self.row(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number) {
@@ -281,12 +291,12 @@ impl Values {
         Ok(number)
     }
 
-    /// Whether a key is `true`.
+    /// Returns whether the value of `key`, or its default, is `true`.
     pub fn flag(&self, key: &str) -> bool {
         self.word(key).eq_ignore_ascii_case("true")
     }
 
-    /// A refusal of a key. If the key is missing, the origin is the whole file.
+    /// Builds an error for `key`. The error includes the configured value unless it is a secret.
     pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> Refusal {
         let (given, origin) = match self.given.get(key) {
             Some(given) if is_secret(key) => (format!("{key}=..."), given.origin.clone()),
@@ -296,25 +306,25 @@ impl Values {
         Refusal { origin, given, reason: reason.to_owned(), remedy, may_pass: false }
     }
 
-    /// Defers a refusal, so that loading continues: a check may be for another host, and a tool may not
-    /// use the setting.
+    /// Records an error and lets loading continue. The error may turn out not to matter, if the
+    /// configuration is meant for another host or the caller does not use the setting.
     pub fn defer(&self, scope: Scope, refusal: Refusal) {
         self.deferred.borrow_mut().push((refusal, scope));
     }
 
-    /// Removes and returns the deferred refusals.
+    /// Removes and returns the deferred errors.
     pub fn take_deferred(&self) -> Vec<(Refusal, Scope)> {
         self.deferred.take()
     }
 
-    /// Adds a warning about a key.
+    /// Adds a warning about `key`. Does nothing if the key is not set.
     pub fn warn(&self, key: &str, text: impl Into<String>) {
         if let Some(given) = self.given.get(key) {
             self.warn_at(given.origin.clone(), key, text);
         }
     }
 
-    /// Adds a warning about something that may be in another file.
+    /// Adds a warning with an explicit origin, which may be in another file.
     pub fn warn_at(&self, origin: Origin, key: &str, text: impl Into<String>) {
         let key = key.to_owned();
         self.warnings.borrow_mut().push(Warning { origin, key, text: text.into() });
@@ -325,12 +335,12 @@ impl Values {
         self.warnings.take()
     }
 
-    /// The keys that have been read.
+    /// Returns the keys that have been read so far.
     pub fn asked(&self) -> BTreeSet<String> {
         self.asked.borrow().clone()
     }
 
-    /// Checks every key: whether it is known, has a value of the right type, and has an effect.
+    /// Checks that every key is known, has a value of the right type and has an effect.
     pub fn check_names(&self) -> Result<(), Refusal> {
         self.check_repeated()?;
         for (name, given) in &self.given {
@@ -351,8 +361,9 @@ impl Values {
         Ok(())
     }
 
-    /// The last value of a key counts, as in Apache's server. Two different servers with one number
-    /// are refused: dropping one would change the ensemble.
+    /// Warns about duplicate keys. As in ZooKeeper, the last value wins.
+    ///
+    /// Conflicting membership lines are an error, because dropping one would change the ensemble.
     fn check_repeated(&self) -> Result<(), Refusal> {
         for (key, previous) in &self.replaced {
             let current = &self.given[key];
@@ -374,7 +385,7 @@ impl Values {
         let is_true = value.eq_ignore_ascii_case("true");
         let is_false = value.eq_ignore_ascii_case("false");
         match key.value_type {
-            // An unused provider of metrics may have any text for its ports.
+            // The metrics ports are validated later, and only if the metrics provider is enabled.
             ValueType::Int { .. }
                 if parse_integer(value).is_none() && key.part != Part::Metrics =>
             {
@@ -406,8 +417,8 @@ impl Values {
         Ok(())
     }
 
-    /// Reports a line that fails to set the key `meant`. It is an error only if the server would
-    /// otherwise run without a member or a protection.
+    /// Reports a line that was meant to set the key `intended` but does not. This is an error only
+    /// if the server would otherwise run without a member or a security setting.
     fn check_ignored(
         &self,
         name: &str,
@@ -416,7 +427,7 @@ impl Values {
         remedy: String,
     ) -> Result<(), Refusal> {
         let reason = format!("{NO_EFFECT} by this name");
-        // No server has applied such a line, so no data is stored in the directory that it names.
+        // No release has ever applied such a line, so the directory that it names holds no data.
         let is_directory =
             keys::find(intended).is_some_and(|key| key.decides == Some(Decides::Data));
         let is_already_set = self
@@ -484,7 +495,7 @@ fn in_correct_case(name: &str) -> Option<&'static str> {
     keys::all().map(|key| key.name).find(|key| *key != name && key.eq_ignore_ascii_case(name))
 }
 
-/// Reads decimal digits, or hexadecimal ones after `0x` or `#` as in Java's properties.
+/// Parses a decimal integer or, as Java does, a hexadecimal one with the prefix `0x` or `#`.
 fn parse_integer(text: &str) -> Option<i64> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),

@@ -1,4 +1,5 @@
-//! The rules in which ZooKeeper reads a configuration differently from zk-agent, for migrations.
+//! Interprets a configuration the way ZooKeeper does, where that differs from zk-agent. Migrations
+//! rely on these rules.
 
 use zk_wire::ensemble::Ensemble;
 
@@ -8,13 +9,13 @@ use crate::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, JAAS_FILE, KRB5_
 use crate::server_config::ServerConfig;
 use crate::servers::ServerList;
 
-/// Keys that only zk-agent has, and that admit somebody.
+/// The settings that grant access in zk-agent but do not exist in ZooKeeper.
 const ZK_AGENT_ONLY: [&str; 1] = [SASL_USERS];
 
 /// Returns where ZooKeeper looks for a key.
 ///
-/// An unknown name, such as `quorum.auth.other`, follows its family if that has several keys and
-/// they all have the same source.
+/// For an unknown name such as `quorum.auth.other`, the answer is taken from the known keys with
+/// the same prefix, provided that there are several and they all agree.
 fn source_of(name: &str) -> ZooKeeperSource {
     if let Some(key) = keys::find(name) {
         return key.zookeeper_source;
@@ -28,12 +29,12 @@ fn source_of(name: &str) -> ZooKeeperSource {
     }
 }
 
-/// Whether a key of zoo.cfg has an effect on zk-agent, and none on ZooKeeper.
+/// Returns whether ZooKeeper ignores `key` in `zoo.cfg` although zk-agent applies it.
 pub fn apache_passes_over(key: &str) -> bool {
     source_of(key) == ZooKeeperSource::OptionOnly || ZK_AGENT_ONLY.contains(&key)
 }
 
-/// The key that `-Dname` sets for ZooKeeper, if it sets one.
+/// Returns the key that the Java option `-Dname` sets in ZooKeeper, if any.
 pub fn key_of_option(name: &str) -> Option<&str> {
     match name.strip_prefix("zookeeper.") {
         Some(key) => {
@@ -43,7 +44,7 @@ pub fn key_of_option(name: &str) -> Option<&str> {
     }
 }
 
-/// Whether the value of a key is the path of a file that the server reads.
+/// Returns whether the value of `key` is the path of a TLS or SASL file that the server reads.
 pub fn names_a_file(key: &str) -> bool {
     let is_tls_file =
         [".location", ".passwordPath", ".crlFile"].iter().any(|suffix| key.ends_with(suffix));
@@ -52,12 +53,13 @@ pub fn names_a_file(key: &str) -> bool {
         || key.contains("ssl.") && is_tls_file
 }
 
-/// Whether the value of a key is the path of a file or a directory.
+/// Returns whether the value of `key` is the path of a file or directory.
 pub fn is_path(key: &str) -> bool {
     names_a_file(key) || [DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE].contains(&key)
 }
 
-/// Returns the client ports of the member `id`. In ZooKeeper, the server's line overrides the keys.
+/// Returns the client ports of the member `id`. In ZooKeeper, the `server.N` line takes precedence
+/// over settings such as `clientPort`.
 pub fn client_endpoints(
     config: &ServerConfig,
     members: &Ensemble,

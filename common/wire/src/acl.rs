@@ -1,58 +1,58 @@
-//! Access control lists on the wire: permission bits, scheme and id.
+//! Defines access control lists (ACLs) and their wire encoding.
 
 use crate::jute::{DecodeError, Reader, Result, Writer};
 
 /// The permission bits (`ZooDefs.Perms`).
 pub mod perms {
-    /// Read data and list children.
+    /// Permission to read a znode's data and list its children.
     pub const READ: i32 = 1;
-    /// Set data.
+    /// Permission to change a znode's data.
     pub const WRITE: i32 = 2;
-    /// Create children.
+    /// Permission to create children.
     pub const CREATE: i32 = 4;
-    /// Delete children.
+    /// Permission to delete children.
     pub const DELETE: i32 = 8;
-    /// Set the ACL.
+    /// Permission to change a znode's ACL.
     pub const ADMIN: i32 = 16;
-    /// All of them.
+    /// All permissions combined.
     pub const ALL: i32 = 31;
 
-    /// The letter of each bit, in the order in which Apache's programs print them.
+    /// The letter for each permission, in the order in which ZooKeeper prints them.
     pub const LETTERS: [(char, i32); 5] =
         [('c', CREATE), ('d', DELETE), ('r', READ), ('w', WRITE), ('a', ADMIN)];
 
-    /// Permissions as letters, such as `cdrwa`.
+    /// Formats permission bits as letters, such as `cdrwa`.
     pub fn letters(perms: i32) -> String {
         LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| *letter).collect()
     }
 }
 
-/// An identity: a scheme and an id within it. Null strings survive a round trip.
+/// An identity within an authentication scheme. A field is `None` if it was null on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// `world`, `auth`, `digest`, `ip`, `sasl`, `x509`, `super` or another scheme's name.
+    /// The name of the scheme, such as `world`, `auth`, `digest`, `ip`, `sasl`, `x509` or `super`.
     pub scheme: Option<String>,
-    /// The id, in the syntax of the scheme.
+    /// The identifier, whose format depends on the scheme.
     pub id: Option<String>,
 }
 
 impl Id {
-    /// An identity of two texts.
+    /// Creates an identity, such as `Id::new("ip", "10.0.0.1")`.
     pub fn new(scheme: &str, id: &str) -> Id {
         Id { scheme: Some(scheme.to_owned()), id: Some(id.to_owned()) }
     }
 
-    /// The scheme, empty when null.
+    /// Returns the scheme, or an empty string if it is null.
     pub fn scheme(&self) -> &str {
         self.scheme.as_deref().unwrap_or("")
     }
 
-    /// The id, empty when null.
+    /// Returns the identifier, or an empty string if it is null.
     pub fn id(&self) -> &str {
         self.id.as_deref().unwrap_or("")
     }
 
-    /// Reads scheme and id.
+    /// Decodes an identity from its wire format.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Id> {
         Ok(Id {
             scheme: reader.ustring("Id.scheme")?.map(|text| text.into_owned()),
@@ -60,48 +60,49 @@ impl Id {
         })
     }
 
-    /// Writes scheme and id.
+    /// Appends the identity to `out` in its wire format.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_ustring(self.scheme.as_deref());
         out.put_ustring(self.id.as_deref());
     }
 }
 
-/// One entry of an access control list. `perms` is stored as it came, without a range check.
+/// An entry in an access control list, which grants permissions to one identity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acl {
-    /// Permission bits, see [`perms`].
+    /// A combination of the bits in [`perms`]. Unknown bits are preserved.
     pub perms: i32,
-    /// The identity that has them.
+    /// The identity that is granted the permissions.
     pub id: Id,
 }
 
 impl Acl {
-    /// An entry from its parts.
+    /// Creates an entry that grants `perms` to the identity `scheme:id`.
     pub fn new(perms: i32, scheme: &str, id: &str) -> Acl {
         Acl { perms, id: Id::new(scheme, id) }
     }
 
-    /// `world:anyone` with all permissions: ZooKeeper's OPEN_ACL_UNSAFE.
+    /// Returns an ACL that grants all permissions to `world:anyone`, like ZooKeeper's
+    /// `OPEN_ACL_UNSAFE`.
     pub fn open() -> Vec<Acl> {
         vec![Acl::new(perms::ALL, "world", "anyone")]
     }
 
-    /// Reads one entry.
+    /// Decodes a single entry from its wire format.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Acl> {
         Ok(Acl { perms: reader.int("ACL.perms")?, id: Id::decode(reader)? })
     }
 
-    /// Writes one entry.
+    /// Appends the entry to `out` in its wire format.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(self.perms);
         self.id.encode(out);
     }
 
-    /// Reads a list; `None` when null.
+    /// Decodes a list of entries. Returns `None` if the list is null.
     pub fn decode_list(reader: &mut Reader<'_>) -> Result<Option<Vec<Acl>>> {
         let Some(count) = reader.count("vector<ACL>")? else { return Ok(None) };
-        // An entry is at least 12 bytes: perms and two lengths.
+        // An entry takes at least 12 bytes, for the permissions and two string lengths.
         let mut list = Vec::with_capacity(reader.capacity(count, 12));
         for _ in 0..count {
             list.push(Acl::decode(reader)?);
@@ -109,12 +110,12 @@ impl Acl {
         Ok(Some(list))
     }
 
-    /// Reads a list that may not be null.
+    /// Decodes a list of entries, and fails if the list is null.
     pub fn decode_some(reader: &mut Reader<'_>) -> Result<Vec<Acl>> {
         Acl::decode_list(reader)?.ok_or(DecodeError::Null { field: "vector<ACL>" })
     }
 
-    /// Writes a list.
+    /// Appends a list of entries to `out`, preceded by their count.
     pub fn encode_list(list: &[Acl], out: &mut Vec<u8>) {
         out.put_int(i32::try_from(list.len()).expect("a list is below 2^31"));
         for acl in list {

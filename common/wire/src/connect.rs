@@ -1,23 +1,23 @@
-//! The handshake: ConnectRequest and ConnectResponse, without request or reply headers.
+//! Encodes and decodes the session handshake. Its two messages have no request or reply header.
 
 use crate::jute::{Reader, Result, Writer};
 
-/// Bytes of a session password.
+/// The length of a session password.
 pub const PASSWORD_BYTES: usize = 16;
 
-/// The first message of a client.
+/// The first message that a client sends, which creates or resumes a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectRequest<'a> {
-    /// Clients send 0; servers ignore it.
+    /// The protocol version. Clients send 0, and servers ignore it.
     pub protocol_version: i32,
     /// The newest zxid that the client has seen; a server with an older zxid must not serve the
     /// client.
     pub last_zxid_seen: i64,
-    /// The session timeout that the client would like, in ms.
+    /// The session timeout that the client requests.
     pub timeout_ms: i32,
-    /// 0 for a new session, else the session to resume.
+    /// The ID of the session to resume, or 0 to create a session.
     pub session_id: i64,
-    /// The password of that session; ignored for a new one.
+    /// The password of the session to resume. It is ignored for a new session.
     pub password: Option<&'a [u8]>,
     /// Whether the client accepts a read-only server. `None` for old clients, which do not send the
     /// field.
@@ -25,7 +25,7 @@ pub struct ConnectRequest<'a> {
 }
 
 impl<'a> ConnectRequest<'a> {
-    /// Reads a request of either form.
+    /// Decodes a request, with or without the trailing read-only flag.
     pub fn decode(reader: &mut Reader<'a>) -> Result<ConnectRequest<'a>> {
         Ok(ConnectRequest {
             protocol_version: reader.int("ConnectRequest.protocolVersion")?,
@@ -41,7 +41,7 @@ impl<'a> ConnectRequest<'a> {
         })
     }
 
-    /// Writes a request; the trailing byte only when `read_only` is given.
+    /// Encodes the request, omitting the read-only flag if it is `None`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(self.protocol_version);
         out.put_long(self.last_zxid_seen);
@@ -54,23 +54,23 @@ impl<'a> ConnectRequest<'a> {
     }
 }
 
-/// The server's answer. Timeout and session id 0 mean that the session is refused.
+/// The server's reply to a [`ConnectRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectResponse {
-    /// Always 0.
+    /// The protocol version, which is always 0.
     pub protocol_version: i32,
-    /// The session timeout that was granted, in ms; 0 when refused.
+    /// The negotiated session timeout, or 0 if the session was refused.
     pub timeout_ms: i32,
-    /// The session; 0 when refused.
+    /// The session ID, or 0 if the session was refused.
     pub session_id: i64,
-    /// The session's password; zeros when refused.
+    /// The session password, or all zeros if the session was refused.
     pub password: Vec<u8>,
-    /// Whether this server is read-only. Written only when the client sent its byte.
+    /// Whether the server is read-only. The flag is sent only if the request included one.
     pub read_only: Option<bool>,
 }
 
 impl ConnectResponse {
-    /// Reads a response of either form.
+    /// Decodes a response, with or without the trailing read-only flag.
     pub fn decode(reader: &mut Reader<'_>) -> Result<ConnectResponse> {
         Ok(ConnectResponse {
             protocol_version: reader.int("ConnectResponse.protocolVersion")?,
@@ -85,7 +85,7 @@ impl ConnectResponse {
         })
     }
 
-    /// Writes a response.
+    /// Encodes the response, omitting the read-only flag if it is `None`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(self.protocol_version);
         out.put_int(self.timeout_ms);
@@ -97,8 +97,11 @@ impl ConnectResponse {
     }
 }
 
-/// The password of a session, as Apache's servers derive it from the id (`java.util.Random` seeded
-/// with `id ^ 0xB3415C00`), so that sessions survive a migration. A checksum, not a secret.
+/// Derives a session's password from its ID as ZooKeeper does, so that sessions survive a
+/// migration.
+///
+/// ZooKeeper seeds `java.util.Random` with `id ^ 0xB3415C00`. Anyone who knows the ID can compute
+/// the result, so it is a checksum rather than a secret.
 pub fn session_password(session_id: i64) -> [u8; PASSWORD_BYTES] {
     const MULTIPLIER: u64 = 0x5_DEEC_E66D;
     const MASK: u64 = (1 << 48) - 1;

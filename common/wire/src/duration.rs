@@ -1,6 +1,6 @@
-//! Durations as people write them for the server and for the command line: `500ms`, `1h30m`, `7d`.
+//! Parses human-readable durations such as `500ms`, `1h30m` and `7d`.
 
-/// The units, in milliseconds.
+/// The accepted suffixes for each unit, and the unit's length in milliseconds.
 const UNITS: [(&[&str], f64); 5] = [
     (&["ms"], 1.0),
     (&["s", "sec"], 1000.0),
@@ -9,7 +9,7 @@ const UNITS: [(&[&str], f64); 5] = [
     (&["d"], 86_400_000.0),
 ];
 
-/// The sum of parts like `1h` and `30m`, in milliseconds.
+/// Parses a duration such as `1h30m` into milliseconds. Every number must be followed by a unit.
 pub fn with_units(mut text: &str) -> Option<f64> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let mut sum = None;

@@ -1,9 +1,12 @@
-//! The configuration of an ensemble as text: its members, their addresses and their votes.
+//! Parses and formats an ensemble's membership: its servers, their addresses and their voting
+//! weights.
 //!
-//! The text appears in the dynamic configuration file, in notifications, NEWLEADER, reconfigs and
-//! `/zookeeper/config`. It is read as Apache's servers read it, and written to the byte as they
-//! write it. What they accept by accident (an empty host, one with blanks, a negative id, weight or
-//! version) is refused: such a text must not be passed on.
+//! This format appears in the dynamic configuration file, election notifications, NEWLEADER
+//! packets, reconfigs and `/zookeeper/config`. Parsing follows ZooKeeper, and the output matches
+//! ZooKeeper's byte for byte.
+//!
+//! Input that ZooKeeper accepts only by accident is rejected, so that it cannot spread to other
+//! servers. This covers empty hosts, hosts with whitespace, and negative IDs, weights or versions.
 //!
 //! ```text
 //! server.<sid>=<host>:<quorum port>:<election port>[|..]:<role>[;<host>:<client port>[;..]]
@@ -22,61 +25,62 @@ use crate::properties;
 pub use fault::{ConfigError, Fault};
 pub use host::{HostPort, is_wildcard};
 
-/// Longest text that is accepted, in bytes: what fits into a notification.
+/// The maximum size of a membership in text form, which must fit in an election notification.
 pub const TEXT_BYTES_MAX: usize = 512 << 10;
 
-/// The settings that decide which texts are valid; all servers share them.
+/// The settings that determine whether a membership is valid. They are the same on all servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// `standaloneEnabled`.
+    /// The value of `standaloneEnabled`.
     pub standalone: bool,
-    /// `multiAddress.enabled`.
+    /// The value of `multiAddress.enabled`.
     pub several_addresses: bool,
-    /// Whether a line may name a client port with TLS, as from 3.10 on; older servers refuse the
-    /// whole text then.
+    /// Whether a server line may include a TLS client port. ZooKeeper versions before 3.10 reject
+    /// the entire membership if it contains one.
     pub secure_clients: bool,
 }
 
-/// One address of a server.
+/// An address at which a server accepts connections from other members.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
-    /// Host, without brackets.
+    /// The host name or IP address, without IPv6 brackets.
     pub host: String,
-    /// For proposals.
+    /// The port used for replication.
     pub quorum_port: u16,
-    /// For votes; differs from the quorum port.
+    /// The port used for leader election, which must differ from the quorum port.
     pub election_port: u16,
 }
 
-/// A server.
+/// The addresses and role of one member, as defined by a `server.N` line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
-    /// Where its peers reach it; at least one, sorted by host.
+    /// The addresses that other members connect to, sorted by host. There is always at least one.
     pub addresses: Vec<Address>,
-    /// It has no vote.
+    /// Whether the server is an observer, and therefore does not vote.
     pub observer: bool,
-    /// Where its clients connect, if the line has that.
+    /// The plaintext client address, if the line has one.
     pub client: Option<HostPort>,
-    /// Where they connect with TLS, if the line has that.
+    /// The TLS client address, if the line has one.
     pub secure_client: Option<HostPort>,
 }
 
-/// A configuration.
+/// One version of an ensemble's membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ensemble {
-    /// Zxid of the reconfig that made it; 0 for the list in a static file.
+    /// The zxid of the reconfig that created this membership, or 0 if it comes from a static file.
     pub version: i64,
-    /// All servers by id, which is 0 or more and below `i64::MAX`.
+    /// The members, indexed by server ID. IDs are in the range `0..i64::MAX`.
     pub servers: BTreeMap<i64, Server>,
     /// Whether quorums are hierarchical.
     pub hierarchical: bool,
-    /// The group of each server that is in one.
+    /// Maps the ID of each server that belongs to a group to the ID of that group.
     pub groups: BTreeMap<i64, i64>,
-    /// Weights, 0 or more. A voter of a hierarchical ensemble always has one.
+    /// Maps server IDs to non-negative weights. With hierarchical quorums, every voter has an
+    /// entry.
     pub weights: BTreeMap<i64, i64>,
 }
 
-/// Splits a text as Java's `split` does: empty parts at the end are dropped.
+/// Splits `text` like Java's `String.split`, which drops trailing empty parts.
 fn split(text: &str, separator: char) -> Vec<&str> {
     let mut parts: Vec<&str> = text.split(separator).collect();
     while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
@@ -94,7 +98,8 @@ impl Server {
             return Err(Fault::Form);
         }
 
-        // In Apache's order, so that of two faults the same one is reported.
+        // Validate in the same order as ZooKeeper, so that both report the same error for a line
+        // with several mistakes.
         let parse_client = |index: usize| match parts.get(index).filter(|text| !text.is_empty()) {
             Some(text) => HostPort::of_client(text).map(Some),
             None => Ok(None),
@@ -166,23 +171,23 @@ fn number(text: &str, fault: Fault) -> Result<i64, Fault> {
     text.parse().map_err(|_| fault)
 }
 
-/// The number after the first dot of a key.
+/// Parses the number after the first dot in a key such as `server.3`.
 fn key_number(key: &str, fault: Fault) -> Result<i64, Fault> {
     number(key.split_once('.').map_or(key, |(_, rest)| rest), fault)
 }
 
 impl Ensemble {
-    /// Reads a text.
+    /// Parses and validates a membership.
     ///
     /// # Errors
-    /// What is wrong, and with which key; [`Fault::stops_elections`] returns whether it would harm
-    /// an Apache server.
+    /// Returns the first problem found, together with the offending key. The error's kind also
+    /// indicates whether the same text would stop a ZooKeeper server's elections.
     pub fn parse(text: &str, rules: &Rules) -> Result<Ensemble, ConfigError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(Fault::Length.at("the text"));
         }
         let entries = properties::parse(text).map_err(|_| Fault::Escape.at("the text"))?;
-        // The last of equal keys wins.
+        // If a key appears more than once, the last value wins.
         let entries = entries.into_iter().map(|entry| (entry.key, entry.value));
         let entries: BTreeMap<String, String> = entries.collect();
         let mut ensemble = Ensemble::default();
@@ -193,10 +198,10 @@ impl Ensemble {
         Ok(ensemble)
     }
 
-    /// Adds one key with its value. [`Ensemble::complete`] has to follow the last one.
+    /// Adds one entry. Call [`Self::complete`] after adding the last entry.
     ///
     /// # Errors
-    /// What is wrong with the key or the value.
+    /// Fails if the key is unknown or the value is invalid.
     pub fn add(&mut self, key: &str, value: &str, rules: &Rules) -> Result<(), Fault> {
         if key.starts_with("server.") {
             let sid = key_number(key, Fault::Sid)?;
@@ -215,7 +220,7 @@ impl Ensemble {
         } else if key.starts_with("weight") {
             self.hierarchical = true;
             let weight = number(value, Fault::Weight)?;
-            // Sums of weights stay far from the end of 63 bits.
+            // This limit keeps sums of weights from overflowing an `i64`.
             if !(0..1 << 32).contains(&weight) {
                 return Err(Fault::Weight);
             }
@@ -231,11 +236,11 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Validates the configuration as a whole. In a hierarchical one, voters without a weight get
-    /// weight 1.
+    /// Validates the membership as a whole. With hierarchical quorums, also assigns the default
+    /// weight of 1 to voters that have none.
     ///
     /// # Errors
-    /// What is wrong, and with which key.
+    /// Fails if the groups do not match the voters, or if there are too few voters.
     pub fn complete(&mut self, rules: &Rules) -> Result<(), ConfigError> {
         let voters: Vec<i64> = self.voters().collect();
         if self.hierarchical {
@@ -261,20 +266,20 @@ impl Ensemble {
         if has_too_few_voters { Err(Fault::Voters.at("the text")) } else { Ok(()) }
     }
 
-    /// The servers with a vote.
+    /// Returns the IDs of the voting members.
     pub fn voters(&self) -> impl Iterator<Item = i64> + '_ {
         self.servers.iter().filter(|(_, server)| !server.observer).map(|(sid, _)| *sid)
     }
 
-    /// Whether this can be sent to any Apache server from 3.5 on without stopping its elections,
-    /// whatever its settings: no such server refuses it with an error that ends a thread.
+    /// Returns whether this membership is safe to send to ZooKeeper 3.5 or later, regardless of
+    /// that server's settings. An unsafe one can terminate a thread that ZooKeeper needs for
+    /// elections.
     pub fn is_harmless(&self) -> bool {
         let voters = self.voters().count();
         voters > 1 || (voters == 1 && self.servers.len() == 1)
     }
 
-    /// Whether the members, ids, roles, addresses, groups and weights are the same, whatever the
-    /// version.
+    /// Returns whether the two memberships are equal apart from their versions.
     pub fn same_members(&self, other: &Ensemble) -> bool {
         self.servers == other.servers
             && self.groups == other.groups
@@ -283,14 +288,15 @@ impl Ensemble {
     }
 }
 
-/// A checksum of ids with their hosts, by which lists can be compared without showing them.
+/// Computes a checksum of server IDs and hosts, so that memberships can be compared without
+/// revealing them.
 pub fn hosts_checksum<'a>(hosts: impl Iterator<Item = (i64, &'a str)>) -> u32 {
     let bytes = hosts.flat_map(|(id, host)| id.to_be_bytes().into_iter().chain(host.bytes()));
     bytes.fold(0, |sum, byte| sum.wrapping_mul(131).wrapping_add(byte.to_ascii_lowercase().into()))
 }
 
 impl std::fmt::Display for Ensemble {
-    /// The text, to the byte as an Apache server writes it.
+    /// Writes the membership exactly as ZooKeeper does.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         for sid in hash_order(self.servers.keys()) {
             writeln!(f, "server.{sid}={}", self.servers[&sid])?;
@@ -311,8 +317,10 @@ impl std::fmt::Display for Ensemble {
     }
 }
 
-/// The order in which a `java.util.HashMap` with these keys is walked: by bucket. Keys that share
-/// one are in insertion order, which is not known here, so the lower comes first.
+/// Sorts keys by hash bucket, which is the iteration order of a `java.util.HashMap`.
+///
+/// Java keeps keys in the same bucket in insertion order. That order is unknown here, so such keys
+/// are sorted in ascending order.
 fn hash_order<'a>(keys: impl Iterator<Item = &'a i64>) -> Vec<i64> {
     let mut keys: Vec<i64> = keys.copied().collect();
     let mut buckets = 16u32;

@@ -1,17 +1,17 @@
-//! Cuts a byte stream into frames: four bytes of length, then that many bytes.
+//! Splits a byte stream into frames, each consisting of a four-byte length followed by the body.
 
-/// What the bytes received so far begin with.
+/// The result of looking for a frame at the start of a buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
     /// The frame is incomplete; at least `missing` more bytes are needed.
     Wait { missing: usize },
-    /// A whole frame: its body is `bytes[4..4 + length]`.
+    /// The frame is complete, and its body is `bytes[4..4 + length]`.
     Frame { length: usize },
-    /// A length that is negative or above the limit.
+    /// The frame's length is negative or exceeds the limit.
     TooLong { length: i32 },
 }
 
-/// Looks at the front of `bytes`. `length_max` is the largest body that is accepted.
+/// Checks whether `bytes` starts with a complete frame whose body is at most `length_max` bytes.
 #[inline]
 pub fn cut(bytes: &[u8], length_max: usize) -> Cut {
     let Some(prefix) = bytes.first_chunk::<4>() else {
@@ -31,7 +31,7 @@ pub fn cut(bytes: &[u8], length_max: usize) -> Cut {
     }
 }
 
-/// Reserves the length of a frame in `out` and returns its offset.
+/// Starts a frame by appending a placeholder for its length. Returns the offset to pass to [`end`].
 #[inline]
 pub fn begin(out: &mut Vec<u8>) -> usize {
     let offset = out.len();
@@ -39,7 +39,7 @@ pub fn begin(out: &mut Vec<u8>) -> usize {
     offset
 }
 
-/// Fills in the length of the frame that was begun at `at`.
+/// Finishes the frame that starts at `offset` by filling in its length.
 #[inline]
 pub fn end(out: &mut [u8], offset: usize) {
     let length = i32::try_from(out.len() - offset - 4).expect("a frame is below 2 GiB");

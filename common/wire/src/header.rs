@@ -1,33 +1,31 @@
-//! The envelope of requests and replies, and the xids with a meaning of their own.
+//! Encodes and decodes the headers of requests and replies.
 
 use crate::code::Code;
 use crate::jute::{Reader, Result, Writer};
 use crate::op::Op;
 use crate::zxid::Zxid;
 
-/// Xids that clients reserve.
+/// The request IDs (xids) that are reserved for special messages.
 pub mod xid {
-    /// Server to client: a watch event.
+    /// The xid of a watch event sent by the server.
     pub const NOTIFICATION: i32 = -1;
-    /// A ping; the answer carries it whatever the ping carried.
+    /// The xid of a ping. The reply always uses this xid, even if the request did not.
     pub const PING: i32 = -2;
-    /// An auth packet.
+    /// The xid of an authentication request.
     pub const AUTH: i32 = -4;
-    /// setWatches and setWatches2.
+    /// The xid of a `setWatches` or `setWatches2` request.
     pub const SET_WATCHES: i32 = -8;
 }
 
-/// The header before each request's record.
+/// The header that precedes the body of each request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Chosen by the client and echoed.
+    /// The request ID, which the client chooses and the server repeats in its reply.
     pub xid: i32,
-    /// The operation.
     pub op: Op,
 }
 
 impl RequestHeader {
-    /// Reads the 8 bytes.
     #[inline]
     pub fn decode(reader: &mut Reader<'_>) -> Result<RequestHeader> {
         Ok(RequestHeader {
@@ -36,29 +34,28 @@ impl RequestHeader {
         })
     }
 
-    /// Writes the 8 bytes.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(self.xid);
         out.put_int(self.op.0);
     }
 }
 
-/// The header before each reply's record.
+/// The header that precedes the body of each reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyHeader {
-    /// The request's xid.
+    /// The ID of the request that this reply answers.
     pub xid: i32,
-    /// The zxid last applied by the server when it answered.
+    /// The last zxid that the server had applied when it replied.
     pub zxid: Zxid,
-    /// The result; as a rule a record follows only after OK.
+    /// The result of the request. Normally, a body follows only if this is [`Code::OK`].
     pub code: Code,
 }
 
 impl ReplyHeader {
-    /// Bytes on the wire.
+    /// The size of an encoded header.
     pub const BYTES: usize = 16;
 
-    /// Reads the 16 bytes.
+    /// Decodes a header from its wire format.
     pub fn decode(reader: &mut Reader<'_>) -> Result<ReplyHeader> {
         Ok(ReplyHeader {
             xid: reader.int("ReplyHeader.xid")?,
@@ -67,7 +64,7 @@ impl ReplyHeader {
         })
     }
 
-    /// Writes the 16 bytes.
+    /// Appends the header to `out` in its wire format.
     #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut bytes = [0u8; ReplyHeader::BYTES];

@@ -1,22 +1,24 @@
-//! Jute, the serialization of ZooKeeper: big-endian integers, length-prefixed strings, no tags.
+//! Implements Jute, ZooKeeper's serialization format. It uses big-endian integers and
+//! length-prefixed strings, and has no field tags.
 //!
-//! Decoding never allocates more than the size of the input: lengths and counts are checked against
-//! what is left before anything is reserved. Strings are UTF-8 on the way in, with U+FFFD for what
-//! is malformed; on the way out each UTF-16 code unit is encoded by itself (CESU-8), as Apache's
-//! writer does.
+//! Memory use is bounded by the input size, because lengths and counts are checked against the
+//! remaining input before anything is allocated.
+//!
+//! Strings are decoded as UTF-8, with malformed sequences replaced by U+FFFD. As in ZooKeeper, they
+//! are encoded as CESU-8, which encodes each UTF-16 code unit separately.
 
 use std::borrow::Cow;
 
-/// Why a record could not be decoded: which field, and what was wrong with it.
+/// An error from decoding a record. Each variant names the field that could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DecodeError {
-    /// The bytes end before the field does.
+    /// The input ended before the field was complete.
     End { field: &'static str },
-    /// A length below -1.
+    /// The field's length prefix is less than -1.
     Length { field: &'static str, length: i32 },
-    /// The field was null where no null can be handled.
+    /// A required field is null.
     Null { field: &'static str },
-    /// A number outside the field's range.
+    /// The field's value is out of range.
     Value { field: &'static str, value: i64 },
 }
 
@@ -33,10 +35,11 @@ impl std::fmt::Display for DecodeError {
 
 impl std::error::Error for DecodeError {}
 
-/// The result type of decoding.
 pub type Result<T> = std::result::Result<T, DecodeError>;
 
-/// Reads jute from a slice and tracks its position.
+/// A cursor that decodes Jute values from a byte slice.
+///
+/// The `field` argument of each method is the name that is reported if decoding fails.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     bytes: &'a [u8],
@@ -44,24 +47,23 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the first byte.
     #[inline]
     pub fn new(bytes: &'a [u8]) -> Reader<'a> {
         Reader { bytes, at: 0 }
     }
 
-    /// Bytes read so far.
+    /// Returns the number of bytes read so far.
     pub fn position(&self) -> usize {
         self.at
     }
 
-    /// What has not been read yet.
+    /// Returns the bytes that have not been read yet.
     #[inline]
     pub fn rest(&self) -> &'a [u8] {
         &self.bytes[self.at..]
     }
 
-    /// True when nothing is left.
+    /// Returns whether all input has been read.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.at == self.bytes.len()
@@ -78,31 +80,30 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// One byte; anything but 0 is true.
+    /// Reads a one-byte boolean. Any nonzero value is true.
     #[inline]
     pub fn boolean(&mut self, field: &'static str) -> Result<bool> {
         Ok(self.take::<1>(field)?[0] != 0)
     }
 
-    /// One byte.
     #[inline]
     pub fn byte(&mut self, field: &'static str) -> Result<u8> {
         Ok(self.take::<1>(field)?[0])
     }
 
-    /// Four bytes.
+    /// Reads a big-endian 32-bit integer.
     #[inline]
     pub fn int(&mut self, field: &'static str) -> Result<i32> {
         Ok(i32::from_be_bytes(self.take(field)?))
     }
 
-    /// Eight bytes.
+    /// Reads a big-endian 64-bit integer.
     #[inline]
     pub fn long(&mut self, field: &'static str) -> Result<i64> {
         Ok(i64::from_be_bytes(self.take(field)?))
     }
 
-    /// Length and bytes; `None` is the null buffer (length -1), which is not the empty one.
+    /// Reads a length-prefixed buffer. Returns `None` for a null buffer, which has length -1.
     #[inline]
     pub fn buffer(&mut self, field: &'static str) -> Result<Option<&'a [u8]>> {
         let length = self.int(field)?;
@@ -119,21 +120,22 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A string; `None` is the null string. Malformed UTF-8 becomes U+FFFD as in Java.
+    /// Reads a string, or returns `None` if it is null. As in Java, malformed UTF-8 becomes U+FFFD.
     #[inline]
     pub fn ustring(&mut self, field: &'static str) -> Result<Option<Cow<'a, str>>> {
         Ok(self.buffer(field)?.map(text))
     }
 
-    /// A string that may not be null.
+    /// Reads a string, and fails if it is null.
     #[inline]
     pub fn string(&mut self, field: &'static str) -> Result<Cow<'a, str>> {
         self.ustring(field)?.ok_or(DecodeError::Null { field })
     }
 
-    /// The count of a vector: `None` is null; other negative counts are read as 0.
+    /// Reads the element count of a vector. Returns `None` for a null vector, which has count -1.
+    /// Other negative counts are treated as 0.
     ///
-    /// The count is not to be trusted for a reservation: use [`Reader::capacity`].
+    /// The count is untrusted, so limit it with [`Self::capacity`] before allocating.
     #[inline]
     pub fn count(&mut self, field: &'static str) -> Result<Option<usize>> {
         match self.int(field)? {
@@ -143,19 +145,20 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// How many elements of at least `element_bytes` can still come: the bound of a reservation.
+    /// Limits `count` to the number of elements that could fit in the remaining input, given that
+    /// each takes at least `element_bytes`.
     pub fn capacity(&self, count: usize, element_bytes: usize) -> usize {
         count.min((self.bytes.len() - self.at) / element_bytes.max(1))
     }
 
-    /// A vector of strings, `None` when null. A null element is an error.
+    /// Reads a vector of strings, or returns `None` if it is null. Fails if an element is null.
     pub fn strings(&mut self, field: &'static str) -> Result<Option<Vec<Cow<'a, str>>>> {
         let Some(list) = self.ustrings(field)? else { return Ok(None) };
         let strings = list.into_iter().map(|text| text.ok_or(DecodeError::Null { field }));
         strings.collect::<Result<_>>().map(Some)
     }
 
-    /// A vector of strings that may be null, `None` when the vector is.
+    /// Reads a vector of nullable strings, or returns `None` if the vector itself is null.
     pub fn ustrings(&mut self, field: &'static str) -> Result<Option<Vec<Option<Cow<'a, str>>>>> {
         let Some(count) = self.count(field)? else { return Ok(None) };
         let mut list = Vec::with_capacity(self.capacity(count, 4));
@@ -166,7 +169,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Decodes UTF-8 as Java's decoder does: an encoded surrogate (three bytes) is one U+FFFD.
+/// Decodes UTF-8 as Java does, replacing each three-byte surrogate with a single U+FFFD.
 pub fn text(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
@@ -196,24 +199,25 @@ fn lossy(mut bytes: &[u8]) -> String {
     }
 }
 
-/// Appends jute to a byte vector.
+/// Appends Jute-encoded values to a byte vector.
 ///
-/// A plain extension of `Vec<u8>`, so that replies are written straight into the buffer that is
-/// sent.
+/// This is an extension trait for `Vec<u8>`, so that replies can be encoded directly into the send
+/// buffer.
 pub trait Writer {
-    /// One byte, 0 or 1.
+    /// Appends a boolean as a single byte, 0 or 1.
     fn put_boolean(&mut self, value: bool);
-    /// Four bytes.
+    /// Appends a big-endian 32-bit integer.
     fn put_int(&mut self, value: i32);
-    /// Eight bytes.
+    /// Appends a big-endian 64-bit integer.
     fn put_long(&mut self, value: i64);
-    /// Length and bytes; `None` is length -1.
+    /// Appends a length-prefixed buffer. `None` is encoded as length -1.
     fn put_buffer(&mut self, value: Option<&[u8]>);
-    /// Length and text; code points above U+FFFF as two encoded surrogates, as Java writes them.
+    /// Appends a length-prefixed string. As in ZooKeeper, code points above U+FFFF are encoded as
+    /// surrogate pairs.
     fn put_string(&mut self, value: &str);
-    /// As `put_string`; `None` is length -1.
+    /// Appends a nullable string. `None` is encoded as length -1.
     fn put_ustring(&mut self, value: Option<&str>);
-    /// A vector of strings.
+    /// Appends the number of strings, followed by each string.
     fn put_strings<S: AsRef<str>>(&mut self, values: &[S]);
 }
 

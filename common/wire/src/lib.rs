@@ -1,10 +1,10 @@
-//! The messages between ZooKeeper clients and servers, as bytes.
+//! Encodes and decodes the messages exchanged between ZooKeeper clients and servers.
 //!
-//! This crate encodes and decodes; it holds no state and knows no clock, socket or file. Every
-//! record borrows from the frame it was read from. Formats are drawn in `common/wire/README.md`; the
-//! authority is `zookeeper.jute` of Apache ZooKeeper.
+//! This crate keeps no state and performs no I/O. Decoded requests borrow from the frame that they
+//! were read from. The formats are defined by Apache ZooKeeper's `zookeeper.jute` and illustrated
+//! in `common/wire/README.md`.
 //!
-//! A module uses only those declared above it.
+//! Each module may use only the modules declared before it.
 #![forbid(unsafe_code)]
 
 pub mod code;

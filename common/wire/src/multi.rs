@@ -1,4 +1,4 @@
-//! multi and multiRead: a sequence of operations, each after its own header.
+//! Encodes and decodes `multi` and `multiRead`, in which each operation has its own header.
 //!
 //! ```text
 //! { MultiHeader(type, done = false, err = -1), record }*  MultiHeader(-1, true, -1)
@@ -9,10 +9,10 @@ use crate::jute::{DecodeError, Reader, Result, Writer};
 use crate::op::Op;
 use crate::request::{CreateRequest, PathVersionRequest, PathWatchRequest, SetDataRequest, flags};
 
-/// Bytes of a MultiHeader.
+/// The size of an encoded `MultiHeader`.
 pub const HEADER_BYTES: usize = 9;
 
-/// Writes a MultiHeader.
+/// Writes the `MultiHeader` that precedes an operation or its result.
 #[inline]
 pub fn encode_header(out: &mut Vec<u8>, op: i32, done: bool, code: i32) {
     out.put_int(op);
@@ -20,36 +20,33 @@ pub fn encode_header(out: &mut Vec<u8>, op: i32, done: bool, code: i32) {
     out.put_int(code);
 }
 
-/// Writes the header that ends a multi, in both directions.
+/// Writes the header that terminates a multi request or reply.
 pub fn encode_end(out: &mut Vec<u8>) {
     encode_header(out, -1, true, -1);
 }
 
-/// Writes the result of an operation that failed or was not done.
+/// Writes the result of an operation that failed or was not executed.
 pub fn encode_error(out: &mut Vec<u8>, code: Code) {
     encode_header(out, -1, false, code.0);
     out.put_int(code.0);
 }
 
-/// One operation of a multi or multiRead.
+/// One operation in a `multi` or `multiRead` request.
 #[derive(Clone, Debug)]
 pub enum SubRequest<'a> {
-    /// Any of the create family; the op is normalised as Apache does it.
+    /// Any kind of create operation. The opcode is derived from the flags, as in ZooKeeper.
     Create(Op, CreateRequest<'a>),
-    /// delete.
     Delete(PathVersionRequest<'a>),
-    /// setData.
     SetData(SetDataRequest<'a>),
-    /// check.
     Check(PathVersionRequest<'a>),
-    /// getData, in multiRead only.
+    /// A `getData` operation, which is valid only in `multiRead`.
     GetData(PathWatchRequest<'a>),
-    /// getChildren, in multiRead only.
+    /// A `getChildren` operation, which is valid only in `multiRead`.
     GetChildren(PathWatchRequest<'a>),
 }
 
 impl SubRequest<'_> {
-    /// The path, unless it is null.
+    /// Returns the operation's path, or `None` if it is null.
     pub fn path(&self) -> Option<&str> {
         match self {
             SubRequest::Create(_, request) => request.path.as_deref(),
@@ -61,28 +58,31 @@ impl SubRequest<'_> {
         }
     }
 
-    /// Whether it belongs into multiRead.
+    /// Returns whether the operation is a read, and therefore belongs in a `multiRead`.
     pub fn is_read(&self) -> bool {
         matches!(self, SubRequest::GetData(_) | SubRequest::GetChildren(_))
     }
 }
 
-/// Reads a multi operation by operation.
+/// A decoder that yields the operations of a multi one at a time.
 #[derive(Clone, Debug)]
 pub struct SubRequests<'a> {
     reader: Reader<'a>,
+    /// Whether the operations are reads, or `None` until the first one has been decoded.
     reads: Option<bool>,
     done: bool,
 }
 
 impl<'a> SubRequests<'a> {
-    /// Starts at the first header. A list that mixes reads and writes does not decode; the caller
-    /// checks that it has the expected kind.
+    /// Creates a decoder from a reader that is positioned at the first header.
+    ///
+    /// Decoding fails if reads and writes are mixed. The caller must still check that the
+    /// operations are of the kind that it expects.
     pub fn new(reader: Reader<'a>) -> SubRequests<'a> {
         SubRequests { reader, reads: None, done: false }
     }
 
-    /// The next operation, `None` after the last one.
+    /// Decodes the next operation, or returns `None` at the end of the multi.
     pub fn read_next(&mut self) -> Result<Option<SubRequest<'a>>> {
         if self.done {
             return Ok(None);
@@ -125,12 +125,12 @@ impl<'a> SubRequests<'a> {
     }
 }
 
-/// The operation that a create inside a multi becomes by its flags; an error for invalid flags.
+/// Returns the opcode implied by the flags of a create inside a multi. Fails on invalid flags.
 fn normalize_create_op(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
     let invalid_flags =
         DecodeError::Value { field: "CreateRequest.flags", value: request.flags.into() };
     if op == Op::CREATE_TTL {
-        // Flags without a TTL turn it into a plain create, which validates them.
+        // Without a TTL flag, this becomes an ordinary create, whose flags are validated later.
         return Ok(match request.flags {
             flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL => Op::CREATE_TTL,
             flags::CONTAINER => Op::CREATE_CONTAINER,
@@ -140,7 +140,7 @@ fn normalize_create_op(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
     let op = match request.flags {
         flags::CONTAINER => Op::CREATE_CONTAINER,
         flags::PERSISTENT..=flags::EPHEMERAL_SEQUENTIAL => op,
-        // A null ACL is reported before flags that need a TTL, and after unknown flags.
+        // Errors are reported in this order: unknown flags, a null ACL, then a missing TTL.
         flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL if request.acl.is_null() => op,
         _ => return Err(invalid_flags),
     };

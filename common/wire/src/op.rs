@@ -1,6 +1,7 @@
-//! The operation numbers (`ZooDefs.OpCode`). Those from 600 on are zk-agent's own.
+//! Defines the opcodes, which match ZooKeeper's `ZooDefs.OpCode`. Opcodes of 600 and above are
+//! zk-agent extensions.
 
-/// An operation number in a request or a transaction header.
+/// The opcode in a request header or transaction header.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Op(pub i32);
 
@@ -9,7 +10,7 @@ macro_rules! ops {
         impl Op {
             $(#[doc = $text] pub const $name: Op = Op($value);)*
 
-            /// ZooKeeper's name of the number, or `None` for an unknown number.
+            /// Returns ZooKeeper's name for the opcode, or `None` if the opcode is unknown.
             pub fn name(self) -> Option<&'static str> {
                 match self.0 { $($value => Some($text),)* _ => None }
             }

@@ -1,19 +1,18 @@
-//! The rules of paths (`PathUtils.validatePath`), and how a path is split.
+//! Validates and splits znode paths. The rules match ZooKeeper's `PathUtils.validatePath`.
 
-/// Why a path is refused.
+/// The reason why a znode path is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathError {
-    /// No characters at all.
     Empty,
-    /// The first character is not `/`.
+    /// The path does not start with `/`.
     Relative,
-    /// The last character is `/`, and it is not the root.
+    /// The path ends with `/` and is not the root.
     TrailingSlash,
-    /// `//`.
+    /// The path contains `//`.
     EmptyComponent,
     /// A component is `.` or `..`.
     RelativeComponent,
-    /// A character that no path may hold.
+    /// The path contains a forbidden character.
     Character(char),
 }
 
@@ -32,25 +31,26 @@ impl std::fmt::Display for PathError {
 
 impl std::error::Error for PathError {}
 
-/// Characters that no path may hold. Whatever needs a surrogate pair in UTF-16 is among them.
+/// Returns whether `c` is forbidden in paths. This includes every character that needs a surrogate
+/// pair in UTF-16.
 fn is_forbidden(c: char) -> bool {
     matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}'
         | '\u{fff0}'..='\u{ffff}' | '\u{10000}'..)
 }
 
-/// The full check: what may be created, set or checked.
+/// Checks that `path` is a valid znode path.
 #[inline]
 pub fn check(path: &str) -> Result<(), PathError> {
     if is_plain(path.as_bytes()) { Ok(()) } else { check_rules(path) }
 }
 
-/// Whether a path is printable ASCII, and no component is empty or begins with a dot. Nearly every
-/// path is so, and one pass decides it.
+/// Returns whether `path` is printable ASCII and has no component that is empty or starts with a
+/// dot. This single-pass check is the fast path, and accepts nearly all real paths.
 fn is_plain(path: &[u8]) -> bool {
     let [b'/', rest @ ..] = path else { return false };
     let mut previous = b'/';
     for &byte in rest {
-        // Digits and letters come after the slash, which comes right after the dot.
+        // In ASCII, `.` and `/` come immediately before the digits, and the letters come later.
         let is_usual = (b'0'..0x7f).contains(&byte);
         if !is_usual && (!(b' '..=b'/').contains(&byte) || (previous == b'/' && byte >= b'.')) {
             return false;
@@ -83,26 +83,26 @@ fn check_rules(path: &str) -> Result<(), PathError> {
     }
 }
 
-/// The parent of a path as ZooKeeper's tree names it: the parent of `/a` is the empty string.
-/// `None` when there is no `/` at all.
+/// Returns the part of `path` before the last `/`, or `None` if there is no `/`. As in ZooKeeper's
+/// tree, the parent of `/a` is the empty string.
 #[inline]
 pub fn parent(path: &str) -> Option<&str> {
     last_slash(path).map(|index| &path[..index])
 }
 
-/// The part after the last `/`.
+/// Returns the part of `path` after the last `/`.
 #[inline]
 pub fn name(path: &str) -> &str {
     &path[last_slash(path).map_or(0, |index| index + 1)..]
 }
 
-/// Names are short: a plain loop ends before `rfind` has set itself up.
+/// Finds the last `/`. Znode names are short, so a simple loop is faster than `str::rfind`.
 #[inline]
 fn last_slash(path: &str) -> Option<usize> {
     path.bytes().rposition(|byte| byte == b'/')
 }
 
-/// Whether `inner` is `outer`, or a path below it.
+/// Returns whether `inner` is `outer` or one of its descendants.
 pub fn is_inside(outer: &str, inner: &str) -> bool {
     outer == "/"
         || inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -134,8 +134,10 @@ mod tests {
         assert_eq!(check("/\u{ffef}"), Ok(()));
     }
 
-    /// Goal: the shortcut accepts no path that the rules refuse.
-    /// Method: all paths of up to five characters from the edges of its ranges.
+    /// Goal: the fast path never accepts a path that the full rules reject.
+    ///
+    /// Method: test all paths of up to five characters, using the characters at the boundaries of
+    /// the fast path's ranges.
     #[test]
     fn the_shortcut_agrees_with_the_rules() {
         let mut paths = vec![String::new()];

@@ -1,7 +1,8 @@
-//! The syntax of Java's properties: `key=value` lines, comments, continuations and escapes.
+//! Parses the Java properties format, including comments, continuation lines and escapes.
 //!
-//! The syntax of `zoo.cfg` and of the dynamic configuration, also as servers exchange it. This
-//! module parses a text without interpreting it. Memory is proportional to the input.
+//! The format is used for `zoo.cfg` and for the dynamic configuration, both on disk and between
+//! servers. This module does not interpret the values. Memory use is proportional to the input
+//! size.
 
 mod document;
 
@@ -9,21 +10,21 @@ use std::fmt;
 
 pub use document::Document;
 
-/// One `key=value`, in the text's order. Duplicates are kept; the last one wins by convention.
+/// A `key=value` entry in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The key.
     pub key: String,
-    /// The value, including trailing blanks.
+    /// The value, including any trailing whitespace.
     pub value: String,
-    /// The line that the key begins on, from 1.
+    /// The 1-based number of the line on which the entry starts.
     pub line: usize,
 }
 
-/// A `\u` that isn't followed by four hexadecimal digits. Java refuses the whole file then.
+/// The error for a `\u` that is not followed by four hexadecimal digits. As in Java, it makes the
+/// entire file invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadEscape {
-    /// The line that the entry begins on, from 1.
+    /// The 1-based number of the line on which the entry starts.
     pub line: usize,
 }
 
@@ -33,17 +34,18 @@ impl fmt::Display for BadEscape {
     }
 }
 
-/// Whether the value of a key is a secret: no program of ours prints it.
+/// Returns whether the value of `key` is a secret that must never be printed.
 pub fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    // A misspelt key is named in a warning, and its value is still a secret.
+    // Match loosely, because a misspelled key appears in messages and its value is still a secret.
     ["passw", "pasw", "passphrase", "superdigest"].iter().any(|part| key.contains(part))
 }
 
 /// Strips the UTF-8 byte order mark that editors on Windows add.
 ///
 /// # Errors
-/// If the file is UTF-16, which Windows also writes. Read byte by byte it would hold no known key.
+/// Fails if the file is UTF-16, which is also common on Windows. None of its keys would be
+/// recognized if it were read byte by byte.
 pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
     match bytes {
         [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
@@ -54,7 +56,8 @@ pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
     }
 }
 
-/// Reads a whole text.
+/// Parses `text` and returns its entries in order. Duplicates are kept, and by convention the last
+/// one wins.
 pub fn parse(text: &str) -> Result<Vec<Entry>, BadEscape> {
     let mut entries = Vec::new();
     let mut lines = NaturalLines { rest: text, line: 0 };
@@ -64,7 +67,7 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, BadEscape> {
     Ok(entries)
 }
 
-/// Reads a file in ISO-8859-1, as servers do. Keys and values are trimmed.
+/// Parses a file as ISO-8859-1, as the server does, and trims the keys and values.
 pub fn parse_bytes(bytes: &[u8]) -> Result<Vec<Entry>, BadEscape> {
     Ok(parse(&latin_1(bytes))?.into_iter().map(trimmed).collect())
 }
@@ -73,19 +76,20 @@ fn latin_1(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
 
-/// Trims as Java's `trim` does: all characters up to U+0020 are removed at both ends.
+/// Trims the key and value like Java's `String.trim`, which removes all characters up to U+0020.
 fn trimmed(entry: Entry) -> Entry {
     let trim = |text: &str| text.trim_matches(|c| c <= ' ').to_owned();
     Entry { key: trim(&entry.key), value: trim(&entry.value), ..entry }
 }
 
+/// A cursor over the physical lines of a file, which Java's specification calls natural lines.
 struct NaturalLines<'a> {
     rest: &'a str,
     line: usize,
 }
 
 impl<'a> NaturalLines<'a> {
-    /// Takes a line with its continuations; `None` for a comment or an empty line.
+    /// Parses the next line and its continuation lines. Returns `None` for a comment or blank line.
     fn entry(&mut self) -> Result<Option<Entry>, BadEscape> {
         let first = self.next().unwrap_or_default().trim_start_matches(is_blank);
         let line = self.line;
@@ -129,7 +133,7 @@ fn ends_with_open_backslash(line: &str) -> bool {
     line.bytes().rev().take_while(|&b| b == b'\\').count() % 2 == 1
 }
 
-/// Cuts at the first `=`, `:` or blank that no backslash protects.
+/// Splits a line into key and value at the first unescaped `=`, `:` or whitespace character.
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|c: char| {
@@ -149,7 +153,7 @@ fn unescape(text: &str) -> Option<String> {
     if !text.contains('\\') {
         return Some(text.to_owned());
     }
-    // Escapes are UTF-16 units: two of them may be one character.
+    // Each escape is a UTF-16 code unit, so two escapes may form a single character.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut buffer = [0; 2];
     let mut chars = text.chars();

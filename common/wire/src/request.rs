@@ -1,17 +1,18 @@
-//! The records of requests, in the order of `zookeeper.jute`. All of them borrow from the frame.
+//! Encodes and decodes request bodies, as defined in `zookeeper.jute`. Decoded requests borrow from
+//! the frame.
 
 use std::borrow::Cow;
 
 use crate::acl::Acl;
 use crate::jute::{Reader, Result, Writer};
 
-/// An ACL list that was validated but not decoded: most lists repeat, so the server first looks up
-/// the bytes in its table.
+/// An ACL that has been validated but not decoded. Most requests reuse a known ACL, so the server
+/// first looks up the raw bytes in its ACL table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AclList<'a>(&'a [u8]);
 
 impl<'a> AclList<'a> {
-    /// Walks over a list; the bytes are those of the whole vector, count included.
+    /// Advances the reader past an ACL and captures its bytes, including the entry count.
     pub fn scan(reader: &mut Reader<'a>) -> Result<AclList<'a>> {
         let start = reader.rest();
         let before = reader.position();
@@ -23,59 +24,57 @@ impl<'a> AclList<'a> {
         Ok(AclList(&start[..reader.position() - before]))
     }
 
-    /// The bytes as they came.
+    /// Returns the encoded ACL exactly as it was received.
     pub fn bytes(&self) -> &'a [u8] {
         self.0
     }
 
-    /// True when the vector was null, which is not the empty list.
+    /// Returns whether the ACL is null, as opposed to empty.
     pub fn is_null(&self) -> bool {
         self.0 == [0xff; 4]
     }
 
-    /// The entries; none when null.
+    /// Decodes the entries. A null ACL yields an empty list.
     pub fn decode(&self) -> Vec<Acl> {
         let list = Acl::decode_list(&mut Reader::new(self.0)).expect("checked by scan");
         list.unwrap_or_default()
     }
 }
 
-/// create, create2, createContainer; with `ttl_ms` also createTTL.
+/// The body of a `create`, `create2`, `createContainer` or `createTTL` request.
 #[derive(Clone, Debug)]
 pub struct CreateRequest<'a> {
-    /// Path of the znode, or its prefix for sequential ones. Null is kept distinct because it is
-    /// refused later, with another error than an invalid path.
+    /// The znode's path, or the path prefix for a sequential znode. A null path is preserved as
+    /// `None`, because it causes a different error than an invalid path.
     pub path: Option<Cow<'a, str>>,
-    /// The initial data.
     pub data: Option<&'a [u8]>,
-    /// The ACL as asked for.
     pub acl: AclList<'a>,
-    /// See [`flags`].
+    /// The create mode, which is one of the constants in [`flags`].
     pub flags: i32,
-    /// Life of a TTL znode in ms; -1 where the record has no such field.
+    /// The znode's time to live, or -1 if the request has no TTL field.
     pub ttl_ms: i64,
 }
 
-/// The flags of the create family (`CreateMode`).
+/// The values of a create request's flags, which match ZooKeeper's `CreateMode`.
 pub mod flags {
-    /// Stays until deleted.
+    /// The znode exists until it is explicitly deleted.
     pub const PERSISTENT: i32 = 0;
-    /// Deleted when its session ends.
+    /// The znode is deleted when its session ends.
     pub const EPHEMERAL: i32 = 1;
-    /// Persistent, with a sequence number appended to the name.
+    /// The znode is persistent, and a sequence number is appended to its name.
     pub const PERSISTENT_SEQUENTIAL: i32 = 2;
-    /// Ephemeral, with a sequence number appended to the name.
+    /// The znode is ephemeral, and a sequence number is appended to its name.
     pub const EPHEMERAL_SEQUENTIAL: i32 = 3;
-    /// Deleted after its last child is deleted.
+    /// The znode is deleted after its last child is deleted.
     pub const CONTAINER: i32 = 4;
-    /// Deleted after its TTL has passed without a change, if it has no children.
+    /// The znode is deleted once it has no children and has not changed for its time to live.
     pub const PERSISTENT_TTL: i32 = 5;
     /// Like `PERSISTENT_TTL`, with a sequence number appended to the name.
     pub const PERSISTENT_SEQUENTIAL_TTL: i32 = 6;
 }
 
 impl<'a> CreateRequest<'a> {
-    /// Reads a CreateRequest.
+    /// Decodes a `CreateRequest`, which has no TTL field.
     pub fn decode(reader: &mut Reader<'a>) -> Result<CreateRequest<'a>> {
         Ok(CreateRequest {
             path: reader.ustring("CreateRequest.path")?,
@@ -86,7 +85,7 @@ impl<'a> CreateRequest<'a> {
         })
     }
 
-    /// Reads a CreateTTLRequest.
+    /// Decodes a `CreateTTLRequest`.
     pub fn decode_ttl(reader: &mut Reader<'a>) -> Result<CreateRequest<'a>> {
         let mut request = CreateRequest::decode(reader)?;
         request.ttl_ms = reader.long("CreateTTLRequest.ttl")?;
@@ -94,19 +93,18 @@ impl<'a> CreateRequest<'a> {
     }
 }
 
-/// The record of restoreZnode: that of createTTL, then two numbers.
+/// The body of a `restoreZnode` request, which extends `createTTL` with two counters.
 #[derive(Clone, Debug)]
 pub struct RestoreRequest<'a> {
-    /// The znode; its TTL is -1 for none.
+    /// The znode to recreate. Its TTL is -1 if it has none.
     pub create: CreateRequest<'a>,
-    /// The version of its data.
+    /// The data version that the restored znode starts with.
     pub version: i32,
-    /// The sequence number of its next child.
+    /// The sequence number for the znode's next sequential child.
     pub counter: i32,
 }
 
 impl<'a> RestoreRequest<'a> {
-    /// Reads the record.
     pub fn decode(reader: &mut Reader<'a>) -> Result<RestoreRequest<'a>> {
         Ok(RestoreRequest {
             create: CreateRequest::decode_ttl(reader)?,
@@ -116,7 +114,7 @@ impl<'a> RestoreRequest<'a> {
     }
 }
 
-/// Writes a CreateRequest, and with `ttl_ms` a CreateTTLRequest.
+/// Writes a `CreateRequest`, or a `CreateTTLRequest` if `ttl_ms` is set.
 pub fn encode_create(
     out: &mut Vec<u8>,
     path: &str,
@@ -134,17 +132,17 @@ pub fn encode_create(
     }
 }
 
-/// delete, and the check of a multi: a path and the version it must have.
+/// The body of a `delete` request, or of a `check` operation in a multi.
 #[derive(Clone, Debug)]
 pub struct PathVersionRequest<'a> {
-    /// Path of the znode; null is kept distinct because it is refused later.
+    /// The znode's path. A null path decodes as `None` and is rejected later.
     pub path: Option<Cow<'a, str>>,
-    /// The version that it must have; -1 matches any.
+    /// The expected version of the znode, or -1 to match any version.
     pub version: i32,
 }
 
 impl<'a> PathVersionRequest<'a> {
-    /// Reads a DeleteRequest or CheckVersionRequest.
+    /// Decodes a `DeleteRequest` or `CheckVersionRequest`.
     pub fn decode(reader: &mut Reader<'a>) -> Result<PathVersionRequest<'a>> {
         Ok(PathVersionRequest {
             path: reader.ustring("DeleteRequest.path")?,
@@ -153,17 +151,16 @@ impl<'a> PathVersionRequest<'a> {
     }
 }
 
-/// exists, getData, getChildren, getChildren2.
+/// The body of an `exists`, `getData`, `getChildren` or `getChildren2` request.
 #[derive(Clone, Debug)]
 pub struct PathWatchRequest<'a> {
-    /// Path of the znode; null is kept distinct because some operations refuse it later.
+    /// The znode's path. A null path decodes as `None`, which some operations reject later.
     pub path: Option<Cow<'a, str>>,
     /// Whether to set a one-shot watch.
     pub watch: bool,
 }
 
 impl<'a> PathWatchRequest<'a> {
-    /// Reads an ExistsRequest, GetDataRequest, GetChildrenRequest or GetChildren2Request.
     #[inline]
     pub fn decode(reader: &mut Reader<'a>) -> Result<PathWatchRequest<'a>> {
         Ok(PathWatchRequest {
@@ -173,19 +170,18 @@ impl<'a> PathWatchRequest<'a> {
     }
 }
 
-/// setData.
+/// The body of a `setData` request.
 #[derive(Clone, Debug)]
 pub struct SetDataRequest<'a> {
-    /// Path of the znode; null is kept distinct because it is refused later.
+    /// The znode's path. A null path decodes as `None` and is rejected later.
     pub path: Option<Cow<'a, str>>,
-    /// The new data; null and empty are distinct.
+    /// The new data. Null data (`None`) is distinct from empty data.
     pub data: Option<&'a [u8]>,
-    /// The version that the znode must have; -1 matches any.
+    /// The expected version of the znode, or -1 to match any version.
     pub version: i32,
 }
 
 impl<'a> SetDataRequest<'a> {
-    /// Reads the record.
     #[inline]
     pub fn decode(reader: &mut Reader<'a>) -> Result<SetDataRequest<'a>> {
         Ok(SetDataRequest {
@@ -196,19 +192,17 @@ impl<'a> SetDataRequest<'a> {
     }
 }
 
-/// setACL.
+/// The body of a `setACL` request.
 #[derive(Clone, Debug)]
 pub struct SetAclRequest<'a> {
-    /// Path of the znode; null reads as empty, which is equally invalid.
+    /// The znode's path. A null path decodes as an empty one, since both are invalid.
     pub path: Cow<'a, str>,
-    /// The new list as asked for.
     pub acl: AclList<'a>,
-    /// The ACL version that the znode must have; -1 matches any.
+    /// The expected ACL version of the znode, or -1 to match any version.
     pub version: i32,
 }
 
 impl<'a> SetAclRequest<'a> {
-    /// Reads the record.
     pub fn decode(reader: &mut Reader<'a>) -> Result<SetAclRequest<'a>> {
         Ok(SetAclRequest {
             path: reader.ustring("SetACLRequest.path")?.unwrap_or(Cow::Borrowed("")),
@@ -218,22 +212,22 @@ impl<'a> SetAclRequest<'a> {
     }
 }
 
-/// getACL, sync, getAllChildrenNumber, getEphemerals, deleteContainer: a path and nothing else.
+/// Decodes a request body that contains only a path, as used by `getACL`, `sync`,
+/// `getAllChildrenNumber`, `getEphemerals` and `deleteContainer`.
 pub fn decode_path<'a>(reader: &mut Reader<'a>) -> Result<Option<Cow<'a, str>>> {
     reader.ustring("path")
 }
 
-/// checkWatches, removeWatches, addWatch: a path and a number.
+/// The body of a `checkWatches`, `removeWatches` or `addWatch` request.
 #[derive(Clone, Debug)]
 pub struct PathIntRequest<'a> {
-    /// Path of the watch. Null is read as U+0000, a name that no znode can have.
+    /// The watched path. A null path decodes as U+0000, which matches no znode.
     pub path: Cow<'a, str>,
-    /// Watcher type, or mode of addWatch.
+    /// The watcher type, or the watch mode in an `addWatch` request.
     pub number: i32,
 }
 
 impl<'a> PathIntRequest<'a> {
-    /// Reads a CheckWatchesRequest, RemoveWatchesRequest or AddWatchRequest.
     pub fn decode(reader: &mut Reader<'a>) -> Result<PathIntRequest<'a>> {
         Ok(PathIntRequest {
             path: reader.ustring("AddWatchRequest.path")?.unwrap_or(Cow::Borrowed("\0")),
@@ -242,21 +236,22 @@ impl<'a> PathIntRequest<'a> {
     }
 }
 
-/// setWatches and setWatches2: which watches a client held when it last saw `relative_zxid`.
+/// The body of a `setWatches` or `setWatches2` request, which restores a client's watches after it
+/// reconnects.
 ///
-/// Null lists and paths are kept distinct: they are errors, but the entries before them still take
+/// Null lists and paths decode as `None`. They are invalid, but the entries before them still take
 /// effect.
 #[derive(Clone, Debug, Default)]
 pub struct SetWatchesRequest<'a> {
     /// The newest zxid that the client has seen.
     pub relative_zxid: i64,
-    /// Watches set by getData, by exists on missing znodes, by getChildren, persistent ones and
-    /// persistent recursive ones. The last two are empty in setWatches.
+    /// The paths of the data, exists, child, persistent and persistent recursive watches, in that
+    /// order. The last two lists are empty in a `setWatches` request.
     pub lists: [Option<Vec<Option<Cow<'a, str>>>>; 5],
 }
 
 impl<'a> SetWatchesRequest<'a> {
-    /// Reads the record; `two` for setWatches2.
+    /// Decodes a `setWatches` body, or a `setWatches2` body if `with_persistent` is true.
     pub fn decode(reader: &mut Reader<'a>, with_persistent: bool) -> Result<SetWatchesRequest<'a>> {
         let relative_zxid = reader.long("SetWatches.relativeZxid")?;
         let mut lists = [None, None, None, Some(Vec::new()), Some(Vec::new())];
@@ -267,19 +262,17 @@ impl<'a> SetWatchesRequest<'a> {
     }
 }
 
-/// auth. The scheme and the bytes may be null.
+/// The body of an `auth` request. The scheme and the credentials may be null.
 #[derive(Clone, Debug)]
 pub struct AuthPacket<'a> {
-    /// Ignored by servers.
+    /// The packet type, which servers ignore.
     pub kind: i32,
-    /// Name of the scheme.
     pub scheme: Option<Cow<'a, str>>,
-    /// The credentials; for `digest`, `user:password`.
+    /// The credentials, such as `user:password` for the `digest` scheme.
     pub auth: Option<&'a [u8]>,
 }
 
 impl<'a> AuthPacket<'a> {
-    /// Reads the record.
     pub fn decode(reader: &mut Reader<'a>) -> Result<AuthPacket<'a>> {
         Ok(AuthPacket {
             kind: reader.int("AuthPacket.type")?,
@@ -289,21 +282,21 @@ impl<'a> AuthPacket<'a> {
     }
 }
 
-/// reconfig. A null string means that this part was not asked for.
+/// A request to change the ensemble's membership. Fields that do not apply are `None`.
 #[derive(Clone, Debug)]
 pub struct ReconfigRequest<'a> {
-    /// `server.N=...` lines to add, separated by commas.
+    /// A comma-separated list of `server.N=...` lines to add.
     pub joining: Option<Cow<'a, str>>,
-    /// Ids to remove, separated by commas.
+    /// A comma-separated list of server IDs to remove.
     pub leaving: Option<Cow<'a, str>>,
-    /// A whole new member list.
+    /// A complete membership that replaces the current one.
     pub members: Option<Cow<'a, str>>,
-    /// The version that the configuration must have; -1 matches any.
+    /// The expected version of the current membership, or -1 to match any version.
     pub config_id: i64,
 }
 
 impl<'a> ReconfigRequest<'a> {
-    /// Reads the record.
+    /// Decodes a request from its wire format.
     pub fn decode(reader: &mut Reader<'a>) -> Result<ReconfigRequest<'a>> {
         Ok(ReconfigRequest {
             joining: reader.ustring("ReconfigRequest.joiningServers")?,
@@ -314,39 +307,39 @@ impl<'a> ReconfigRequest<'a> {
     }
 }
 
-/// Writes the record of the operations that take a path and nothing else.
+/// Writes a request body that contains only a path.
 pub fn encode_path(out: &mut Vec<u8>, path: &str) {
     out.put_string(path);
 }
 
-/// Writes a DeleteRequest or CheckVersionRequest, an AddWatchRequest, CheckWatchesRequest or
-/// RemoveWatchesRequest: a path and a number.
+/// Writes a path followed by an integer. This is the body of `delete`, `check`, `addWatch`,
+/// `checkWatches` and `removeWatches`.
 pub fn encode_path_int(out: &mut Vec<u8>, path: &str, number: i32) {
     out.put_string(path);
     out.put_int(number);
 }
 
-/// Writes an ExistsRequest, GetDataRequest, GetChildrenRequest or GetChildren2Request.
+/// Writes the body of an `exists`, `getData`, `getChildren` or `getChildren2` request.
 pub fn encode_path_watch(out: &mut Vec<u8>, path: &str, watch: bool) {
     out.put_string(path);
     out.put_boolean(watch);
 }
 
-/// Writes a SetDataRequest.
+/// Writes the body of a `setData` request.
 pub fn encode_set_data(out: &mut Vec<u8>, path: &str, data: Option<&[u8]>, version: i32) {
     out.put_string(path);
     out.put_buffer(data);
     out.put_int(version);
 }
 
-/// Writes a SetACLRequest.
+/// Writes the body of a `setACL` request.
 pub fn encode_set_acl(out: &mut Vec<u8>, path: &str, acl: &[Acl], version: i32) {
     out.put_string(path);
     Acl::encode_list(acl, out);
     out.put_int(version);
 }
 
-/// Writes an AuthPacket.
+/// Writes the body of an `auth` request.
 pub fn encode_auth(out: &mut Vec<u8>, scheme: &str, auth: &[u8]) {
     out.put_int(0);
     out.put_string(scheme);
@@ -354,7 +347,7 @@ pub fn encode_auth(out: &mut Vec<u8>, scheme: &str, auth: &[u8]) {
 }
 
 impl SetWatchesRequest<'_> {
-    /// Writes a SetWatches, or with `two` a SetWatches2.
+    /// Writes a `setWatches` body, or a `setWatches2` body if `with_persistent` is true.
     pub fn encode(&self, out: &mut Vec<u8>, with_persistent: bool) {
         out.put_long(self.relative_zxid);
         for list in self.lists.iter().take(if with_persistent { 5 } else { 3 }) {
@@ -372,7 +365,7 @@ impl SetWatchesRequest<'_> {
 }
 
 impl ReconfigRequest<'_> {
-    /// Writes the record.
+    /// Appends the request to `out` in its wire format.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_ustring(self.joining.as_deref());
         out.put_ustring(self.leaving.as_deref());

@@ -1,39 +1,41 @@
-//! The stat of a znode: as a client sees it (68 bytes), and as snapshots hold it (60 bytes).
+//! Encodes and decodes znode metadata, both as it is sent to clients and as it is stored in
+//! snapshots.
 
 use crate::jute::{Reader, Result};
 
-/// What a client sees of a znode. `cversion` here is `2 * creations - children`.
+/// A znode's metadata, as reported to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Stat {
-    /// Zxid of the creation.
+    /// The zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// Zxid of the last change of the data.
+    /// The zxid of the transaction that last changed the data.
     pub mzxid: i64,
-    /// Wall clock of the creation, in ms since 1970.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub ctime_ms: i64,
-    /// Wall clock of the last change of the data, in ms since 1970.
+    /// The time of the last data change, in milliseconds since the Unix epoch.
     pub mtime_ms: i64,
-    /// Changes of the data.
+    /// The number of times that the data has changed.
     pub version: i32,
-    /// Changes of the children.
+    /// The number of times that a child was created or deleted, computed as `2 * creations -
+    /// num_children`.
     pub cversion: i32,
-    /// Changes of the ACL.
+    /// The number of times that the ACL has changed.
     pub aversion: i32,
-    /// The session that owns an ephemeral znode, 0 for every other kind.
+    /// The ID of the owning session if the znode is ephemeral, and 0 otherwise.
     pub ephemeral_owner: i64,
-    /// Bytes of data; 0 for null data.
+    /// The size of the data in bytes, or 0 if the data is null.
     pub data_length: i32,
-    /// Number of children.
+    /// The number of direct children.
     pub num_children: i32,
-    /// Zxid of the last change of the children.
+    /// The zxid of the transaction that last created or deleted a child.
     pub pzxid: i64,
 }
 
 impl Stat {
-    /// Bytes on the wire.
+    /// The size of an encoded stat.
     pub const BYTES: usize = 68;
 
-    /// Writes the 68 bytes.
+    /// Appends the stat to `out` in its wire format.
     #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut bytes = [0u8; Stat::BYTES];
@@ -51,7 +53,7 @@ impl Stat {
         out.extend_from_slice(&bytes);
     }
 
-    /// Reads the 68 bytes.
+    /// Decodes a stat from its wire format.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Stat> {
         Ok(Stat {
             czxid: reader.long("Stat.czxid")?,
@@ -69,34 +71,34 @@ impl Stat {
     }
 }
 
-/// What a snapshot holds of a znode. `cversion` here counts creations of children only.
+/// A znode's metadata, as stored in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct StatPersisted {
-    /// Zxid of the creation.
+    /// The zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// Zxid of the last change of the data.
+    /// The zxid of the transaction that last changed the data.
     pub mzxid: i64,
-    /// Wall clock of the creation, in ms since 1970.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub ctime_ms: i64,
-    /// Wall clock of the last change of the data, in ms since 1970.
+    /// The time of the last data change, in milliseconds since the Unix epoch.
     pub mtime_ms: i64,
-    /// Changes of the data.
+    /// The number of times that the data has changed.
     pub version: i32,
-    /// Children ever created below this znode.
+    /// The number of children ever created. Unlike [`Stat::cversion`], this does not count
+    /// deletions.
     pub cversion: i32,
-    /// Changes of the ACL.
+    /// The number of times that the ACL has changed.
     pub aversion: i32,
-    /// Session id, or the mark of a container or TTL znode, or 0.
+    /// The owning session's ID, a marker for a container or TTL znode, or 0 for any other znode.
     pub ephemeral_owner: i64,
-    /// Zxid of the last change of the children.
+    /// The zxid of the transaction that last created or deleted a child.
     pub pzxid: i64,
 }
 
 impl StatPersisted {
-    /// Bytes in a snapshot.
+    /// The size of an encoded stat in a snapshot.
     pub const BYTES: usize = 60;
 
-    /// Writes the 60 bytes, `pzxid` last.
     #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut bytes = [0u8; StatPersisted::BYTES];
@@ -112,12 +114,11 @@ impl StatPersisted {
         out.extend_from_slice(&bytes);
     }
 
-    /// Reads the 60 bytes.
     pub fn decode(reader: &mut Reader<'_>) -> Result<StatPersisted> {
         Ok(StatPersisted::from_bytes(&reader.take("StatPersisted")?))
     }
 
-    /// The inverse of [`StatPersisted::encode`].
+    /// Decodes the bytes written by [`Self::encode`].
     #[inline]
     pub fn from_bytes(bytes: &[u8; StatPersisted::BYTES]) -> StatPersisted {
         let long = |offset: usize| {

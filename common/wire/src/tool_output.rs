@@ -1,7 +1,7 @@
-//! The parts of zk-agent's output that zkctl reads.
+//! Defines and parses the parts of zk-agent's output that zkctl depends on.
 //!
-//! Either program may be from an earlier release, so the markers here are a format and must never
-//! be reworded. Only this module searches for them. The text around them is free to change.
+//! Either program may be from an earlier release, so these markers are a stable interface and must
+//! never be reworded. Only this module searches for them. The surrounding text may change freely.
 
 use std::path::Path;
 
@@ -25,31 +25,33 @@ pub const ASIDE_DIRECTORY: &str = "aside=";
 pub const CONFIG_WARNING: &str = "# warning: ";
 /// Starts the warning that the other members would reject this server's certificate.
 pub const CERTIFICATE_REFUSED: &str = "other servers refuse this certificate";
-/// Separates cause and remedy in a warning that is an error on the server's own host.
+/// Separates the cause from the suggested fix in a warning about a problem that would prevent
+/// startup if it also occurred on the server's host.
 pub const FAILS_ON_HOST: &str = "; on the host itself: ";
-/// Starts the admin port's error for an unknown session. An unknown route has the same status.
+/// Starts the admin port's error for an unknown session. The HTTP status alone does not distinguish
+/// this error from an unknown route.
 pub const NO_SESSION: &str = "there is no session";
 
 /// Starts every warning about a setting that is not applied.
 pub const NO_EFFECT: &str = "has no effect";
 /// The form of [`NO_EFFECT`] for a feature that zk-agent lacks.
 pub const NO_EFFECT_YET: &str = "has no effect yet";
-/// Follows [`NO_EFFECT`] for a key that is not in the table of keys.
+/// Follows [`NO_EFFECT`] for a key that is not in the settings table.
 pub const UNKNOWN_KEY: &str = "unknown key";
 /// Follows [`NO_EFFECT`] for an authentication provider that zk-agent lacks.
 pub const UNKNOWN_CLASS: &str = "this class is not known here";
 
-/// What `verify` has found.
+/// The findings of the `verify` command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyReport {
-    /// The newest zxid in ZooKeeper's files, if they form a complete history.
+    /// The newest zxid in ZooKeeper's files, provided that no transactions are missing.
     pub history_end: Option<Zxid>,
     /// The lines about damaged or skipped files.
     pub problems: Vec<String>,
 }
 
 impl VerifyReport {
-    /// Parses piped output. A line of an unknown kind counts as a problem.
+    /// Parses the piped output of `verify`. Unrecognized lines are treated as problems.
     pub fn parse(output: &str) -> VerifyReport {
         let problems = output.lines().filter(|line| {
             !line.starts_with(VERIFIED_GOOD)
@@ -63,7 +65,7 @@ impl VerifyReport {
     }
 }
 
-/// What a warning of `check-config` means for its setting.
+/// The category of a `check-config` warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WarningKind {
     /// Startup would fail on the server's host, with this message.
@@ -72,7 +74,7 @@ pub enum WarningKind {
     NotImplemented,
     /// The setting is known, but has no effect in this configuration.
     Unused,
-    /// The setting is applied.
+    /// The setting is applied, and the warning only offers advice.
     Advice,
 }
 
@@ -92,7 +94,8 @@ impl WarningKind {
     }
 }
 
-/// Returns key and text of each `# warning: FILE:LINE: key: text` in the output of `check-config`.
+/// Returns the key and text of each `# warning: FILE:LINE: key: text` line printed by
+/// `check-config`.
 pub fn config_warnings(output: &str) -> Vec<(String, String)> {
     let warnings = output.lines().filter_map(|line| {
         let (_, rest) = line.strip_prefix(CONFIG_WARNING)?.split_once(": ")?;
@@ -102,9 +105,11 @@ pub fn config_warnings(output: &str) -> Vec<(String, String)> {
     warnings.collect()
 }
 
-/// Returns line number and message from the error `FILE:LINE: message` of `check-config`.
+/// Extracts the line number and message from a `check-config` error of the form `FILE:LINE:
+/// message`.
 ///
-/// The number is 0 if the error concerns the whole file, which the message then calls `zoo.cfg`.
+/// If the error concerns the whole file, the line number is 0 and the message refers to the file as
+/// `zoo.cfg`.
 pub fn config_refusal(file: &Path, error: &str) -> (usize, String) {
     let place = format!("{}:", file.display());
     let last_line = error.lines().last().unwrap_or_default();
@@ -136,7 +141,7 @@ pub fn aside_directory(output: &str) -> Option<&str> {
     output.split_once(ASIDE_DIRECTORY)?.1.lines().next()
 }
 
-/// Returns whether an error of the admin port is [`NO_SESSION`].
+/// Returns whether an error from the admin port reports an unknown session.
 pub fn is_no_session(error: &str) -> bool {
     error.starts_with(NO_SESSION)
 }

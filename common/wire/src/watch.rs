@@ -1,4 +1,4 @@
-//! Watch events and the numbers around watches.
+//! Encodes and decodes watch events.
 
 use crate::jute::{Reader, Result, Writer};
 
@@ -17,19 +17,18 @@ pub mod event {
 /// The only state a server sends (`Watcher.Event.KeeperState.SyncConnected`).
 pub const STATE_SYNC_CONNECTED: i32 = 3;
 
-/// What follows the header of a notification.
+/// The body of a watch notification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatcherEvent {
-    /// See [`event`].
+    /// The event type, which is one of the constants in [`event`].
     pub kind: i32,
-    /// See [`STATE_SYNC_CONNECTED`].
+    /// The connection state. Servers always send [`STATE_SYNC_CONNECTED`].
     pub state: i32,
     /// The path that changed, or the parent for `CHILDREN_CHANGED`.
     pub path: String,
 }
 
 impl WatcherEvent {
-    /// Reads an event.
     pub fn decode(reader: &mut Reader<'_>) -> Result<WatcherEvent> {
         Ok(WatcherEvent {
             kind: reader.int("WatcherEvent.type")?,
@@ -39,7 +38,7 @@ impl WatcherEvent {
     }
 }
 
-/// Writes an event of a server.
+/// Writes the body of a watch notification.
 pub fn encode_event(kind: i32, path: &str, out: &mut Vec<u8>) {
     out.put_int(kind);
     out.put_int(STATE_SYNC_CONNECTED);

@@ -1,20 +1,20 @@
-//! Wording that the messages of the server and of the command line share.
+//! Provides message formatting utilities that the server and zkctl share.
 
 use std::borrow::Cow;
 
-/// What Rust writes between the text of a system error and its number.
+/// The text that Rust prints between the description of an OS error and its number.
 const ERRNO: &str = " (os error ";
 
-/// Labels the single line that replaces a four-letter word's answer if that would be too large.
-/// The label is part of the protocol, whereas the reason after it may change.
+/// The prefix of the one-line response that is sent when a four-letter word's output would be too
+/// large. The prefix is part of the protocol, but the reason after it may change.
 pub const REFUSED_LABEL: &str = "Refused: ";
 
-/// Whether the answer to a four-letter word is a refusal with [`REFUSED_LABEL`].
+/// Returns whether the response to a four-letter word is a single [`REFUSED_LABEL`] line.
 pub fn is_refusal(answer: &str) -> bool {
     answer.starts_with(REFUSED_LABEL) && answer.lines().count() == 1
 }
 
-/// A message without the numbers of system errors: their text means the same.
+/// Removes each `(os error N)` from a message, since the number adds nothing to the description.
 pub fn without_errno(message: &str) -> Cow<'_, str> {
     let Some((first, rest)) = message.split_once(ERRNO) else { return Cow::Borrowed(message) };
     let mut plain = first.to_owned();
@@ -28,8 +28,8 @@ pub fn without_errno(message: &str) -> Cow<'_, str> {
     Cow::Owned(plain)
 }
 
-/// A server's text for a terminal: control characters, and those that reverse the direction of
-/// text, are written as in JSON (`\u001b`).
+/// Makes untrusted text safe to print on a terminal. Control characters and bidirectional
+/// formatting characters are escaped as in JSON, for example `\u001b`.
 pub fn printable(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -42,7 +42,7 @@ pub fn printable(text: &str) -> String {
     escaped
 }
 
-/// Like [`printable`], but keeps tabs and the ends of lines.
+/// Escapes text like [`printable`], but preserves tabs and line breaks.
 pub fn harmless(text: &str) -> String {
     let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
     text.replace("\r\n", "\n").split('\n').map(line).collect::<Vec<_>>().join("\n")

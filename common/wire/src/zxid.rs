@@ -1,16 +1,17 @@
-//! The transaction id: epoch in the upper 32 bits, counter in the lower.
+//! Defines the zxid, which identifies and orders transactions.
 
-/// A transaction id. -1 is "none yet"; 0 is the empty database.
+/// A transaction ID, with the epoch in the upper 32 bits and a counter in the lower 32 bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Zxid(pub i64);
 
 impl Zxid {
-    /// The empty database.
+    /// The zxid of an empty database.
     pub const ZERO: Zxid = Zxid(0);
-    /// What catch-up watch events and unknown requests carry.
+    /// The placeholder for a missing zxid. It is sent with watch events that a reconnecting client
+    /// has missed, and in replies to unknown requests.
     pub const NONE: Zxid = Zxid(-1);
 
-    /// Puts a zxid together.
+    /// Creates a zxid from an epoch and a counter.
     pub fn new(epoch: i32, counter: u32) -> Zxid {
         Zxid((i64::from(epoch) << 32) | i64::from(counter))
     }
@@ -21,18 +22,19 @@ impl Zxid {
         Some(Zxid(bits as i64))
     }
 
-    /// The epoch, by arithmetic shift as Java does it: the epoch of -1 is -1.
+    /// Returns the epoch. As in ZooKeeper, the sign is preserved, so the epoch of [`Zxid::NONE`] is
+    /// -1.
     pub fn epoch(self) -> i64 {
         self.0 >> 32
     }
 
-    /// The counter within the epoch.
+    /// Returns the counter within the epoch.
     pub fn counter(self) -> u32 {
         (self.0 & 0xffff_ffff) as u32
     }
 
-    /// The zxid after this one, running into the next epoch as a standalone Apache server does;
-    /// `None` when 63 bits are exhausted.
+    /// Returns the next zxid, or `None` on overflow. As on a standalone ZooKeeper server, the
+    /// counter carries over into the epoch.
     pub fn next(self) -> Option<Zxid> {
         self.0.checked_add(1).map(Zxid)
     }

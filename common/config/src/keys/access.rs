@@ -1,4 +1,4 @@
-//! The keys for access control, SASL and TLS.
+//! Declares the settings for access control, SASL and TLS.
 
 use super::key::Decides::Access;
 use super::key::{Key, LONGS, flag, guard, int, secret, switch, text};
@@ -161,7 +161,8 @@ pub const PEER_TLS: &[Key] = &[
          a trusted CA, even a client's certificate"),
 ];
 
-/// The keys that each family of TLS has after its prefix.
+/// Declares the TLS settings that exist under each of the prefixes `ssl.`, `ssl.quorum.` and
+/// `metricsProvider.ssl.`.
 #[rustfmt::skip]
 macro_rules! stores {
     ($family:literal) => {

@@ -7,7 +7,8 @@ use super::key::{Decides, Support};
 
 const METRICS_HOST: &str = "metricsProvider.httpHost";
 
-/// Prefixes of keys, each with the keys that can turn its feature on. The first match applies.
+/// Maps the key prefix of a feature to the settings that can enable the feature. The first matching
+/// prefix applies.
 const FEATURE_SWITCHES: [(&str, &[&str]); 8] = [
     ("ssl.quorum.", &["sslQuorum", "portUnification", "ssl.quorum.keyStore.location"]),
     // The key store may also be a systemd credential.

@@ -1,4 +1,4 @@
-//! The keys for the admin port and the port for Prometheus.
+//! Declares the settings for the admin port and the Prometheus metrics port.
 
 use super::key::Decides::Access;
 use super::key::{INTS, Key, LONGS, PORTS, flag, guard, int, switch, text};

@@ -1,20 +1,21 @@
-//! What the table declares about one key, and the functions that write a row.
+//! Defines an entry of the settings table, and the builder functions used to declare one.
 
 use std::ops::RangeInclusive;
 
 pub const INT_MAX: i64 = i32::MAX as i64;
-/// For keys whose sign Apache's server does not check: 0 or less means off, or the minimum.
+/// The range for settings whose sign ZooKeeper does not check. Depending on the setting, a value of
+/// 0 or less disables the feature or selects the minimum.
 pub const INTS: RangeInclusive<i64> = i64::MIN..=INT_MAX;
 pub const LONGS: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 pub const PORTS: RangeInclusive<i64> = 0..=65_535;
 
-/// How a value is written.
+/// The syntax of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {
     Text,
     /// Text that is never printed.
     Secret,
-    /// A whole number from `least` to `most`. One below `floor` means `floor`.
+    /// An integer in the range `min..=max`. Values below `floor` are raised to `floor`.
     Int {
         least: i64,
         most: i64,
@@ -23,105 +24,114 @@ pub enum ValueType {
     Decimal,
     /// A decimal number from 0 to 1.
     Fraction,
-    /// `true` or `false` in any case; anything else is refused, as Apache does.
+    /// A case-insensitive `true` or `false`. As in ZooKeeper, any other value is rejected.
     Flag,
-    /// A property: on for `true` in any case and off for anything else, as in Apache's server.
+    /// A boolean Java property. As in ZooKeeper, every value other than a case-insensitive `true`
+    /// means false.
     Switch,
-    /// A switch that keeps clients out. A typo is refused, because off would let them in.
+    /// A boolean that restricts access. A mistyped value is rejected, because treating it as false
+    /// would admit unauthorized clients.
     Guard,
 }
 
-/// The value of a key that is not given.
+/// The default value of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preset {
     None,
-    /// As it would be written in the file.
+    /// A fixed value, written as it would appear in the configuration file.
     Value(&'static str),
-    /// It depends on something else, and is described for the manual.
+    /// A value that depends on other settings or on the environment. The text describes it for the
+    /// manual.
     Derived(&'static str),
 }
 
-/// What this server does with a key.
+/// The extent to which zk-agent supports a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Support {
-    /// It does what it does in Apache's server.
+    /// The setting is applied, with the same meaning as in ZooKeeper if it exists there.
     Honoured,
-    /// It will never have an effect here; a warning gives the reason.
+    /// The setting does not apply to zk-agent. The text explains why, and appears in a warning.
     NoEffect(&'static str),
-    /// It has no effect yet; a warning gives the reason.
+    /// The feature is not implemented. The text appears in a warning.
     Later(&'static str),
 }
 
-/// What is at stake if a key is lost.
+/// The critical aspect of the server that a setting controls, and that ignoring it would put at
+/// risk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decides {
-    /// Who gets in, and what they may do.
+    /// Authentication and access control.
     Access,
-    /// Which servers form the ensemble.
+    /// The membership of the ensemble.
     Members,
-    /// Where the data is.
+    /// The location of the data.
     Data,
 }
 
-/// A part of the server that is set up at the start, or not at all.
+/// The component that a setting belongs to. Components can only be enabled at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Every server has it.
+    /// The base server, which is always enabled.
     Server,
     Ensemble,
-    /// A port for clients with TLS.
+    /// A client port that accepts TLS.
     ClientTls,
     PeerTls,
-    /// The stores `ssl.*`, which the admin port may use too.
+    /// The `ssl.*` key store and trust store, which the admin port may also use.
     ClientStores,
-    /// The stores `ssl.quorum.*`, likewise.
+    /// The `ssl.quorum.*` key store and trust store, which the admin port may also use.
     PeerStores,
-    /// SASL for clients or between servers.
+    /// The JAAS and Kerberos configuration, which client and quorum authentication share.
     Logins,
-    /// SASL for clients.
+    /// SASL authentication of clients.
     Sasl,
     PeerSasl,
     Admin,
-    /// The port for Prometheus.
+    /// The Prometheus metrics port.
     Metrics,
     MetricsStores,
 }
 
-/// Where ZooKeeper looks for a key. zk-agent accepts every key in both places.
+/// The places from which ZooKeeper reads a setting. zk-agent accepts every setting both in the
+/// configuration file and as a Java option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZooKeeperSource {
-    /// In zoo.cfg, or in a Java option with the prefix `zookeeper.`.
+    /// The setting is read from `zoo.cfg`, or from a Java option with the prefix `zookeeper.`.
     FileOrOption,
     FileOnly,
-    /// Only in a Java option, which has no prefix.
+    /// The setting is read only from a Java option, without the `zookeeper.` prefix.
     OptionOnly,
 }
 
+/// The definition of one setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// Its name in the file; the Java property is `zookeeper.` and this name, or just this name. A
-    /// star at the end stands for any rest.
+    /// The name used in the configuration file. The Java property has the same name, usually with
+    /// the prefix `zookeeper.`. A trailing `*` matches any suffix.
     pub name: &'static str,
     pub value_type: ValueType,
     pub preset: Preset,
     pub support: Support,
     pub part: Part,
-    /// A reload applies it, if the server was started with its part.
+    /// Whether a reload applies the setting, provided that its component was enabled at startup.
     pub reloads: bool,
     pub decides: Option<Decides>,
     /// Marks an access control key that is safe to ignore. Such a key either grants access, has the
     /// strictest value as its default, or supplies credentials that another key has to require.
     pub is_permissive: bool,
     pub zookeeper_source: ZooKeeperSource,
-    /// Open plaintext connections depend on it, so a restart keeps them only if it is unchanged.
+    /// Whether open plaintext connections depend on the setting. If so, a restart preserves the
+    /// connections only if the value is unchanged.
     pub binds_connections: bool,
-    /// With the prefix `zookeeper.`, which has no effect in a file, it is refused.
+    /// Whether it is an error to write the setting in a file with the prefix `zookeeper.`, where it
+    /// would have no effect.
     pub is_strict: bool,
-    /// `check-config` prints it also when it is not given, if the server has its part.
+    /// Whether `check-config` prints the setting even if it is not configured, provided that its
+    /// component is enabled.
     pub is_usual: bool,
-    /// Apache's server does not have it.
+    /// Whether the setting exists only in zk-agent.
     pub is_ours: bool,
-    /// For the manual.
+    /// The description shown in the manual.
     pub about: &'static str,
 }
 
@@ -212,7 +222,7 @@ impl Key {
         }
     }
 
-    /// Overrides what [`Key::decides`] implies, and must come after it.
+    /// Overrides the value implied by [`Self::decides`], so it must be called after that method.
     pub(super) const fn binds_connections(self, binds_connections: bool) -> Key {
         Key { binds_connections, ..self }
     }
@@ -245,12 +255,11 @@ impl Key {
         Key { about, ..self }
     }
 
-    /// Whether its value is true or false.
     pub fn is_boolean(&self) -> bool {
         matches!(self.value_type, ValueType::Flag | ValueType::Switch | ValueType::Guard)
     }
 
-    /// The beginning of its names, if it stands for several.
+    /// Returns the part of the name before the trailing `*`, if this is a wildcard key.
     pub fn prefix(&self) -> Option<&'static str> {
         self.name.strip_suffix('*')
     }
@@ -265,7 +274,7 @@ impl Key {
         self.default_value().is_some_and(|default| default.eq_ignore_ascii_case(value))
     }
 
-    /// Its default, if that is a plain value.
+    /// Returns the default value, unless there is none or it is derived.
     pub fn default_value(&self) -> Option<&'static str> {
         if let Preset::Value(value) = self.preset { Some(value) } else { None }
     }

@@ -1,8 +1,8 @@
-//! The table of keys: all that Apache ZooKeeper's server reads, and ours.
+//! The table of all settings that ZooKeeper or zk-agent reads.
 //!
-//! Each is declared once, with type, range and default, whether a reload applies it, and what it
-//! decides. The server's getters, the text of `check-config`, the reload, the container's variables, the
-//! migration and the tables of `docs/SETTINGS.md` all follow from it.
+//! Each setting is declared once, with its type, range, default and reload behavior. The table
+//! drives validation, the output of `check-config`, reloads, the container's environment variables,
+//! migrations and the reference in `docs/SETTINGS.md`.
 
 mod key;
 mod unused;
@@ -19,7 +19,7 @@ pub use essential::{is_essential, tunes_disabled_feature};
 pub use key::{Decides, Key, Part, Preset, Support, ValueType, ZooKeeperSource};
 pub use options::{OPTION_VARIABLES, defined, key_in, options, shared_options};
 
-/// The keys with an effect, by their headings in the manual.
+/// The supported settings, grouped by their heading in the manual.
 pub const SECTIONS: &[(&str, Part, &[Key])] = &[
     ("Data", Part::Server, server::DATA),
     ("Clients", Part::Server, server::CLIENTS),
@@ -38,7 +38,7 @@ pub const SECTIONS: &[(&str, Part, &[Key])] = &[
     ("Metrics", Part::MetricsStores, access::METRICS_STORES),
 ];
 
-/// The beginnings of the keys of the server list, as Apache's server tests them.
+/// The prefixes by which ZooKeeper recognizes the keys that define the membership.
 pub const LIST_PREFIXES: [&str; 3] = ["server.", "group", "weight"];
 
 static ALL_KEYS: LazyLock<Vec<Key>> = LazyLock::new(build_table);
@@ -80,12 +80,12 @@ fn build_table() -> Vec<Key> {
     table
 }
 
-/// Whether a key belongs to the server list: members, groups, weights.
+/// Returns whether `name` defines a server, a group or a weight.
 pub fn is_server_list_key(name: &str) -> bool {
     LIST_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// The known key of which the unknown `name` is probably a misspelling.
+/// Returns the known key that was probably intended, if `name` looks like a typo.
 pub fn nearest(name: &str) -> Option<String> {
     let known = all().filter(|key| key.prefix().is_none());
     let lowercase = name.to_ascii_lowercase();
@@ -97,7 +97,8 @@ pub fn nearest(name: &str) -> Option<String> {
     (distance <= distance_max).then(|| key.to_owned())
 }
 
-/// The edit distance of two words: insertions, deletions, replacements and swaps of neighbours.
+/// Returns the number of insertions, deletions, substitutions and adjacent swaps needed to turn `a`
+/// into `b`, or `usize::MAX` if their lengths differ by more than two.
 pub fn distance(a: &str, b: &str) -> usize {
     let a: Vec<char> = a.chars().collect();
     let b: Vec<char> = b.chars().collect();
@@ -135,7 +136,8 @@ mod tests {
         }
     }
 
-    /// Goal: a file with unknown keys has the same values hidden as the table hides.
+    /// Goal: the name-based check for secrets, which also covers unknown keys, agrees with the
+    /// table.
     #[test]
     fn secrets_are_known_by_their_names() {
         for key in all().filter(|key| !key.name.ends_with("passwordPath")) {

@@ -1,7 +1,9 @@
-//! The Java options in the environment that set keys.
+//! Extracts settings from the Java options in environment variables.
 
-/// The variables, in the order in which Java gets them from `zkServer.sh`. Those that Java itself
-/// reads are marked: they are often set for all programs of a host.
+/// The variables that hold Java options, in the order in which they reach Java under `zkServer.sh`.
+///
+/// The flag is true for variables that the JVM reads itself. These are called shared, because they
+/// are often set for every program on a host.
 pub const OPTION_VARIABLES: [(&str, bool); 5] = [
     ("JAVA_TOOL_OPTIONS", true),
     ("JDK_JAVA_OPTIONS", true),
@@ -10,7 +12,7 @@ pub const OPTION_VARIABLES: [(&str, bool); 5] = [
     ("_JAVA_OPTIONS", true),
 ];
 
-/// The beginnings of the properties that Apache's server reads.
+/// The prefixes of the Java properties that a ZooKeeper server reads.
 const SERVER_PROPERTY_PREFIXES: [&str; 6] = [
     "zookeeper.",
     "java.security.auth.",
@@ -28,12 +30,13 @@ pub fn key_in(option: &str) -> &str {
     option.strip_prefix("zookeeper.").unwrap_or(option)
 }
 
-/// Name and value of each `-Dname=value` in a list of options, in order.
+/// Returns the name and value of each `-Dname=value` option in `flags`, in order.
 pub fn defined(flags: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
     flags.split_whitespace().filter_map(|flag| flag.strip_prefix("-D")?.split_once('='))
 }
 
-/// The options of all variables, in order. `variable` returns the value of a variable.
+/// Collects the server's options from all [`OPTION_VARIABLES`], in order. The `variable` callback
+/// looks up an environment variable.
 pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (name, is_shared) in OPTION_VARIABLES {
@@ -59,7 +62,8 @@ pub fn shared_options(variable: impl Fn(&str) -> String) -> Vec<(String, String)
         .collect()
 }
 
-/// Applications use this property for `host:port` pairs. A member's address would have two ports.
+/// Returns whether an option is an application's list of `host:port` pairs. A list of ensemble
+/// members would have two ports for each host.
 fn is_connection_string((name, value): &(String, String)) -> bool {
     name == "zookeeper.servers" && value.split(',').all(|server| server.matches(':').count() == 1)
 }

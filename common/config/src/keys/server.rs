@@ -1,9 +1,9 @@
-//! The keys for data, clients and the ensemble.
+//! Declares the settings for storage, clients, throttling and the ensemble.
 
 use super::key::Decides::{Access, Data, Members};
 use super::key::{INT_MAX, INTS, Key, LONGS, PORTS, decimal, flag, fraction, int, switch, text};
 
-/// Most txns in one epoch: the counter has 32 bits and must not run out.
+/// The maximum number of transactions in one epoch. It keeps the 32-bit counter from overflowing.
 const EPOCH_TXNS_MAX: i64 = 0xff00_0000;
 
 #[rustfmt::skip]

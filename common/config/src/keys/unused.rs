@@ -1,4 +1,4 @@
-//! The keys of Apache's server that have no effect here, by the reason.
+//! Declares the ZooKeeper settings that have no effect in zk-agent, grouped by reason.
 
 use super::key::Support::{self, Later, NoEffect};
 use super::key::{Key, decimal, flag, long, switch, text};

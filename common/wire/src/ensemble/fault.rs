@@ -1,20 +1,20 @@
-//! What can be wrong with a configuration.
+//! Defines the errors that can occur when parsing a membership.
 
 use std::fmt;
 
-/// Most bytes of a key in an error.
+/// The length to which a key is truncated in an error.
 const KEY_BYTES_MAX: usize = 64;
 
-/// What is wrong.
+/// The reason why a membership is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It is too long.
+    /// The text does not fit in an election notification.
     Length,
-    /// A `\u` without four hexadecimal digits.
+    /// A `\u` escape is not followed by four hexadecimal digits.
     Escape,
-    /// A key that is not allowed in a dynamic configuration.
+    /// A key is not allowed in a dynamic configuration.
     Key,
-    /// The id of a server is not a number, or out of range.
+    /// A server ID is not a number or is out of range.
     Sid,
     /// A server line is malformed.
     Form,
@@ -22,41 +22,41 @@ pub enum Fault {
     Port,
     /// A port is below 0 or above 65535.
     PortRange,
-    /// The quorum port is the election port.
+    /// The quorum port and the election port are the same.
     SamePorts,
-    /// Two addresses of a server have the same host.
+    /// Two addresses of a server use the same port on the same host.
     SameHost,
-    /// More than one address, while that is not allowed.
+    /// A server has multiple addresses, but `multiAddress.enabled` is off.
     SeveralAddresses,
-    /// An unknown role.
+    /// A role is neither `participant` nor `observer`.
     Role,
     /// Two addresses of a server have different roles.
     RolesDiffer,
-    /// A group that is not a list of numbers.
+    /// A group is not a list of server IDs.
     Group,
     /// A server is in two groups.
     TwoGroups,
-    /// A voter is in no group.
+    /// A voter does not belong to any group.
     NoGroup,
     /// A group names a server that has no weight, because it is not a voter.
     NoVoter,
-    /// A weight is not a number, or out of range.
+    /// A weight is not a number or is out of range.
     Weight,
-    /// The version is not a hexadecimal number, or negative.
+    /// The version is negative or is not a hexadecimal number.
     Version,
-    /// No voter, or one voter with observers, where that is not allowed.
+    /// There are no voters, or a single voter has observers, and the settings do not allow that.
     Voters,
 }
 
 impl Fault {
-    /// Whether an Apache server that receives this fault in a notification ignores all other
-    /// servers until it is restarted. It only logs the other faults.
+    /// Returns whether an election notification with this error makes a ZooKeeper server ignore all
+    /// other servers until it is restarted. ZooKeeper merely logs the other errors.
     pub fn stops_elections(self) -> bool {
         use Fault::*;
         matches!(self, Escape | Sid | PortRange | Group | NoVoter | Weight | Version | Voters)
     }
 
-    /// With the key that it was found at.
+    /// Builds an error that names the offending key.
     pub fn at(self, key: &str) -> ConfigError {
         let mut end = key.len().min(KEY_BYTES_MAX);
         while !key.is_char_boundary(end) {
@@ -92,12 +92,11 @@ impl fmt::Display for Fault {
     }
 }
 
-/// What is wrong, and where.
+/// An error in a membership, together with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The key, or a description of the place; shortened.
+    /// The offending key or a description of the location, truncated if it is long.
     pub key: String,
-    /// What is wrong with it.
     pub fault: Fault,
 }
 

@@ -1,4 +1,4 @@
-//! Hosts and ports in the texts of servers, as Java reads and prints them.
+//! Parses and formats the hosts and ports in `server.N` lines the same way as Java.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -6,17 +6,16 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use super::fault::Fault;
 use super::split;
 
-/// A host and a port.
+/// A network address whose host name has not been resolved.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPort {
-    /// Host, without brackets.
+    /// The host name or IP address, without IPv6 brackets.
     pub host: String,
-    /// Port.
     pub port: u16,
 }
 
 impl HostPort {
-    /// Reads `[host:]port`; without a host it is any address.
+    /// Parses a client address of the form `[host:]port`. The host defaults to `0.0.0.0`.
     pub(super) fn of_client(text: &str) -> Result<HostPort, Fault> {
         match &fields(text)?[..] {
             [port_text] => Ok(HostPort { host: "0.0.0.0".to_owned(), port: port(port_text)? }),
@@ -37,7 +36,7 @@ pub fn is_wildcard(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
-/// The fields between colons; a host in brackets may have colons of its own.
+/// Splits `text` at colons, except for those inside a leading IPv6 address in brackets.
 pub fn fields(text: &str) -> Result<Vec<&str>, Fault> {
     let Some(rest) = text.strip_prefix('[') else { return Ok(split(text, ':')) };
     let (host, rest) = rest.split_once(']').ok_or(Fault::Form)?;
@@ -47,15 +46,16 @@ pub fn fields(text: &str) -> Result<Vec<&str>, Fault> {
     Ok(fields)
 }
 
-/// A port in decimal.
+/// Parses a decimal port number.
 pub fn port(text: &str) -> Result<u16, Fault> {
     let number: i32 = text.parse().map_err(|_| Fault::Port)?;
     u16::try_from(number).map_err(|_| Fault::PortRange)
 }
 
-/// A host as Java prints it: addresses in full, names as they are.
+/// Normalizes a host to the form that Java prints. IP addresses are expanded, and host names are
+/// left unchanged.
 pub fn normal(host: &str) -> Result<String, Fault> {
-    // Java accepts these characters, but the text would change when it is written again.
+    // Java accepts these characters, but they would not survive being written and parsed again.
     let is_invalid = |c: char| c.is_control() || c.is_whitespace() || "\\=#!".contains(c);
     if host.is_empty() || host.contains(is_invalid) {
         return Err(Fault::Form);
@@ -72,7 +72,8 @@ pub fn normal(host: &str) -> Result<String, Fault> {
     Ok(short_ipv4(host).map_or_else(|| host.to_owned(), |address| address.to_string()))
 }
 
-/// An IPv4 address in one to four decimal parts, of which the last fills what is left.
+/// Parses an IPv4 address with one to four decimal parts, such as `127.1`. The last part fills the
+/// remaining bytes.
 fn short_ipv4(host: &str) -> Option<Ipv4Addr> {
     let parts: Vec<&str> = host.split('.').collect();
     let is_decimal = |part: &&str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
@@ -89,7 +90,7 @@ fn short_ipv4(host: &str) -> Option<Ipv4Addr> {
     u32::try_from(address << bits | last).ok().map(Ipv4Addr::from)
 }
 
-/// A host as it is written before `:port`: IPv6 addresses in brackets.
+/// Wraps an IPv6 address in brackets so that `:port` can follow it. Other hosts are unchanged.
 pub fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }

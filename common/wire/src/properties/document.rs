@@ -1,11 +1,12 @@
-//! A file of properties that is read as servers read it, and edited by key.
+//! Edits individual keys in a properties file while preserving the rest of the file.
 //!
-//! Other lines keep their bytes, whatever their encoding. A byte order mark is dropped, because
-//! Apache's server takes it for a part of the first key. New values are ASCII, with escapes.
+//! Unedited lines keep their exact bytes, whatever their encoding. A byte order mark is removed,
+//! because ZooKeeper would treat it as part of the first key. New values are written as escaped
+//! ASCII.
 
 use super::{Entry, NaturalLines, ends_with_open_backslash, latin_1, trimmed, without_mark};
 
-/// The contents of a file such as `zoo.cfg`.
+/// The editable contents of a properties file such as `zoo.cfg`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Document {
     lines: Vec<LogicalLine>,
@@ -14,9 +15,9 @@ pub struct Document {
 /// An entry with its continuations, a comment, or an empty line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LogicalLine {
-    /// One character for each byte, with the end of the line.
+    /// The original text including the line ending, with one character for each byte of the file.
     text: String,
-    /// Key and value.
+    /// The key and value, or `None` for a comment or blank line.
     entry: Option<(String, String)>,
 }
 
@@ -32,10 +33,10 @@ impl LogicalLine {
 }
 
 impl Document {
-    /// Reads the bytes of a file.
+    /// Parses the contents of a file.
     ///
     /// # Errors
-    /// Why servers refuse the file, with the remedy.
+    /// Fails on a file that the server could not parse either. The message suggests a fix.
     pub fn parse(bytes: &[u8]) -> Result<Document, String> {
         let body =
             without_mark(bytes).map_err(|error| format!("the file {error}; save it as UTF-8"))?;
@@ -55,40 +56,42 @@ impl Document {
         Ok(Document { lines })
     }
 
-    /// The bytes of the file.
+    /// Returns the contents of the file, including any edits.
     pub fn bytes(&self) -> Vec<u8> {
         self.lines.iter().flat_map(|line| line.text.chars()).map(|c| c as u8).collect()
     }
 
-    /// Keys and values in their order, duplicates too.
+    /// Returns the keys and values in file order, including duplicates.
     pub fn entries(&self) -> impl Iterator<Item = (&str, &str)> {
         self.lines.iter().flat_map(|line| &line.entry).map(|(key, value)| (&**key, &**value))
     }
 
-    /// The last value of a key, unless it is empty.
+    /// Returns the last value of `key`, or `None` if the key is missing or that value is empty.
     pub fn value(&self, key: &str) -> Option<&str> {
         let (_, value) = self.entries().filter(|(name, _)| *name == key).last()?;
         Some(value).filter(|value| !value.is_empty())
     }
 
-    /// The same for a path: bytes that are valid UTF-8, which editors write, are read as that.
+    /// Returns the value of `key` as a path. It is decoded as UTF-8 if possible, since most editors
+    /// use that encoding.
     pub fn path(&self, key: &str) -> Option<String> {
         let value = self.value(key)?;
         let bytes: Option<Vec<u8>> = value.chars().map(|c| u8::try_from(c).ok()).collect();
         bytes.and_then(|bytes| String::from_utf8(bytes).ok()).or_else(|| Some(value.to_owned()))
     }
 
-    /// Whether the value of a key is `true`.
+    /// Returns whether the value of `key` is `true`, ignoring case.
     pub fn is_on(&self, key: &str) -> bool {
         self.value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// Removes the entries whose key fits.
+    /// Removes the entries whose keys match `predicate`.
     pub fn remove(&mut self, predicate: impl Fn(&str) -> bool) {
         self.lines.retain(|line| !line.has(&predicate));
     }
 
-    /// Gives a key, which needs no escapes, one entry: in place of its first, or else at the end.
+    /// Sets `key` to `value`, replacing its first entry and removing any duplicates. A new key is
+    /// appended to the file. The key must not require escaping.
     pub fn set(&mut self, key: &str, value: &str) {
         let text = format!("{key}={}{}", escaped(value), self.line_end());
         let line = LogicalLine { text, entry: Some((key.to_owned(), value.to_owned())) };
@@ -100,17 +103,17 @@ impl Document {
         }
     }
 
-    /// Whether a line is this comment.
+    /// Returns whether the file has a line that equals `comment`.
     pub fn has_comment(&self, comment: &str) -> bool {
         self.lines.iter().any(|line| line.content() == comment)
     }
 
-    /// Adds a comment, which is one line of ASCII with its `#`, at the end.
+    /// Appends `comment`, which must be a single line of ASCII that starts with `#`.
     pub fn add_comment(&mut self, comment: &str) {
         self.push(LogicalLine { text: format!("{comment}{}", self.line_end()), entry: None });
     }
 
-    /// Removes the lines that are this comment.
+    /// Removes every line that equals `comment`.
     pub fn remove_comment(&mut self, comment: &str) {
         self.lines.retain(|line| line.content() != comment);
     }
@@ -126,7 +129,8 @@ impl Document {
             if !last.text.ends_with('\n') {
                 last.text.push_str(if last.text.ends_with('\r') { "\n" } else { end });
             }
-            // Without an empty line the new one would continue the last value.
+            // Add a blank line so that the trailing backslash does not join the new line to the
+            // previous value.
             if last.entry.is_some() && ends_with_open_backslash(last.content()) {
                 last.text.push_str(end);
             }
@@ -160,7 +164,8 @@ mod tests {
         assert!(Document::parse(b"\xff\xfea\0").unwrap_err().contains("UTF-16"));
     }
 
-    /// Goal: whatever the file holds, a server reads the edit and no other change.
+    /// Goal: setting one key never changes how the other keys are parsed, whatever the file
+    /// contains.
     #[test]
     fn an_edit_changes_only_its_key() {
         let alphabet = b"aab=:\\\\ \t\n\n\r#\xfc";

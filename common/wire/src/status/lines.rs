@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::zxid::Zxid;
 
-/// The text of a record.
+/// A status record whose values can be looked up by label.
 pub struct LabeledLines<'a>(pub &'a str);
 
 impl<'a> LabeledLines<'a> {
@@ -18,7 +18,7 @@ impl<'a> LabeledLines<'a> {
         self.entries().find(|(name, _)| *name == label).map(|(_, value)| value)
     }
 
-    /// Returns `None` if the line is missing or malformed.
+    /// Parses the value with the given label. Returns `None` if it is missing or malformed.
     pub fn value<T: FromStr>(&self, label: &str) -> Option<T> {
         self.text(label)?.parse().ok()
     }
@@ -28,7 +28,7 @@ impl<'a> LabeledLines<'a> {
     }
 }
 
-/// Writes a line if there is a value.
+/// Writes a `Label: value` line, unless `value` is `None`.
 pub fn write_optional(
     out: &mut impl fmt::Write,
     label: &str,

@@ -1,4 +1,5 @@
-//! The answer to `self`, a word that only zk-agent knows and that it also answers without a quorum.
+//! Formats and parses the response to the four-letter word `self`. This word is a zk-agent
+//! extension, and works even without a quorum.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,24 +14,25 @@ use crate::zxid::Zxid;
 pub struct MemberStatus {
     pub id: i64,
     pub mode: ServerMode,
-    /// The end of the server's log.
+    /// The zxid at the end of the server's transaction log.
     pub zxid: Zxid,
-    /// The accepted epoch.
+    /// The latest epoch that the server has accepted.
     pub epoch: i64,
     /// The number of znodes that clients have created.
     pub znodes: i64,
     /// The highest ID in the active membership, in the configuration file and among the learners.
     pub id_max: i64,
-    /// Lower than `zxid` if nothing was written since the last election.
+    /// The zxid of the last transaction. It is lower than `zxid` if nothing has been written since
+    /// the last election.
     pub last_txn: Zxid,
     /// The [`crate::ensemble::hosts_checksum`] of the membership.
     pub hosts: Option<u32>,
     /// Whether the server connects to the other members with TLS.
     pub quorum_tls: bool,
-    /// Whether the other members must log in.
+    /// Whether the other members must authenticate with SASL.
     pub quorum_sasl: bool,
     pub plain_port: PlainPort,
-    /// Whether clients must log in.
+    /// Whether clients must authenticate.
     pub requires_login: bool,
     pub checksums: AccessChecksums,
     /// The ensemble's ID in hexadecimal, once all voters have it.
@@ -41,18 +43,19 @@ pub struct MemberStatus {
     pub unreachable: BTreeMap<i64, String>,
 }
 
-/// Checksums of what should be the same on all members. Earlier releases report none of them.
+/// Checksums of the access control settings that should match on all members. Earlier releases do
+/// not report them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AccessChecksums {
-    /// Covers the names of the SASL users and superusers, but not their passwords.
+    /// A checksum of the names of the SASL users and superusers. Passwords are not included.
     pub users: Option<u64>,
-    /// Covers the trust store for clients, if clients can use TLS.
+    /// A checksum of the client trust store, if client TLS is enabled.
     pub client_cas: Option<u64>,
-    /// Covers the trust store for other members, if members can use TLS.
+    /// A checksum of the quorum trust store, if TLS between members is enabled.
     pub quorum_cas: Option<u64>,
 }
 
-/// Where a server accepts clients without TLS.
+/// The reachability of a server's plaintext client port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlainPort {
     Closed,
@@ -61,7 +64,7 @@ pub enum PlainPort {
 }
 
 impl MemberStatus {
-    /// Parses an answer of any release. Returns `None` if the text is not an answer to `self`.
+    /// Parses a response from any release. Returns `None` if the text is not a response to `self`.
     pub fn parse(answer: &str) -> Option<MemberStatus> {
         let lines = LabeledLines(answer);
         let unreachable = lines.entries().filter_map(|(label, cause)| {

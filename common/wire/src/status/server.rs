@@ -1,4 +1,5 @@
-//! The answer to `srvr`: ZooKeeper's lines, followed by zk-agent's warnings if any apply.
+//! Formats and parses the response to `srvr`, which consists of ZooKeeper's standard lines followed
+//! by any zk-agent warnings.
 
 use std::fmt;
 
@@ -9,13 +10,13 @@ use crate::zxid::Zxid;
 /// ZooKeeper's answer to most four-letter words while the server has no quorum.
 pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-/// ZooKeeper's answer to a forbidden word. It follows the word and a space.
+/// ZooKeeper's response to a disabled four-letter word. It is printed after the word and a space.
 pub const NOT_WHITELISTED: &str = "is not executed because it is not in the whitelist";
 
 /// A server's state and load. A field is `None` if its line is missing or malformed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerStatus {
-    /// The server has no quorum. It then reports nothing else except `trouble`.
+    /// Whether the server lacks a quorum. If so, the only other field that it reports is `trouble`.
     pub is_not_serving: bool,
     /// The version and the build date.
     pub version: Option<String>,
@@ -33,11 +34,11 @@ pub struct ServerStatus {
     /// A warning that the tree is close to the memory limit.
     pub memory_warning: Option<String>,
     pub is_disk_full: bool,
-    /// What takes up scarce disk space, if only the operator may remove it.
+    /// A warning that disk space is low, naming the files that only the operator may remove.
     pub space_warning: Option<String>,
     /// The purpose of each certificate, and the days until it expires.
     pub certificate_days: Vec<(String, i64)>,
-    /// Why the server's data cannot be trusted.
+    /// The reason why the server's data cannot be trusted, if there is one.
     pub trouble: Option<String>,
 }
 
@@ -51,7 +52,7 @@ pub struct RequestLatency {
 }
 
 impl ServerStatus {
-    /// Parses an answer of ZooKeeper or of any release of zk-agent.
+    /// Parses a response from ZooKeeper or from any release of zk-agent.
     pub fn parse(answer: &str) -> ServerStatus {
         let lines = LabeledLines(answer);
         let certificates = lines.text("Certificate days left").unwrap_or_default();
@@ -75,7 +76,7 @@ impl ServerStatus {
         }
     }
 
-    /// Returns whether the server has reported a version of zk-agent.
+    /// Returns whether the reported version identifies the server as zk-agent.
     pub fn is_zk_agent(&self) -> bool {
         self.version.as_ref().is_some_and(|version| version.contains("zk-agent"))
     }
@@ -85,7 +86,7 @@ impl ServerStatus {
         self.latency.as_ref()?.average_text.parse().ok()
     }
 
-    /// Returns the answer to `stat`, which also has a list of connections.
+    /// Formats the response to `stat`, which adds a list of connections to the `srvr` response.
     pub fn to_stat(&self, connection_list: &str) -> String {
         let mut answer = String::new();
         self.write(&mut answer, Some(connection_list)).expect("writing to a string cannot fail");
