@@ -37,10 +37,11 @@ fn main() -> ExitCode {
         Some((globals, words)) => (globals, Some(words)),
         None => (words, None),
     };
+
     let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
-    let done = cli::parse::of_process(words).and_then(|parsed| match (parsed, zkcli_words) {
+    let result = cli::parse::of_process(words).and_then(|parsed| match (parsed, zkcli_words) {
         (Parsed::Text(text), _) => Ok(out.write_all(text.as_bytes())?),
-        (Parsed::Run(cli), None) => call(&cli, &mut out),
+        (Parsed::Run(cli), None) => run_command(&cli, &mut out),
         (Parsed::Run(mut cli), Some(cli::args::OfZkcli { words, by_name, configuration })) => {
             if by_name {
                 cli.globals.secure.of_java = zkcli::security(configuration.as_deref())?;
@@ -48,8 +49,8 @@ fn main() -> ExitCode {
             zkcli::run(zkcli::Call { target: cli.globals.target()?, words }, &mut out)
         }
     });
-    let done = done.and(out.flush().map_err(Failure::from));
-    match done {
+    let result = result.and(out.flush().map_err(Failure::from));
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             output::printer::report(&failure);
@@ -58,16 +59,18 @@ fn main() -> ExitCode {
     }
 }
 
-fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
+fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let command = match &cli.command {
         Some(command) => command.clone(),
         None => cli::dispatch::default_command()?,
     };
-    if let Some(second) = cli::dispatch::listens(&command) {
-        base::interrupt::listen(second)?;
+    if let Some(on_second_interrupt) = cli::dispatch::listens(&command) {
+        base::interrupt::listen(on_second_interrupt)?;
     }
-    let usual = if std::io::stdout().is_terminal() { Output::Table } else { Output::Plain };
-    let mut printer = Printer::of_stdout(cli.globals.output.unwrap_or(usual), out);
+
+    let default_output =
+        if std::io::stdout().is_terminal() { Output::Table } else { Output::Plain };
+    let mut printer = Printer::of_stdout(cli.globals.output.unwrap_or(default_output), out);
     let limit = limit(cli.globals.timeout)?;
     // These open no session, so the files that the options name need not exist.
     let target = match command {
@@ -82,18 +85,20 @@ fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let mut ctx = Context::new(target, limit, printer, base::interrupt::flag());
     ctx.admin = cli.globals.admin.clone();
     ctx.usual_admin = cli.globals.usual_admin.clone();
-    let done = match command {
+
+    let result = match command {
         Command::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),
         command => cli::dispatch::run(&mut ctx, &command),
     };
-    if done.as_ref().is_err_and(|failure| failure.exit == base::failure::exit::NOT_REACHED)
+    if result.as_ref().is_err_and(|failure| failure.exit == base::failure::exit::NOT_REACHED)
         && let Some(port) = ensemble::admin::Client::only_tls_port(&ctx)
     {
         output::printer::remark(&format!(
             "this host's server serves only TLS; give -s HOST:{port}, --ca and --cert"
         ));
     }
+
     // The command's error takes precedence over an error in closing the session.
     let closed = ctx.close();
-    done.and(closed)
+    result.and(closed)
 }

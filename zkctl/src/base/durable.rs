@@ -49,10 +49,12 @@ impl PendingFile {
         if if_exists == IfExists::Fail && path.symlink_metadata().is_ok() {
             return Err(nix::errno::Errno::EEXIST.into());
         }
+
         let mode = if let FileAccess::Mode(mode) = access { mode } else { 0o600 };
         let open = |path: &Path| File::options().write(true).create_new(true).mode(mode).open(path);
         let temporary =
             tempfile::Builder::new().prefix(".zkctl-part-").make_in(parent(path), open)?;
+
         let file = temporary.as_file();
         match access {
             FileAccess::Mode(_) => {}
@@ -86,6 +88,7 @@ impl PendingFile {
             },
         };
         let file = renamed?;
+
         match File::open(parent(&self.path)) {
             Ok(dir) => sync(&dir),
             // A directory may be writable without being readable.
@@ -111,7 +114,10 @@ pub fn create_dirs(dir: &Path, mode: u32) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let missing: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
     DirBuilder::new().recursive(true).mode(mode).create(dir)?;
-    missing.into_iter().try_for_each(|created| sync(&File::open(parent(created))?))
+    for created in missing {
+        sync(&File::open(parent(created))?)?;
+    }
+    Ok(())
 }
 
 /// Syncs a directory that another program has filled, together with its files and its own name.

@@ -17,9 +17,10 @@ pub fn seconds(text: &str) -> Result<f64, String> {
 pub fn millis(text: &str) -> Result<i64, String> {
     let ms = parse(text, 1.0, "milliseconds")?;
     // The tolerance is for products such as 1.1 * 1000.
-    match (ms - ms.round()).abs() < 1e-3 {
-        true => Ok(ms.round() as i64),
-        false => Err("give whole milliseconds".to_owned()),
+    if (ms - ms.round()).abs() < 1e-3 {
+        Ok(ms.round() as i64)
+    } else {
+        Err("give whole milliseconds".to_owned())
     }
 }
 

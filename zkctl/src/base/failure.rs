@@ -81,19 +81,19 @@ pub struct Failure {
 
 impl Failure {
     /// A failure with an exit code.
-    pub fn new(exit: u8, what: impl Into<String>) -> Failure {
-        Failure { what: without_errno(&what.into()).into_owned(), exit, code: None }
+    pub fn new(exit: u8, message: impl Into<String>) -> Failure {
+        Failure { what: without_errno(&message.into()).into_owned(), exit, code: None }
     }
 
     /// Invalid arguments.
-    pub fn usage(what: impl Into<String>) -> Failure {
-        Failure::new(exit::USAGE, what)
+    pub fn usage(message: impl Into<String>) -> Failure {
+        Failure::new(exit::USAGE, message)
     }
 
     /// An error of the client library during `verb` on `path`.
-    pub fn of(verb: &str, path: &str, error: &Error) -> Failure {
+    pub fn of(operation: &str, path: &str, error: &Error) -> Failure {
         let exit = match error {
-            Error::Server(code) => return Failure::server(verb, path, *code),
+            Error::Server(code) => return Failure::server(operation, path, *code),
             Error::Timeout { .. } => exit::TIMEOUT,
             Error::ConnectionLoss { .. } | Error::SessionExpired => exit::NOT_REACHED,
             Error::Io { .. } | Error::Closing => exit::NOT_REACHED,
@@ -102,11 +102,11 @@ impl Failure {
             Error::Cancelled { .. } => exit::INTERRUPTED,
             _ => exit::FAILED,
         };
-        Failure::new(exit, "").because(verb, path, &reasons::of_client_error(error))
+        Failure::new(exit, "").because(operation, path, &reasons::of_client_error(error))
     }
 
     /// An error code that the server returned for `verb` on `path`.
-    pub fn server(verb: &str, path: &str, code: Code) -> Failure {
+    pub fn server(operation: &str, path: &str, code: Code) -> Failure {
         let exit = match code {
             Code::NO_NODE => exit::NO_NODE,
             Code::NODE_EXISTS => exit::EXISTS,
@@ -117,13 +117,13 @@ impl Failure {
             _ => exit::FAILED,
         };
         let failure = Failure { what: String::new(), exit, code: Some(code) };
-        failure.because(verb, path, &reasons::of_code(verb, path, code))
+        failure.because(operation, path, &reasons::of_code(operation, path, code))
     }
 
     /// The same failure with another reason.
-    pub fn because(self, verb: &str, path: &str, why: &str) -> Failure {
-        let asked = format!("{verb} {path}");
-        Failure { what: format!("{}: {}", asked.trim_end(), without_errno(why)), ..self }
+    pub fn because(self, operation: &str, path: &str, reason: &str) -> Failure {
+        let request = format!("{operation} {path}");
+        Failure { what: format!("{}: {}", request.trim_end(), without_errno(reason)), ..self }
     }
 
     /// The same failure, after the name of the larger step that it belongs to.
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_broken_pipe_prints_nothing() {
-        let gone = Failure::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
-        assert_eq!((gone.exit, gone.what.as_str()), (exit::PIPE, ""));
+        let failure = Failure::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
+        assert_eq!((failure.exit, failure.what.as_str()), (exit::PIPE, ""));
     }
 }

@@ -23,17 +23,13 @@ use crate::base::failure::{Failure, Result, exit};
 pub const USER: &str = "zk-agent";
 
 /// Pause between two polls.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An error of a file.
 pub fn of_file(path: &Path, error: &std::io::Error) -> Failure {
-    let code = match error.kind() {
-        std::io::ErrorKind::PermissionDenied => exit::NO_AUTH,
-        _ => exit::FAILED,
-    };
-    let remedy = match error.kind() {
-        std::io::ErrorKind::PermissionDenied => "; run it as root",
-        _ => "",
+    let (code, remedy) = match error.kind() {
+        std::io::ErrorKind::PermissionDenied => (exit::NO_AUTH, "; run it as root"),
+        _ => (exit::FAILED, ""),
     };
     Failure::new(code, format!("{}: {error}{remedy}", path.display()))
 }
@@ -51,11 +47,17 @@ pub fn write(path: &Path, text: &str) -> Result<()> {
 /// The same for any bytes, with the owner and mode of the file `model` if that exists.
 pub fn write_like(path: &Path, bytes: &[u8], model: &Path) -> Result<()> {
     let model = std::fs::metadata(model).ok();
+
     // A link counts only if its owner owns the target too, or is root: the server's user may own
     // the folder, and must not have root write elsewhere.
     let owner = |meta: std::io::Result<std::fs::Metadata>| meta.ok().map(|meta| meta.uid());
-    let follows = [Some(0), owner(path.metadata())].contains(&owner(path.symlink_metadata()));
-    let target = path.canonicalize().ok().filter(|_| follows).unwrap_or_else(|| path.to_owned());
+    let link_owner = owner(path.symlink_metadata());
+    let is_trusted = link_owner == Some(0) || link_owner == owner(path.metadata());
+    let target = match path.canonicalize() {
+        Ok(target) if is_trusted => target,
+        _ => path.to_owned(),
+    };
+
     let access = model.as_ref().map_or(FileAccess::UMASK, FileAccess::Like);
     write_file(&target, bytes, access, IfExists::Replace).map_err(|error| of_file(path, &error))
 }
@@ -92,13 +94,14 @@ pub fn give_to_server(paths: &[&Path]) -> Result<()> {
 
 /// The server's program: beside this one, or in the PATH.
 pub fn agent() -> Result<PathBuf> {
-    let beside = std::env::current_exe().ok().map(|path| path.with_file_name("zk-agent"));
+    let sibling = std::env::current_exe().ok().map(|path| path.with_file_name("zk-agent"));
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let places = std::env::split_paths(&path).map(|folder| folder.join("zk-agent"));
-    let found = beside.into_iter().chain(places).find(|path| path.is_file());
-    found.ok_or_else(|| {
-        let what = "zk-agent is neither beside zkctl nor in the PATH; install the package zk-agent";
-        Failure::new(exit::FAILED, what)
+    let candidates = std::env::split_paths(&path).map(|dir| dir.join("zk-agent"));
+    let executable = sibling.into_iter().chain(candidates).find(|path| path.is_file());
+    executable.ok_or_else(|| {
+        let message =
+            "zk-agent is neither beside zkctl nor in the PATH; install the package zk-agent";
+        Failure::new(exit::FAILED, message)
     })
 }
 
@@ -119,6 +122,7 @@ pub fn run(command: &mut Command) -> Result<Ran> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();
     let output = output.map_err(|error| Failure::new(exit::FAILED, format!("{name}: {error}")))?;
+
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let code = output.status.code().unwrap_or_else(|| 128 + output.status.signal().unwrap_or(0));
     Ok(Ran { code, out: text(&output.stdout), error: text(&output.stderr).trim().to_owned() })
@@ -126,32 +130,33 @@ pub fn run(command: &mut Command) -> Result<Ran> {
 
 /// Runs a program that must succeed, and returns its standard output.
 pub fn must(command: &mut Command) -> Result<String> {
-    let shown = shown(command);
-    let ran = run(command)?;
-    match ran.code {
-        0 => Ok(ran.out),
+    let command_line = command_line(command);
+    let output = run(command)?;
+    match output.code {
+        0 => Ok(output.out),
         code => {
-            let why = if ran.error.is_empty() { ran.out.trim().to_owned() } else { ran.error };
-            Err(Failure::new(exit::FAILED, format!("{shown}: exit code {code}: {why}")))
+            let reason =
+                if output.error.is_empty() { output.out.trim().to_owned() } else { output.error };
+            Err(Failure::new(exit::FAILED, format!("{command_line}: exit code {code}: {reason}")))
         }
     }
 }
 
 /// A command as it would be typed.
-fn shown(command: &Command) -> String {
+fn command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let words: Vec<String> = words.map(|word| word.to_string_lossy().into_owned()).collect();
     words.join(" ")
 }
 
 /// Polls until `holds` is true. Returns false after `limit`.
-pub fn wait_for(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
-    let until = Instant::now() + limit;
-    while !holds() {
-        if Instant::now() >= until {
+pub fn wait_for(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + limit;
+    while !condition() {
+        if Instant::now() >= deadline {
             return false;
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     true
 }
@@ -160,38 +165,46 @@ pub fn wait_for(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
     pid: i32,
-    began: String,
+    start_time: String,
 }
 
 impl Process {
     /// Starts a program that outlives this one, with its output in a file.
     pub fn start(command: &mut Command, log: &Path) -> Result<Process> {
-        let out = std::fs::OpenOptions::new().create(true).append(true).open(log);
-        let out = out.map_err(|error| of_file(log, &error))?;
-        let error = out.try_clone().map_err(|error| of_file(log, &error))?;
+        let stdout = std::fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(log)
+            .map_err(|error| of_file(log, &error))?;
+        let stderr = stdout.try_clone().map_err(|error| of_file(log, &error))?;
         let name = command.get_program().to_string_lossy().into_owned();
-        // Its own process group, so that Ctrl-C on the terminal does not reach it.
-        command.stdin(Stdio::null()).stdout(out).stderr(error).process_group(0);
+
+        // A separate process group keeps Ctrl-C on the terminal from reaching the program.
+        command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).process_group(0);
         let child = command.spawn();
-        let child = child.map_err(|e| Failure::new(exit::FAILED, format!("{name}: {e}")))?;
+        let child =
+            child.map_err(|error| Failure::new(exit::FAILED, format!("{name}: {error}")))?;
         let pid = i32::try_from(child.id()).expect("ids of processes are positive");
-        Ok(Process { pid, began: began(pid).unwrap_or_default() })
+        Ok(Process { pid, start_time: start_time(pid).unwrap_or_default() })
     }
 
     /// Reads what [`Process::line`] wrote.
     pub fn parse(line: &str) -> Option<Process> {
-        let (pid, began) = line.trim().split_once(' ')?;
-        Some(Process { pid: pid.parse().ok().filter(|pid| *pid > 1)?, began: began.to_owned() })
+        let (pid, start_time) = line.trim().split_once(' ')?;
+        Some(Process {
+            pid: pid.parse().ok().filter(|pid| *pid > 1)?,
+            start_time: start_time.to_owned(),
+        })
     }
 
     /// The line for the pid file.
     pub fn line(&self) -> String {
-        format!("{} {}\n", self.pid, self.began)
+        format!("{} {}\n", self.pid, self.start_time)
     }
 
     /// Whether the process runs, and its id has not been reused.
     pub fn runs(&self) -> bool {
-        began(self.pid).is_some_and(|began| began == self.began)
+        start_time(self.pid).is_some_and(|start_time| start_time == self.start_time)
     }
 
     /// Sends SIGTERM, and SIGKILL after `limit`.
@@ -216,7 +229,7 @@ impl Process {
 }
 
 /// The start time of a process, in ticks since boot; `None` if it does not exist or is a zombie.
-fn began(pid: i32) -> Option<String> {
+fn start_time(pid: i32) -> Option<String> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The name is in parentheses and may contain any character.
     let (_, rest) = text.rsplit_once(')')?;
@@ -228,20 +241,21 @@ fn began(pid: i32) -> Option<String> {
 }
 
 /// Free loopback ports: the `wished` ones, each replaced if it is taken, and `more` others.
-pub fn free_ports(wished: &[u16], more: usize) -> Result<(Vec<u16>, Vec<u16>)> {
+pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Vec<u16>)> {
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
-    let mut held = Vec::new();
-    let mut take = |port: u16| -> Result<u16> {
+    let mut listeners = Vec::new();
+    let mut reserve = |port: u16| -> Result<u16> {
         let listener = bind(port).or_else(|_| bind(0));
-        let listener = listener.and_then(|l| Ok((l.local_addr()?.port(), l)));
+        let listener = listener.and_then(|listener| Ok((listener.local_addr()?.port(), listener)));
         let (port, listener) =
-            listener.map_err(|e| Failure::new(exit::FAILED, format!("127.0.0.1: {e}")))?;
-        held.push(listener);
+            listener.map_err(|error| Failure::new(exit::FAILED, format!("127.0.0.1: {error}")))?;
+        listeners.push(listener);
         Ok(port)
     };
-    let first = wished.iter().map(|port| take(*port)).collect::<Result<Vec<u16>>>()?;
-    let rest = (0..more).map(|_| take(0)).collect::<Result<Vec<u16>>>()?;
-    Ok((first, rest))
+
+    let chosen = preferred.iter().map(|port| reserve(*port)).collect::<Result<Vec<u16>>>()?;
+    let extra = (0..extra_count).map(|_| reserve(0)).collect::<Result<Vec<u16>>>()?;
+    Ok((chosen, extra))
 }
 
 /// Whether a name or address in a list of servers is this machine.
@@ -251,8 +265,8 @@ pub fn is_here(host: &str) -> bool {
     }
     let name = name().to_lowercase();
     let host = host.to_lowercase();
-    let first = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
-    !name.is_empty() && (host == name || first(&host) == first(&name))
+    let first_label = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
+    !name.is_empty() && (host == name || first_label(&host) == first_label(&name))
 }
 
 /// Asks on the terminal; without one the answer is no.
@@ -266,9 +280,11 @@ pub fn answer(prompt: &str) -> Result<Option<String>> {
     if !std::io::stdin().is_terminal() {
         return Ok(None);
     }
-    let mut error = std::io::stderr();
-    write!(error, "{prompt} ")?;
-    error.flush()?;
+
+    let mut stderr = std::io::stderr();
+    write!(stderr, "{prompt} ")?;
+    stderr.flush()?;
+
     crate::base::interrupt::await_line()?;
     let mut line = String::new();
     std::io::stdin().read_line(&mut line)?;
@@ -293,7 +309,7 @@ mod tests {
         assert_eq!(again, process);
         assert!(again.runs());
         // Another process that reuses the id.
-        let other = Process { began: "1".to_owned(), ..process.clone() };
+        let other = Process { start_time: "1".to_owned(), ..process.clone() };
         assert!(!other.runs());
         other.end(Duration::ZERO);
         assert!(process.runs());

@@ -19,9 +19,9 @@ use crate::base::failure::{Failure, Result, exit};
 /// Longest wait between two checks of the flag.
 pub const SLICE: Duration = Duration::from_millis(50);
 
-static STOP: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
-static LISTENS: AtomicBool = AtomicBool::new(false);
-static CUTS: AtomicBool = AtomicBool::new(false);
+static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+static HANDLERS_INSTALLED: AtomicBool = AtomicBool::new(false);
+static WAITS_CANCELABLE: AtomicBool = AtomicBool::new(false);
 
 /// What a Ctrl-C does when the flag is set already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,15 +33,15 @@ pub enum Second {
 }
 
 /// From now on SIGINT and SIGTERM set the flag. A second SIGTERM always ends the process.
-pub fn listen(second: Second) -> Result<()> {
+pub fn listen(on_second_interrupt: Second) -> Result<()> {
     for signal in [SIGINT, SIGTERM] {
-        if signal == SIGTERM || second == Second::Exits {
+        if signal == SIGTERM || on_second_interrupt == Second::Exits {
             register_conditional_shutdown(signal, exit::INTERRUPTED.into(), flag())
-                .map_err(failed)?;
+                .map_err(handler_failure)?;
         }
-        register(signal, flag()).map_err(failed)?;
+        register(signal, flag()).map_err(handler_failure)?;
     }
-    LISTENS.store(true, Ordering::Relaxed);
+    HANDLERS_INSTALLED.store(true, Ordering::Relaxed);
     Ok(())
 }
 
@@ -52,38 +52,39 @@ pub fn listen_to_all() -> Result<()> {
     if IS_DONE.swap(true, Ordering::Relaxed) {
         return Ok(());
     }
+
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
     for signal in [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM] {
         if ignored >> (signal - 1) & 1 == 0 {
-            register(signal, flag()).map_err(failed)?;
+            register(signal, flag()).map_err(handler_failure)?;
         }
     }
     Ok(())
 }
 
-fn failed(error: std::io::Error) -> Failure {
+fn handler_failure(error: std::io::Error) -> Failure {
     Failure::new(exit::FAILED, format!("signals: {error}"))
 }
 
 pub fn flag() -> Arc<AtomicBool> {
-    Arc::clone(&STOP)
+    Arc::clone(&INTERRUPTED)
 }
 
 /// Clears the flag, for the next command.
 pub fn forget() {
-    STOP.store(false, Ordering::Relaxed);
+    INTERRUPTED.store(false, Ordering::Relaxed);
 }
 
 /// Sets whether an interrupt ends waits.
 pub fn cut_waits(allowed: bool) {
-    CUTS.store(allowed, Ordering::Relaxed);
+    WAITS_CANCELABLE.store(allowed, Ordering::Relaxed);
 }
 
 /// Whether an interrupt would end a wait. Without [`listen`] it ends the process instead.
 pub fn is_armed() -> bool {
-    LISTENS.load(Ordering::Relaxed) && CUTS.load(Ordering::Relaxed)
+    HANDLERS_INSTALLED.load(Ordering::Relaxed) && WAITS_CANCELABLE.load(Ordering::Relaxed)
 }
 
 /// The failure of an interrupted command.
@@ -93,13 +94,13 @@ pub fn failure() -> Failure {
 
 /// Fails if waits are to end.
 pub fn check() -> Result<()> {
-    if is_armed() && STOP.load(Ordering::Relaxed) { Err(failure()) } else { Ok(()) }
+    if is_armed() && INTERRUPTED.load(Ordering::Relaxed) { Err(failure()) } else { Ok(()) }
 }
 
 /// Waits for a message; `None` if the sender is gone.
-pub fn receive<T>(from: &Receiver<T>) -> Result<Option<T>> {
+pub fn receive<T>(receiver: &Receiver<T>) -> Result<Option<T>> {
     loop {
-        match from.recv_timeout(SLICE) {
+        match receiver.recv_timeout(SLICE) {
             Ok(message) => return Ok(Some(message)),
             Err(RecvTimeoutError::Disconnected) => return Ok(None),
             Err(RecvTimeoutError::Timeout) => check()?,
@@ -113,12 +114,15 @@ pub fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Re
     if !is_armed() {
         return Ok(work());
     }
-    let (done, result) = channel();
-    // The receiver is gone after an interrupt.
+
+    let (sender, receiver) = channel();
     std::thread::Builder::new()
-        .spawn(move || drop(done.send(work())))
+        .spawn(move || {
+            // Sending fails if the caller was interrupted and has dropped the receiver.
+            let _ = sender.send(work());
+        })
         .map_err(|error| Failure::new(exit::FAILED, format!("cannot start a thread: {error}")))?;
-    Ok(receive(&result)?.expect("the work does not panic"))
+    Ok(receive(&receiver)?.expect("the work does not panic"))
 }
 
 /// Whether a read of standard input would return at once, after waiting for at most [`SLICE`].
@@ -135,7 +139,7 @@ pub fn has_input() -> bool {
 /// If standard input is a terminal, waits until a line is typed. A read would ignore an interrupt.
 pub fn await_line() -> Result<()> {
     while std::io::stdin().is_terminal() && !has_input() {
-        if STOP.load(Ordering::Relaxed) {
+        if INTERRUPTED.load(Ordering::Relaxed) {
             return Err(failure());
         }
     }

@@ -17,13 +17,13 @@ use crate::base::failure::{Failure, Result};
 /// How long a command may take at most to end after SIGTERM before it gets SIGKILL.
 pub const GRACE: Duration = Duration::from_secs(5);
 /// Pause between two looks at a command that is to end.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running command.
 pub struct Job {
     child: Child,
     /// What earlier commands of zkctl's shell have left running.
-    others: Vec<Pid>,
+    unrelated: Vec<Pid>,
 }
 
 impl Job {
@@ -31,13 +31,15 @@ impl Job {
     pub fn start(command: &[String], envs: &[(&str, String)]) -> Result<Job> {
         crate::base::interrupt::listen_to_all()?;
         set_child_subreaper(true).map_err(std::io::Error::from)?;
-        let (others, mut process) = (descendants(&[]), Command::new(&command[0]));
+        let unrelated = descendants(&[]);
+
+        let mut process = Command::new(&command[0]);
         process.args(&command[1..]).envs(envs.iter().map(|(name, value)| (name, value)));
         let child = process.spawn().map_err(|error| {
             let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
             Failure::new(code, format!("command {:?}: {error}", command[0]))
         })?;
-        Ok(Job { child, others })
+        Ok(Job { child, unrelated })
     }
 
     /// Its status, if the command itself has ended. Also collects adopted processes that have.
@@ -53,18 +55,22 @@ impl Job {
     /// Sends SIGTERM to all of its processes, and SIGKILL after `grace`.
     pub fn end(&mut self, grace: Duration) -> Result<ExitStatus> {
         // A process may have ended just now, or belong to another user.
-        let signal = |all: Vec<Pid>, signal| {
-            all.into_iter().filter(|pid| kill(*pid, signal).is_ok()).count()
+        let signal_all = |signal: Option<Signal>| {
+            let pids = descendants(&self.unrelated);
+            pids.into_iter().filter(|pid| kill(*pid, signal).is_ok()).count()
         };
-        signal(descendants(&self.others), Some(Signal::SIGTERM));
+        signal_all(Some(Signal::SIGTERM));
+
         let deadline = Instant::now() + grace;
-        while signal(
-            descendants(&self.others),
-            (Instant::now() >= deadline).then_some(Signal::SIGKILL),
-        ) > 0
-        {
-            std::thread::sleep(LOOK);
+        loop {
+            // Until the deadline, only check whether the processes still exist.
+            let signal = if Instant::now() >= deadline { Some(Signal::SIGKILL) } else { None };
+            if signal_all(signal) == 0 {
+                break;
+            }
+            std::thread::sleep(POLL_INTERVAL);
         }
+
         // Without /proc nothing else is found.
         let _ = self.child.kill();
         Ok(self.child.wait()?)
@@ -72,26 +78,30 @@ impl Job {
 }
 
 /// The living processes below this one, parents first, without those below `but`.
-fn descendants(but: &[Pid]) -> Vec<Pid> {
+fn descendants(excluded: &[Pid]) -> Vec<Pid> {
     let mut children: BTreeMap<Pid, Vec<Pid>> = BTreeMap::new();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let living = || {
+        let parent_and_pid = || {
             let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?);
             let stat = std::fs::read(entry.path().join("stat")).ok()?;
             // The state and the parent follow the name, which may hold anything.
             let rest = String::from_utf8_lossy(stat.rsplit(|byte| *byte == b')').next()?);
             let mut fields = rest.split_whitespace();
-            fields.next().filter(|state| *state != "Z" && !but.contains(&pid))?;
+            if fields.next()? == "Z" || excluded.contains(&pid) {
+                return None;
+            }
             Some((Pid::from_raw(fields.next()?.parse().ok()?), pid))
         };
-        if let Some((parent, pid)) = living() {
+        if let Some((parent, pid)) = parent_and_pid() {
             children.entry(parent).or_default().push(pid);
         }
     }
-    let (mut all, mut at) = (children.remove(&Pid::this()).unwrap_or_default(), 0);
-    while let Some(pid) = all.get(at) {
-        all.extend(children.remove(pid).unwrap_or_default());
-        at += 1;
+
+    let mut pids = children.remove(&Pid::this()).unwrap_or_default();
+    let mut index = 0;
+    while let Some(pid) = pids.get(index) {
+        pids.extend(children.remove(pid).unwrap_or_default());
+        index += 1;
     }
-    all
+    pids
 }

@@ -14,14 +14,18 @@ use crate::base::suggest;
 const LINE_BYTES_MAX: u64 = 400 << 20;
 
 /// How a file is named in messages.
-pub fn file_name(given: &str) -> &str {
-    if given == "-" { "standard input" } else { given }
+pub fn file_name(argument: &str) -> &str {
+    if argument == "-" { "standard input" } else { argument }
 }
 
 /// Passes each line to `each`, trimmed, except empty lines and comments (`#`). A usage error of
 /// `each` gets the number of its line.
-pub fn each_line(mut input: impl BufRead, mut each: impl FnMut(&str) -> Result<()>) -> Result<()> {
-    let (mut bytes, mut number) = (Vec::new(), 0u64);
+pub fn each_line(
+    mut input: impl BufRead,
+    mut on_line: impl FnMut(&str) -> Result<()>,
+) -> Result<()> {
+    let mut bytes = Vec::new();
+    let mut line_number = 0u64;
     loop {
         bytes.clear();
         let read = input.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes);
@@ -29,10 +33,11 @@ pub fn each_line(mut input: impl BufRead, mut each: impl FnMut(&str) -> Result<(
             return Ok(());
         }
         if bytes.len() as u64 > LINE_BYTES_MAX {
-            let what = format!("longer than {LINE_BYTES_MAX} bytes; write one znode per line");
-            return Err(Failure::usage(what).within(format_args!("line {}", number + 1)));
+            let message = format!("longer than {LINE_BYTES_MAX} bytes; write one znode per line");
+            return Err(Failure::usage(message).within(format_args!("line {}", line_number + 1)));
         }
-        let text = match (number, &bytes[..]) {
+
+        let text = match (line_number, &bytes[..]) {
             (0, [0xef, 0xbb, 0xbf, text @ ..]) => text,
             (0, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..]) => {
                 return Err(Failure::usage("the text is UTF-16; save it as UTF-8"));
@@ -40,18 +45,19 @@ pub fn each_line(mut input: impl BufRead, mut each: impl FnMut(&str) -> Result<(
             (_, text) => text,
         };
         let text = text.strip_suffix(b"\n").unwrap_or(text);
+
         for line in text.strip_suffix(b"\r").unwrap_or(text).split(|byte| *byte == b'\r') {
-            number += 1;
-            let taken = match std::str::from_utf8(line).map(str::trim) {
+            line_number += 1;
+            let result = match std::str::from_utf8(line).map(str::trim) {
                 Ok(line) if line.is_empty() || line.starts_with('#') => Ok(()),
-                Ok(line) => each(line),
+                Ok(line) => on_line(line),
                 Err(error) => Err(Failure::usage(format!(
                     "byte {} is not UTF-8; save the file as UTF-8, and write binary data as data64",
                     error.valid_up_to() + 1
                 ))),
             };
-            taken.map_err(|failure| match (failure.exit, failure.code) {
-                (exit::USAGE, None) => failure.within(format_args!("line {number}")),
+            result.map_err(|failure| match (failure.exit, failure.code) {
+                (exit::USAGE, None) => failure.within(format_args!("line {line_number}")),
                 _ => failure,
             })?;
         }
@@ -64,22 +70,24 @@ pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
         return Err(Failure::usage("a JSON array; write one object per line (jq -c '.[]')"));
     }
     if !line.starts_with('{') {
-        let what = r#"not a JSON object; a line looks like {"path":"/a","data":"text"}"#;
-        return Err(Failure::usage(what));
+        let message = r#"not a JSON object; a line looks like {"path":"/a","data":"text"}"#;
+        return Err(Failure::usage(message));
     }
+
     let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
         if error.is_eof() {
             return Failure::usage("the object does not end; write it on one line (jq -c .)");
         }
         // The parser counts lines too, but sees only one.
         let text = error.to_string();
-        let why = text.split(" at line ").next().unwrap_or(&text);
-        Failure::usage(format!("invalid JSON at column {}: {why}", error.column()))
+        let reason = text.split(" at line ").next().unwrap_or(&text);
+        Failure::usage(format!("invalid JSON at column {}: {reason}", error.column()))
     })?;
+
     match object.keys().find(|name| !known.contains(&name.as_str())) {
         None => Ok(object),
         Some(name) => Err(Failure::usage(match nearest(name, known) {
-            Some(near) => format!("unknown field {name:?}; did you mean {near}?"),
+            Some(suggestion) => format!("unknown field {name:?}; did you mean {suggestion}?"),
             None => format!("unknown field {name:?}; the fields are {}", known.join(", ")),
         })),
     }
@@ -105,8 +113,9 @@ pub fn text<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a
 
 /// The integer of a field; `None` if it is missing.
 pub fn integer(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
-    let wrong = || Failure::usage(format!("the field {name} is no integer; write only digits"));
-    object.get(name).map(|value| value.as_i64().ok_or_else(wrong)).transpose()
+    let not_an_integer =
+        || Failure::usage(format!("the field {name} is no integer; write only digits"));
+    object.get(name).map(|value| value.as_i64().ok_or_else(not_an_integer)).transpose()
 }
 
 #[cfg(test)]
@@ -114,15 +123,15 @@ mod tests {
     use super::*;
 
     fn lines(bytes: &[u8]) -> Result<Vec<String>> {
-        let mut found = Vec::new();
+        let mut lines = Vec::new();
         each_line(bytes, |line| match line {
             "wrong" => Err(Failure::usage("no")),
             _ => {
-                found.push(line.to_owned());
+                lines.push(line.to_owned());
                 Ok(())
             }
         })?;
-        Ok(found)
+        Ok(lines)
     }
 
     #[test]

@@ -25,8 +25,8 @@ impl Password {
             Some(file) => PasswordFile::read(file)
                 .and_then(first_line)
                 .map_err(|error| host::of_file(file, &error))?,
-            None if stdin().is_terminal() => typed_twice()?,
-            None => first_line(PasswordFile::new(line()?.into()))?,
+            None if stdin().is_terminal() => prompt_twice()?,
+            None => first_line(PasswordFile::new(read_line()?.into()))?,
         };
         if password.is_empty() || password.contains(char::is_control) {
             return Err(Failure::usage(
@@ -37,22 +37,24 @@ impl Password {
     }
 }
 
-fn line() -> Result<String> {
+fn read_line() -> Result<String> {
     Ok(interrupt::aside(|| stdin().lines().next().transpose())??.unwrap_or_default())
 }
 
-fn typed_twice() -> Result<String> {
-    let before = tcgetattr(stdin()).map_err(std::io::Error::from)?;
-    let mut hidden = before.clone();
+fn prompt_twice() -> Result<String> {
+    let original = tcgetattr(stdin()).map_err(std::io::Error::from)?;
+    let mut hidden = original.clone();
     hidden.local_flags = (hidden.local_flags - LocalFlags::ECHO) | LocalFlags::ECHONL;
     tcsetattr(stdin(), SetArg::TCSANOW, &hidden).map_err(std::io::Error::from)?;
+
     let ask = |prompt| {
         eprint!("{prompt}: ");
-        line()
+        read_line()
     };
-    let typed = ask("Password").and_then(|first| Ok((first, ask("Once more")?)));
-    tcsetattr(stdin(), SetArg::TCSANOW, &before).map_err(std::io::Error::from)?;
-    match typed? {
+    let entries = ask("Password").and_then(|first| Ok((first, ask("Once more")?)));
+    tcsetattr(stdin(), SetArg::TCSANOW, &original).map_err(std::io::Error::from)?;
+
+    match entries? {
         (first, second) if first == second => Ok(first),
         _ => Err(Failure::usage("the two passwords differ; nothing was changed")),
     }
@@ -60,8 +62,9 @@ fn typed_twice() -> Result<String> {
 
 /// Parses the name of a user, which stands before a colon and in `zoo.cfg`.
 pub fn user_name(text: &str) -> std::result::Result<String, String> {
-    match !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
-        true => Ok(text.to_owned()),
-        false => Err("give letters of ASCII, digits, dots, dashes and underscores".to_owned()),
+    if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
+        Ok(text.to_owned())
+    } else {
+        Err("give letters of ASCII, digits, dots, dashes and underscores".to_owned())
     }
 }

@@ -40,10 +40,11 @@ pub fn split(line: &str) -> Result<Vec<String>> {
 
 /// Quotes a word so that [`split`] returns it unchanged.
 pub fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "/_-.:,@%+=*?".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_owned(),
-        false => format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"")),
+    let is_plain = |c: char| c.is_alphanumeric() || "/_-.:,@%+=*?".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::base::host;
 use crate::base::quoting::sh_path;
 
 /// Folders that our unit hides from the server (`ProtectHome=`, `PrivateTmp=`).
-const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
+const HIDDEN_DIRS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
 /// The user that zk-agent will run as.
 pub struct Reader {
@@ -28,89 +28,96 @@ pub struct Reader {
 impl Reader {
     /// The unit's user or, with `--start`, the owner of the data. `None` if that user has no name,
     /// or this process may not switch to it.
-    pub fn find(data: &Path, by_unit: bool, their_data: &Path) -> Option<Reader> {
+    pub fn find(data: &Path, by_unit: bool, zookeeper_data: &Path) -> Option<Reader> {
         let owner = |path: &Path| std::fs::metadata(path).ok().map(|meta| meta.uid());
-        let of_unit = User::from_name(host::USER).ok().flatten().filter(|_| by_unit);
-        let user = match of_unit {
+        let unit_user = if by_unit { User::from_name(host::USER).ok().flatten() } else { None };
+        let user = match unit_user {
             Some(user) => user,
             // A folder that is not there yet will be made by this process.
             None => User::from_uid(owner(data).map_or_else(geteuid, Uid::from_raw)).ok()??,
         };
-        let may_try = geteuid().is_root() || geteuid() == user.uid;
-        may_try.then(|| Reader { user, by_unit, theirs: owner(their_data) })
+        if !geteuid().is_root() && geteuid() != user.uid {
+            return None;
+        }
+        Some(Reader { user, by_unit, theirs: owner(zookeeper_data) })
     }
 
     /// Asks the kernel: `-r` for reading, `-x` for entering a folder.
-    fn may(&self, test: &str, path: &Path) -> Result<bool> {
-        let mut command = match self.user.uid == geteuid() {
-            true => Command::new("test"),
-            false => {
-                let mut command = Command::new("setpriv");
-                command.args([format!("--reuid={}", self.user.uid), "--init-groups".to_owned()]);
-                command.args([&format!("--regid={}", self.user.gid), "--", "test"]);
-                command
-            }
+    fn has_access(&self, test: &str, path: &Path) -> Result<bool> {
+        let mut command = if self.user.uid == geteuid() {
+            Command::new("test")
+        } else {
+            let mut command = Command::new("setpriv");
+            command.args([format!("--reuid={}", self.user.uid), "--init-groups".to_owned()]);
+            command.args([&format!("--regid={}", self.user.gid), "--", "test"]);
+            command
         };
-        let ran = host::run(command.arg(test).arg(path))?;
-        match (ran.code, ran.error.is_empty()) {
+
+        let output = host::run(command.arg(test).arg(path))?;
+        match (output.code, output.error.is_empty()) {
             (0, _) => Ok(true),
             (1, true) => Ok(false),
-            _ => Err(Failure::new(exit::FAILED, format!("{}: {}", path.display(), ran.error))),
+            _ => Err(Failure::new(exit::FAILED, format!("{}: {}", path.display(), output.error))),
         }
     }
 
     /// Why the server could not read a file, with the command that fixes it.
     pub fn trouble(&self, path: &Path) -> Result<Option<String>> {
         if !path.is_absolute() {
-            let why = "it is relative, and zk-agent starts in another folder; write the whole path";
-            return Ok(Some(why.to_owned()));
+            let problem =
+                "it is relative, and zk-agent starts in another folder; write the whole path";
+            return Ok(Some(problem.to_owned()));
         }
-        let real = match path.canonicalize() {
-            Ok(real) => real,
+        let resolved = match path.canonicalize() {
+            Ok(resolved) => resolved,
             Err(error) => return Ok(Some(format!("{}: {error}; correct it", path.display()))),
         };
+
         let name = &self.user.name;
-        let hidden = HIDDEN.iter().find(|folder| self.by_unit && real.starts_with(folder));
-        if let Some(folder) = hidden {
+        let hidden = HIDDEN_DIRS.iter().find(|dir| self.by_unit && resolved.starts_with(dir));
+        if let Some(dir) = hidden {
             return Ok(Some(format!(
-                "the unit of zk-agent hides {folder}; install -g {name} -m 640 {} /etc/zk-agent/, and \
+                "the unit of zk-agent hides {dir}; install -g {name} -m 640 {} /etc/zk-agent/, and \
                  name that file",
                 sh_path(path)
             )));
         }
-        if self.may("-r", path)? {
+        if self.has_access("-r", path)? {
             return Ok(None);
         }
+
         // Check the parents from the top, both of the path and of its link target.
-        let above = |path: &Path| -> Vec<PathBuf> {
-            let folders: Vec<PathBuf> = path.ancestors().skip(1).map(Path::to_owned).collect();
-            folders.into_iter().rev().collect()
+        let ancestors = |path: &Path| -> Vec<PathBuf> {
+            let dirs: Vec<PathBuf> = path.ancestors().skip(1).map(Path::to_owned).collect();
+            dirs.into_iter().rev().collect()
         };
-        for folder in above(path).into_iter().chain(above(&real)) {
-            if !self.may("-x", &folder)? {
-                let remedy = self.remedy(&folder, 'x', 0o010);
-                return Ok(Some(format!("{name} may not enter {}: {remedy}", folder.display())));
+        for dir in ancestors(path).into_iter().chain(ancestors(&resolved)) {
+            if !self.has_access("-x", &dir)? {
+                let remedy = self.remedy(&dir, 'x', 0o010);
+                return Ok(Some(format!("{name} may not enter {}: {remedy}", dir.display())));
             }
         }
-        Ok(Some(format!("{name} may not read it: {}", self.remedy(&real, 'r', 0o040))))
+        Ok(Some(format!("{name} may not read it: {}", self.remedy(&resolved, 'r', 0o040))))
     }
 
     /// The command that grants the user access.
-    fn remedy(&self, path: &Path, letter: char, bit: u32) -> String {
-        let (name, shown) = (&self.user.name, sh_path(path));
+    fn remedy(&self, path: &Path, permission: char, group_bit: u32) -> String {
+        let name = &self.user.name;
+        let quoted_path = sh_path(path);
         let group = Group::from_gid(self.user.gid).ok().flatten();
         let group = group.map_or_else(|| self.user.gid.to_string(), |group| group.name);
+
         if let Ok(meta) = std::fs::metadata(path)
-            && meta.mode() & bit != 0
+            && meta.mode() & group_bit != 0
             && meta.gid() != 0
             && Some(meta.uid()) != self.theirs
-            && let Ok(Some(theirs)) = Group::from_gid(meta.gid().into())
+            && let Ok(Some(current_group)) = Group::from_gid(meta.gid().into())
         {
             // Apache's server may read it through this group, which it needs after a migration
             // back.
-            return format!("usermod -aG {} {name}", theirs.name);
+            return format!("usermod -aG {} {name}", current_group.name);
         }
-        format!("chgrp {group} {shown} && chmod g+{letter} {shown}")
+        format!("chgrp {group} {quoted_path} && chmod g+{permission} {quoted_path}")
     }
 }
 
@@ -124,12 +131,12 @@ mod tests {
         let user = User::from_uid(geteuid()).unwrap().unwrap();
         let mut reader = Reader { user, by_unit: false, theirs: None };
         assert_eq!(reader.trouble(&key).unwrap(), None);
-        let why = reader.trouble(Path::new("none.pem")).unwrap().unwrap();
-        assert!(why.contains("write the whole path"), "{why}");
+        let problem = reader.trouble(Path::new("none.pem")).unwrap().unwrap();
+        assert!(problem.contains("write the whole path"), "{problem}");
         reader.by_unit = true;
         let hidden = tempfile::NamedTempFile::new_in("/tmp").unwrap();
-        let why = reader.trouble(hidden.path()).unwrap().unwrap();
-        assert!(why.starts_with("the unit of zk-agent hides /tmp;"), "{why}");
+        let problem = reader.trouble(hidden.path()).unwrap().unwrap();
+        assert!(problem.starts_with("the unit of zk-agent hides /tmp;"), "{problem}");
         assert_eq!(sh_path(Path::new("/a b'c")), "'/a b'\"'\"'c'");
     }
 }

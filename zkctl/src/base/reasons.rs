@@ -24,17 +24,21 @@ pub fn is_servers_own(path: &str) -> bool {
 
 /// The parent of a path; the root for the root.
 pub fn parent(path: &str) -> &str {
-    zk_wire::path::parent(path).filter(|up| !up.is_empty()).unwrap_or("/")
+    zk_wire::path::parent(path).filter(|parent_path| !parent_path.is_empty()).unwrap_or("/")
 }
 
 /// An error code that a server returned for an operation on `path`.
-pub fn of_code(verb: &str, path: &str, code: Code) -> String {
-    let up = parent(path);
-    let fixed = match code {
-        Code::NO_NODE if verb == "create" => {
-            return format!("its parent {up} does not exist; create -p creates parents too");
+pub fn of_code(operation: &str, path: &str, code: Code) -> String {
+    let parent_path = parent(path);
+    let message = match code {
+        Code::NO_NODE if operation == "create" => {
+            return format!(
+                "its parent {parent_path} does not exist; create -p creates parents too"
+            );
         }
-        Code::NO_NODE => return format!("no such znode; see what is there: zkctl ls {up}"),
+        Code::NO_NODE => {
+            return format!("no such znode; see what is there: zkctl ls {parent_path}");
+        }
         Code::BAD_VERSION => {
             return format!("the version differs; see the current one: zkctl stat {path}");
         }
@@ -67,7 +71,7 @@ pub fn of_code(verb: &str, path: &str, code: Code) -> String {
         }
         code => return format!("the server refused it with {code}; see the server's log"),
     };
-    fixed.to_owned()
+    message.to_owned()
 }
 
 /// Describes an error that arose in the client library, rather than in a server's reply.
@@ -104,12 +108,13 @@ pub fn too_large(bytes: usize) -> String {
 /// A warning if the names of a znode's children take three quarters of what most clients accept.
 pub fn long_list(path: &str, names: &[String]) -> Option<String> {
     let bytes: usize = names.iter().map(|name| 4 + name.len()).sum();
-    (bytes >= REQUEST_BYTES_MAX / 4 * 3).then(|| {
-        format!(
-            "the names below {path} take {bytes} bytes, and most clients cannot list more than 1 MB; \
+    if bytes < REQUEST_BYTES_MAX / 4 * 3 {
+        return None;
+    }
+    Some(format!(
+        "the names below {path} take {bytes} bytes, and most clients cannot list more than 1 MB; \
              delete children, or raise jute.maxbuffer on the clients"
-        )
-    })
+    ))
 }
 
 /// A create with a TTL that the server refused with `code`.
@@ -133,25 +138,22 @@ pub fn no_chroot(servers: &str, chroot: &str) -> String {
 
 /// An operation was not permitted. `guard` is the znode whose ACL decides, `acl` that ACL as text
 /// if this session may read it, and `users` are the identities that were given.
-pub fn not_permitted(guard: &str, acl: Option<&str>, users: &[String]) -> String {
-    let by = match acl {
-        Some(acl) => format!("not permitted by the ACL of {guard} ({acl})"),
-        None => format!("not permitted by the ACL of {guard}"),
+pub fn not_permitted(acl_path: &str, acl: Option<&str>, users: &[String]) -> String {
+    let denial = match acl {
+        Some(acl) => format!("not permitted by the ACL of {acl_path} ({acl})"),
+        None => format!("not permitted by the ACL of {acl_path}"),
     };
     let is_login = |user: &String| user.starts_with("sasl:");
-    match users {
-        _ if users.iter().any(is_login) => format!(
-            "{by} for {}; see zkctl whoami, or use another --user or --auth",
-            users.join(", ")
-        ),
-        _ if acl.is_some_and(|acl| acl.contains("sasl:")) => {
-            format!("{by}; log in with --user NAME --password-file FILE")
-        }
-        [] => format!("{by}; give an identity, such as --auth digest:USER:PASSWORD"),
-        _ => format!(
-            "{by} for {}; check the password, or use another --user or --auth",
-            users.join(", ")
-        ),
+    if users.iter().any(is_login) {
+        let users = users.join(", ");
+        format!("{denial} for {users}; see zkctl whoami, or use another --user or --auth")
+    } else if acl.is_some_and(|acl| acl.contains("sasl:")) {
+        format!("{denial}; log in with --user NAME --password-file FILE")
+    } else if users.is_empty() {
+        format!("{denial}; give an identity, such as --auth digest:USER:PASSWORD")
+    } else {
+        let users = users.join(", ");
+        format!("{denial} for {users}; check the password, or use another --user or --auth")
     }
 }
 
@@ -159,10 +161,12 @@ pub fn not_permitted(guard: &str, acl: Option<&str>, users: &[String]) -> String
 pub fn of_acl(acl: &[Acl]) -> Option<String> {
     let is_address = |id: &str| {
         let (address, bits) = id.split_once('/').unwrap_or((id, "0"));
-        let widest = |ip: IpAddr| if ip.is_ipv4() { 32 } else { 128 };
-        address.parse().is_ok_and(|ip| bits.parse::<u8>().is_ok_and(|bits| bits <= widest(ip)))
+        let prefix_bits_max = |ip: IpAddr| if ip.is_ipv4() { 32 } else { 128 };
+        address
+            .parse()
+            .is_ok_and(|ip| bits.parse::<u8>().is_ok_and(|bits| bits <= prefix_bits_max(ip)))
     };
-    let wrong = acl.iter().find_map(|entry| match (entry.id.scheme(), entry.id.id()) {
+    let invalid_entry = acl.iter().find_map(|entry| match (entry.id.scheme(), entry.id.id()) {
         (scheme, _) if !SCHEMES.contains(&scheme) => {
             Some(format!("the server has no scheme {scheme:?}; use {}", SCHEMES.join(", ")))
         }
@@ -174,13 +178,20 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
         }
         _ => None,
     });
-    let of_scheme = |scheme, what: &str| {
-        acl.iter().any(|entry| entry.id.scheme() == scheme).then(|| what.to_owned())
+    if invalid_entry.is_some() {
+        return invalid_entry;
+    }
+
+    let has_scheme = |scheme: &str| acl.iter().any(|entry| entry.id.scheme() == scheme);
+    let message = if has_scheme("auth") {
+        "auth:: means the identities of this session, and it has none; add --auth"
+    } else if has_scheme("sasl") {
+        "the server refuses this ACL; the scheme sasl needs users: run zkctl user add, and \
+         restart it"
+    } else {
+        return None;
     };
-    let of_auth = "auth:: means the identities of this session, and it has none; add --auth";
-    let of_sasl = "the server refuses this ACL; the scheme sasl needs users: run zkctl user add, and \
-                   restart it";
-    wrong.or_else(|| of_scheme("auth", of_auth)).or_else(|| of_scheme("sasl", of_sasl))
+    Some(message.to_owned())
 }
 
 /// A server refused an identity. The scheme is shown, never the credentials.
@@ -198,8 +209,11 @@ pub fn of_list(servers: &str) -> Option<String> {
         return Some(format!("leave out {scheme}://, and write {}", rest.trim_end_matches('/')));
     }
     let hosts = servers.split('/').next().unwrap_or(servers);
-    let is_several = |part: &str| part.trim().contains([' ', '\t', ';']);
-    hosts.split(',').any(is_several).then(|| "separate servers by commas: a:2181,b:2181".to_owned())
+    let has_other_separator = |part: &str| part.trim().contains([' ', '\t', ';']);
+    if hosts.split(',').any(has_other_separator) {
+        return Some("separate servers by commas: a:2181,b:2181".to_owned());
+    }
+    None
 }
 
 /// Why a connection to `server` was not made.

@@ -13,8 +13,8 @@ pub fn nearest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
             _ => None,
         }
     };
-    let near = names.into_iter().filter_map(|name| Some((distance(name)?, name)));
-    near.min_by_key(|(edits, _)| *edits).map(|(_, name)| name)
+    let candidates = names.into_iter().filter_map(|name| Some((distance(name)?, name)));
+    candidates.min_by_key(|(edits, _)| *edits).map(|(_, name)| name)
 }
 
 #[cfg(test)]
@@ -23,12 +23,13 @@ mod tests {
 
     #[test]
     fn only_near_names_are_suggested() {
-        let of = |typed| nearest(typed, ["tree", "get", "set", "getAcl", "health", "completions"]);
+        let suggest =
+            |typed| nearest(typed, ["tree", "get", "set", "getAcl", "health", "completions"]);
         for (typed, name) in
             [("gte", "get"), ("helth", "health"), ("GETACL", "getAcl"), ("compl", "completions")]
         {
-            assert_eq!(of(typed), Some(name));
+            assert_eq!(suggest(typed), Some(name));
         }
-        assert_eq!((of("fly"), of("")), (None, None));
+        assert_eq!((suggest("fly"), suggest("")), (None, None));
     }
 }

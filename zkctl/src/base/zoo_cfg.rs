@@ -26,19 +26,22 @@ impl From<Refusal> for Failure {
     }
 }
 
-fn wrong(path: &Path, why: impl Display) -> Failure {
-    Failure::new(exit::FAILED, format!("{}: {why}", path.display()))
+fn invalid_file(path: &Path, reason: impl Display) -> Failure {
+    Failure::new(exit::FAILED, format!("{}: {reason}", path.display()))
 }
 
 /// Reads a file of settings.
 pub fn read(path: &Path) -> Result<Document> {
     let bytes = std::fs::read(path).map_err(|error| host::of_file(path, &error))?;
-    Document::parse(&bytes).map_err(|why| wrong(path, why))
+    Document::parse(&bytes).map_err(|reason| invalid_file(path, reason))
 }
 
 /// Parses the `server.N` lines; `None` if there are none.
 pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, ConfigError> {
-    text.contains("server.").then(|| Ensemble::parse(text, &RULES)).transpose()
+    if !text.contains("server.") {
+        return Ok(None);
+    }
+    Ensemble::parse(text, &RULES).map(Some)
 }
 
 /// Reads a configuration file in order to interpret it as the server does.
@@ -92,10 +95,10 @@ pub fn completed(mut lines: ServerList) -> Result<Option<Ensemble>> {
 pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
     let by_address = || own_id::find(lines, &own_id::own_addresses()).ok().map(|(id, _)| id);
     let by_name = || {
-        let mut here =
+        let mut local_members =
             lines.servers.iter().filter(|(_, line)| line.peer_hosts().any(host::is_here));
-        let (id, _) = here.next()?;
-        here.next().is_none().then_some(*id)
+        let (id, _) = local_members.next()?;
+        local_members.next().is_none().then_some(*id)
     };
     data_dir.and_then(my_id).or_else(by_address).or_else(by_name)
 }
@@ -115,15 +118,15 @@ mod tests {
 
     #[test]
     fn settings_or_their_dynamic_file_name_the_members() {
-        let folder = tempfile::tempdir().unwrap();
-        let conf = folder.path().join("zoo.cfg");
+        let dir = tempfile::tempdir().unwrap();
+        let conf = dir.path().join("zoo.cfg");
         let ids = |text: &str| {
             std::fs::write(&conf, text).unwrap();
             members(&conf).unwrap().map(|list| list.servers.into_keys().collect::<Vec<_>>())
         };
         assert_eq!(ids("\u{feff}server.1=a:1:2;2181\r\nserver.2 : b:1:2 \r\n"), Some(vec![1, 2]));
         assert_eq!(ids("clientPort=5\n#server.1=a:1:2\n"), None);
-        std::fs::write(folder.path().join("list"), "server.7=c:1:2;3\nserver.8=d:1:2").unwrap();
+        std::fs::write(dir.path().join("list"), "server.7=c:1:2;3\nserver.8=d:1:2").unwrap();
         assert_eq!(ids("dynamicConfigFile=list\n"), Some(vec![7, 8]));
     }
 

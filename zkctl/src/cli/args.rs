@@ -107,17 +107,18 @@ pub struct Globals {
 }
 
 /// Seconds that a call may take when no limit was given.
-const CALL_SECONDS: f64 = 10.0;
+const DEFAULT_TIMEOUT_SECONDS: f64 = 10.0;
 
 /// Longest limit, in seconds: a year.
-const LIMIT_SECONDS_MAX: f64 = 31_536_000.0;
+const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
 
 /// A limit as a duration.
 pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
     match seconds {
-        Some(s) if !(0.0..=LIMIT_SECONDS_MAX).contains(&s) => {
-            let what = format!("--timeout {s}: give seconds from 0 to {LIMIT_SECONDS_MAX}");
-            Err(Failure::usage(what))
+        Some(seconds) if !(0.0..=TIMEOUT_SECONDS_MAX).contains(&seconds) => {
+            let message =
+                format!("--timeout {seconds}: give seconds from 0 to {TIMEOUT_SECONDS_MAX}");
+            Err(Failure::usage(message))
         }
         seconds => Ok(seconds.map(std::time::Duration::from_secs_f64)),
     }
@@ -140,7 +141,8 @@ impl Globals {
 
     /// The same without credentials, for which no file is read.
     pub fn anonymous_target(&self) -> Target {
-        let seconds = self.timeout.unwrap_or(CALL_SECONDS).clamp(0.001, LIMIT_SECONDS_MAX);
+        let seconds =
+            self.timeout.unwrap_or(DEFAULT_TIMEOUT_SECONDS).clamp(0.001, TIMEOUT_SECONDS_MAX);
         Target {
             // An empty variable counts as unset.
             servers: match self.servers.trim() {
@@ -397,11 +399,11 @@ pub struct Switch {
 
 /// Converts the long options that zkCli.sh writes with one dash.
 pub fn double_dash(words: Vec<String>) -> Vec<String> {
-    let of_reconfig = words.iter().any(|word| word == "reconfig");
+    let is_reconfig = words.iter().any(|word| word == "reconfig");
     words
         .into_iter()
         .map(|word| match word.as_str() {
-            "-add" | "-remove" | "-members" | "-file" if of_reconfig => format!("-{word}"),
+            "-add" | "-remove" | "-members" | "-file" if is_reconfig => format!("-{word}"),
             _ => word,
         })
         .collect()
@@ -422,9 +424,11 @@ pub struct OfZkcli {
 pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
     let program = words.first()?;
     let by_name = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
-    let (mut wanted, mut configuration) = (by_name, None);
-    let mut ours = vec![program.clone()];
+    let mut is_zkcli = by_name;
+    let mut configuration = None;
+    let mut zkctl_args = vec![program.clone()];
     let mut words = words[1..].iter();
+
     while let Some(word) = words.as_slice().first() {
         let (name, inline) = match word.split_once('=') {
             Some((name, value)) if name.starts_with("--") => (name, Some(value)),
@@ -448,6 +452,7 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
         if !name.starts_with('-') {
             break;
         }
+
         words.next();
         let has_value = matches!(
             name,
@@ -462,16 +467,20 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
                 | "--context"
                 | "--format"
         ) || WITH_VALUE.contains(&name);
-        ours.push(name.to_owned());
-        let value = match (inline, has_value) {
-            (Some(value), _) => Some(value.to_owned()),
-            (None, true) => words.next().cloned(),
-            (None, false) => None,
+        zkctl_args.push(name.to_owned());
+        let value = match inline {
+            Some(value) => Some(value.to_owned()),
+            None if has_value => words.next().cloned(),
+            None => None,
         };
-        wanted |= name == "--format" && value.as_deref() == Some("zkcli");
-        ours.extend(value);
+        is_zkcli |= name == "--format" && value.as_deref() == Some("zkcli");
+        zkctl_args.extend(value);
     }
-    wanted.then(|| (ours, OfZkcli { words: words.cloned().collect(), by_name, configuration }))
+
+    if !is_zkcli {
+        return None;
+    }
+    Some((zkctl_args, OfZkcli { words: words.cloned().collect(), by_name, configuration }))
 }
 
 #[cfg(test)]
@@ -524,18 +533,18 @@ mod tests {
 
     #[test]
     fn commands_of_zkcli_are_left_alone() {
-        let of = |line: &str| {
+        let split = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            split_zkcli(&words).map(|(ours, theirs)| (ours, theirs.words))
+            split_zkcli(&words).map(|(zkctl_args, zkcli_args)| (zkctl_args, zkcli_args.words))
         };
-        let (ours, theirs) = of("zkctl -s h:1 --format zkcli get -s /a").unwrap();
-        assert_eq!(ours, ["zkctl", "-s", "h:1", "--format", "zkcli"]);
-        assert_eq!(theirs, ["get", "-s", "/a"]);
-        let (ours, theirs) = of("/bin/zkCli.sh -server h:1 -r ls -R /").unwrap();
-        assert_eq!(ours, ["/bin/zkCli.sh", "--servers", "h:1"]);
-        assert_eq!(theirs, ["ls", "-R", "/"]);
-        assert!(of("zkctl --format=zkcli").is_some());
-        assert!(of("zkctl -s h:1 get /a --format zkcli").is_none());
+        let (zkctl_args, zkcli_args) = split("zkctl -s h:1 --format zkcli get -s /a").unwrap();
+        assert_eq!(zkctl_args, ["zkctl", "-s", "h:1", "--format", "zkcli"]);
+        assert_eq!(zkcli_args, ["get", "-s", "/a"]);
+        let (zkctl_args, zkcli_args) = split("/bin/zkCli.sh -server h:1 -r ls -R /").unwrap();
+        assert_eq!(zkctl_args, ["/bin/zkCli.sh", "--servers", "h:1"]);
+        assert_eq!(zkcli_args, ["ls", "-R", "/"]);
+        assert!(split("zkctl --format=zkcli").is_some());
+        assert!(split("zkctl -s h:1 get /a --format zkcli").is_none());
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::session::context::Context;
 
 /// Runs a command. Commands that exist only in the shell are a usage error here.
 pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
-    interrupt::cut_waits(may_abandon_waits(command));
+    interrupt::cut_waits(may_cancel_waits(command));
     dispatch(ctx, command).inspect_err(|_| on_failure(command, &mut ctx.printer))
 }
 
@@ -130,7 +130,7 @@ fn dispatch(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
 
 /// Runs zkCli's `deleteall`, which never asks for confirmation.
 fn delete_all(ctx: &mut Context<'_>, path: &str) -> Result<()> {
-    let all = rm::Rm {
+    let args = rm::Rm {
         paths: vec![path.to_owned()],
         recursive: true,
         version: -1,
@@ -138,12 +138,12 @@ fn delete_all(ctx: &mut Context<'_>, path: &str) -> Result<()> {
         limit: 0,
         dry_run: false,
     };
-    rm::rm(ctx, &all)
+    rm::rm(ctx, &args)
 }
 
 /// False for commands that clean up after an interrupt, or that act on a server's silence. These
 /// check the flag between their steps.
-fn may_abandon_waits(command: &Command) -> bool {
+fn may_cancel_waits(command: &Command) -> bool {
     match command {
         Command::Cluster(command) => matches!(command, cluster::ClusterCommand::Status),
         Command::Tls(command) => !matches!(command, tls::TlsCommand::Enable(_)),
@@ -159,12 +159,12 @@ pub fn listens(command: &Command) -> Option<Second> {
     match command {
         Command::Shell if std::io::stdin().is_terminal() => Some(Second::IsIgnored),
         Command::Edit(_) | Command::Ui(_) => Some(Second::IsIgnored),
-        command => is_long(command).then_some(Second::Exits),
+        command => is_long_running(command).then_some(Second::Exits),
     }
 }
 
 /// Whether a command may run long and must exit cleanly on an interrupt.
-fn is_long(command: &Command) -> bool {
+fn is_long_running(command: &Command) -> bool {
     matches!(
         command,
         Command::Rm(_)
@@ -199,8 +199,9 @@ fn is_long(command: &Command) -> bool {
 
 /// The command to run if none is given: the shell, on a terminal.
 pub fn default_command() -> Result<Command> {
-    match std::io::stdin().is_terminal() {
-        true => Ok(Command::Shell),
-        false => Err(Failure::usage("no command; see zkctl --help, or run zkctl shell")),
+    if std::io::stdin().is_terminal() {
+        Ok(Command::Shell)
+    } else {
+        Err(Failure::usage("no command; see zkctl --help, or run zkctl shell"))
     }
 }

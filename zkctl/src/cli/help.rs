@@ -18,12 +18,12 @@ pub const GROUPS: [(&str, &str); 8] = [
 ];
 
 /// Replaces the list of commands in a table's help. `usage` is the line after `Usage:`.
-pub fn grouped(table: Command, usage: &'static str) -> Command {
+pub fn grouped(root: Command, usage: &'static str) -> Command {
     let mut text = String::new();
     for (heading, names) in GROUPS {
         text.push_str(&format!("{heading}:\n"));
         for name in names.split(' ') {
-            let command = table.find_subcommand(name).expect("the groups name commands");
+            let command = root.find_subcommand(name).expect("the groups name commands");
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
             let aliases = command.get_all_aliases().collect::<Vec<_>>().join(", ");
             let also = if aliases.is_empty() { aliases } else { format!(" (also: {aliases})") };
@@ -31,18 +31,21 @@ pub fn grouped(table: Command, usage: &'static str) -> Command {
         }
         text.push('\n');
     }
-    let is_grouped = |name: &str| GROUPS.iter().any(|(_, all)| all.split(' ').any(|n| n == name));
+
+    let is_grouped =
+        |name: &str| GROUPS.iter().any(|(_, names)| names.split(' ').any(|listed| listed == name));
     let mut line = "zkCli.sh commands:".to_owned();
-    for name in table.get_subcommands().map(Command::get_name).filter(|name| !is_grouped(name)) {
+    for name in root.get_subcommands().map(Command::get_name).filter(|name| !is_grouped(name)) {
         if line.len() + 1 + name.len() > COLUMNS {
             text.push_str(&format!("{line}\n"));
             line = " ".to_owned();
         }
         line.push_str(&format!(" {name}"));
     }
+
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{text}{line}\n\n\
          Use help COMMAND for details about a command.\n\n{{all-args}}{{after-help}}"
     );
-    table.override_usage(usage).help_template(template).mut_subcommands(|it| it.hide(true))
+    root.override_usage(usage).help_template(template).mut_subcommands(|command| command.hide(true))
 }

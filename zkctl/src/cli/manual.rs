@@ -28,15 +28,18 @@ pub fn page() -> Result<Vec<u8>> {
     man.render_synopsis_section(&mut out)?;
     man.render_description_section(&mut out)?;
     man.render_options_section(&mut out)?;
+
     out.extend_from_slice(b".SH COMMANDS\n");
     for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
         section(&mut out, sub, "");
     }
+
     out.extend_from_slice(b".SH EXIT STATUS\n.nf\n");
     for line in EXIT_CODES.lines().skip(1) {
         out.extend_from_slice(escape(line).as_bytes());
         out.push(b'\n');
     }
+
     out.extend_from_slice(
         b".fi\n.SH ENVIRONMENT\n.TP\n\\fBZKCTL_SERVERS\\fR\n\
           The servers to connect to if \\fB\\-s\\fR is not given.\n\
@@ -66,10 +69,7 @@ pub fn page() -> Result<Vec<u8>> {
 /// Escapes text for roff.
 fn escape(text: &str) -> String {
     let text = text.replace('\\', "\\\\").replace('-', "\\-");
-    match text.starts_with(['.', '\'']) {
-        true => format!("\\&{text}"),
-        false => text,
-    }
+    if text.starts_with(['.', '\'']) { format!("\\&{text}") } else { text }
 }
 
 /// The positional arguments of a command, each after a blank.
@@ -78,17 +78,19 @@ fn arguments(command: &clap::Command) -> String {
     for arg in command.get_positionals() {
         let value = arg.get_value_names().and_then(|names| names.first());
         let value = value.map_or_else(|| arg.get_id().to_string(), ToString::to_string);
-        let more = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
-        usage.push_str(&match arg.is_required_set() {
-            true => format!(" {value}{more}"),
-            false => format!(" [{value}{more}]"),
-        });
+        let ellipsis =
+            if arg.get_num_args().is_some_and(|range| range.max_values() > 1) { "..." } else { "" };
+        if arg.is_required_set() {
+            usage.push_str(&format!(" {value}{ellipsis}"));
+        } else {
+            usage.push_str(&format!(" [{value}{ellipsis}]"));
+        }
     }
     usage
 }
 
-fn section(out: &mut Vec<u8>, command: &clap::Command, above: &str) {
-    let name = format!("{above}{}", command.get_name());
+fn section(out: &mut Vec<u8>, command: &clap::Command, prefix: &str) {
+    let name = format!("{prefix}{}", command.get_name());
     if command.has_subcommands() && command.get_name() != "help" {
         for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help") {
             section(out, sub, &format!("{name} "));
@@ -98,6 +100,7 @@ fn section(out: &mut Vec<u8>, command: &clap::Command, above: &str) {
     if command.get_name() == "help" {
         return;
     }
+
     let mut text = format!(".SS {}{}\n", escape(&name), escape(&arguments(command)));
     if let Some(about) = command.get_about() {
         text.push_str(&format!("{}\n", escape(&about.to_string())));
@@ -106,19 +109,17 @@ fn section(out: &mut Vec<u8>, command: &clap::Command, above: &str) {
     if !aliases.is_empty() {
         text.push_str(&format!("(also: {})\n", escape(&aliases.join(", "))));
     }
-    let own = |arg: &&clap::Arg| {
+
+    let is_own_option = |arg: &&clap::Arg| {
         !arg.is_positional() && !arg.is_global_set() && !arg.is_hide_set() && arg.get_id() != "help"
     };
-    for arg in command.get_arguments().filter(own) {
+    for arg in command.get_arguments().filter(is_own_option) {
         let short = arg.get_short().map(|c| format!("-{c}"));
         let long = arg.get_long().map(|name| format!("--{name}"));
         let names: Vec<String> = [short, long].into_iter().flatten().collect();
-        let value = match arg.get_action().takes_values() {
-            false => String::new(),
-            true => arg
-                .get_value_names()
-                .and_then(|names| names.first())
-                .map_or_else(String::new, |name| format!(" \\fI{}\\fR", escape(name))),
+        let value = match arg.get_value_names().and_then(|names| names.first()) {
+            Some(name) if arg.get_action().takes_values() => format!(" \\fI{}\\fR", escape(name)),
+            _ => String::new(),
         };
         let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
         let names = escape(&names.join(", "));
@@ -133,11 +134,11 @@ mod tests {
     use super::*;
     use crate::cli::help::GROUPS;
 
-    fn rows(command: &clap::Command, above: &str) -> String {
-        let name = format!("{above}{}", command.get_name());
+    fn rows(command: &clap::Command, prefix: &str) -> String {
+        let name = format!("{prefix}{}", command.get_name());
         if command.has_subcommands() {
-            let below = command.get_subcommands().filter(|sub| sub.get_name() != "help");
-            return below.map(|sub| rows(sub, &format!("{name} "))).collect();
+            let subcommands = command.get_subcommands().filter(|sub| sub.get_name() != "help");
+            return subcommands.map(|sub| rows(sub, &format!("{name} "))).collect();
         }
         let about = command.get_about().map(ToString::to_string).unwrap_or_default();
         format!("| `{name}{}` | {about} |\n", arguments(command))
@@ -146,8 +147,8 @@ mod tests {
     /// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.
     fn generate(page: &str, name: &str, text: &str) {
         let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
-        let (old, marker) =
-            (std::fs::read_to_string(&path).unwrap(), format!("<!-- generated: {name} -->\n"));
+        let old = std::fs::read_to_string(&path).unwrap();
+        let marker = format!("<!-- generated: {name} -->\n");
         let (before, rest) = old.split_once(&marker).expect("the marker");
         let (_, after) = rest.split_once("<!-- end -->").expect("its end");
         let new = format!("{before}{marker}\n{}\n\n<!-- end -->{after}", text.trim());
@@ -159,13 +160,12 @@ mod tests {
 
     #[test]
     fn the_manual_follows_the_table_of_commands() {
-        let (mut table, mut text) = (Cli::command(), String::new());
-        table.build();
+        let mut root = Cli::command();
+        let mut text = String::new();
+        root.build();
         for (heading, names) in GROUPS {
             text += &format!("\n| {heading} | Description |\n|---|---|\n");
-            text.extend(
-                names.split(' ').map(|name| rows(table.find_subcommand(name).unwrap(), "")),
-            );
+            text.extend(names.split(' ').map(|name| rows(root.find_subcommand(name).unwrap(), "")));
         }
         generate("ZKCTL", "commands", &text);
         let codes = EXIT_CODES.lines().filter_map(|line| line.strip_prefix("  ")?.split_once(' '));

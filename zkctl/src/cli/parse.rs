@@ -24,54 +24,58 @@ pub enum Parsed<T> {
 
 /// Parses the arguments of the process, the first of which is the program's name.
 pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
-    let mut table = help::grouped(Cli::command(), "zkctl [OPTIONS] [COMMAND]");
+    let mut root = help::grouped(Cli::command(), "zkctl [OPTIONS] [COMMAND]");
     let mut words = double_dash(words);
     let program: Vec<String> = words.drain(..words.len().min(1)).collect();
-    let (words, path) = hoisted(&table, words);
+    let (words, path) = hoist_global_options(&root, words);
     let mut parse = |added: Vec<String>| {
-        let matches = table.try_get_matches_from_mut([&program[..], &added, &words].concat());
+        let matches = root.try_get_matches_from_mut([&program[..], &added, &words].concat());
         let parsed = matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
-        parsed.map_err(|error| explained(&table, &words, &path, &error))
+        parsed.map_err(|error| explain_error(&root, &words, &path, &error))
     };
     let (mut cli, matches) = match parse(Vec::new()) {
         Ok(parsed) => parsed,
         Err(text) => return text.map(Parsed::Text),
     };
-    let given = given(&matches);
+
+    let explicit = explicit_options(&matches);
     if let Some(Command::Context(ContextCommand::Set(set))) = &mut cli.command {
-        set.options = given.clone();
+        set.options = explicit.clone();
     }
-    let Some((name, mut options)) = context(&cli, &matches)? else {
+    let Some((name, mut options)) = select_context(&cli, &matches)? else {
         cli.globals.context = None;
         cli.globals.usual_admin = std::env::var("ZKCTL_ADMIN").ok();
         return Ok(Parsed::Run(cli));
     };
+
     // As an option, the admin port would change what health checks.
-    let admin = options.iter().position(|(key, _)| key == "admin").map(|at| options.remove(at).1);
-    options.retain(|(key, _)| !given.iter().any(|(given, _)| given == key));
+    let admin =
+        options.iter().position(|(key, _)| key == "admin").map(|index| options.remove(index).1);
+    options.retain(|(key, _)| !explicit.iter().any(|(explicit_key, _)| explicit_key == key));
     let added = options.iter().filter_map(|(key, value)| context::word(key, value));
     let mut cli = match parse(added.collect()) {
         Ok((cli, _)) => cli,
         Err(Ok(text)) => return Ok(Parsed::Text(text)),
         Err(Err(failure)) => return Err(Failure::usage(format!("context {name}: {failure}"))),
     };
-    (cli.globals.context, cli.globals.usual_admin) = (Some(name), admin);
+    cli.globals.context = Some(name);
+    cli.globals.usual_admin = admin;
     Ok(Parsed::Run(cli))
 }
 
 /// Parses a line of the shell.
 pub fn of_shell(words: Vec<String>) -> Result<Parsed<Line>> {
-    let mut table = help::grouped(Line::command(), "COMMAND [OPTIONS]");
-    let (words, path) = hoisted(&table, double_dash(words));
-    let matches = table.try_get_matches_from_mut(&words);
+    let mut root = help::grouped(Line::command(), "COMMAND [OPTIONS]");
+    let (words, path) = hoist_global_options(&root, double_dash(words));
+    let matches = root.try_get_matches_from_mut(&words);
     match matches.and_then(|matches| Line::from_arg_matches(&matches)) {
         Ok(line) => Ok(Parsed::Run(line)),
-        Err(error) => explained(&table, &words, &path, &error).map(Parsed::Text),
+        Err(error) => explain_error(&root, &words, &path, &error).map(Parsed::Text),
     }
 }
 
 /// The options on the command line that a context can hold.
-fn given(matches: &ArgMatches) -> Options {
+fn explicit_options(matches: &ArgMatches) -> Options {
     let mut options = Options::new();
     for (key, _) in context::KEYS {
         let id = key.replace('-', "_");
@@ -84,7 +88,7 @@ fn given(matches: &ArgMatches) -> Options {
 }
 
 /// The context of a command, if it has one.
-fn context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>> {
+fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>> {
     use Command::{Completions, Context, Demo, Digest, Man, User, Version};
     use ValueSource::{CommandLine, EnvVariable};
     if matches!(
@@ -93,6 +97,7 @@ fn context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>>
     ) {
         return Ok(None);
     }
+
     let name = cli.globals.context.as_deref();
     // An empty variable counts as unset.
     let source = |id: &str, value: &str| {
@@ -111,10 +116,11 @@ fn context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>>
 }
 
 /// The option of a command that a word such as `--name` or `-n` means.
-fn option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
+fn find_option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
     command.get_arguments().find(|arg| match word.strip_prefix("--") {
         Some(name) => {
-            arg.get_long() == Some(name) || arg.get_all_aliases().is_some_and(|a| a.contains(&name))
+            arg.get_long() == Some(name)
+                || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&name))
         }
         None => arg.get_short().is_some_and(|short| word == format!("-{short}")),
     })
@@ -124,25 +130,29 @@ fn option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
 /// Also returns the names of the command and its subcommand.
 ///
 /// clap's own global options cannot do this: `-s` has other meanings after `get` and `create`.
-fn hoisted(table: &clap::Command, words: Vec<String>) -> (Vec<String>, Vec<String>) {
-    let (mut front, mut rest, mut path) = (Vec::new(), Vec::new(), Vec::new());
-    let mut command = table;
+fn hoist_global_options(root: &clap::Command, words: Vec<String>) -> (Vec<String>, Vec<String>) {
+    let mut front = Vec::new();
+    let mut rest = Vec::new();
+    let mut path = Vec::new();
+    let mut command = root;
     let mut words = words.into_iter().peekable();
     while let Some(word) = words.next_if(|word| word != "--") {
         let word = if word == "-server" { "--servers".to_owned() } else { word };
         if !word.starts_with('-') {
-            let below = command.find_subcommand(&word);
+            let subcommand = command.find_subcommand(&word);
             rest.push(word);
-            match below {
-                Some(below) => command = below,
+            match subcommand {
+                Some(subcommand) => command = subcommand,
                 None if command.has_subcommands() => break,
                 None => continue,
             }
             path.push(command.get_name().to_owned());
             continue;
         }
+
         let name = word.split('=').next().unwrap_or(&word);
-        let (own, global) = (option(command, name), option(table, name));
+        let own = find_option(command, name);
+        let global = find_option(root, name);
         let moves = own.is_none()
             && name.starts_with("--")
             && global.is_some_and(|arg| !arg.is_global_set());
@@ -153,15 +163,19 @@ fn hoisted(table: &clap::Command, words: Vec<String>) -> (Vec<String>, Vec<Strin
             // In front, the option would take the command as its value.
             return (vec![word], Vec::new());
         }
-        let to = if moves { &mut front } else { &mut rest };
-        to.extend(std::iter::once(word).chain(value));
+        let destination = if moves { &mut front } else { &mut rest };
+        destination.push(word);
+        destination.extend(value);
     }
-    (front.into_iter().chain(rest).chain(words).collect(), path)
+
+    front.extend(rest);
+    front.extend(words);
+    (front, path)
 }
 
 /// The text of a help that was asked for, or the failure. `path` leads to the command.
-fn explained(
-    table: &clap::Command,
+fn explain_error(
+    root: &clap::Command,
     words: &[String],
     path: &[String],
     error: &clap::Error,
@@ -170,32 +184,35 @@ fn explained(
     if !error.use_stderr() {
         return Ok(text);
     }
+
     let command =
-        path.iter().fold(table, |above, name| above.find_subcommand(name).unwrap_or(above));
-    let named = |kind| match error.get(kind) {
+        path.iter().fold(root, |parent, name| parent.find_subcommand(name).unwrap_or(parent));
+    let error_context = |kind| match error.get(kind) {
         Some(ContextValue::String(word)) => word.as_str(),
         _ => "",
     };
-    let is_shell = table.get_name().is_empty();
+    let is_shell = root.get_name().is_empty();
     let help = [if is_shell { "help" } else { "zkctl help" }.to_owned()];
     let help = [&help[..], path].concat().join(" ");
-    let word = named(ContextKind::InvalidArg);
+
+    let word = error_context(ContextKind::InvalidArg);
     let is_unknown = error.kind() == ErrorKind::UnknownArgument;
     // In `ls / -s HOST` the command's own -s is a switch, which leaves the host over.
-    let own = words.iter().skip_while(|word| table.find_subcommand(word).is_none());
+    let own = words.iter().skip_while(|word| root.find_subcommand(word).is_none());
     let is_host = own.clone().zip(own.skip(1)).any(|(flag, next)| flag == "-s" && next == word)
         && !is_shell
         && !word.starts_with(['-', '/']);
+
     Err(Failure::usage(match error.kind() {
         ErrorKind::InvalidSubcommand => {
-            let typed = named(ContextKind::InvalidSubcommand);
+            let typed = error_context(ContextKind::InvalidSubcommand);
             let names = command.get_subcommands().map(clap::Command::get_name);
             let aliases = command.get_subcommands().flat_map(clap::Command::get_all_aliases);
-            let near =
-                nearest(typed, names.chain(aliases)).and_then(|n| command.find_subcommand(n));
-            match near {
-                Some(near) => {
-                    format!("unknown command '{typed}'; did you mean {}?", near.get_name())
+            let suggestion =
+                nearest(typed, names.chain(aliases)).and_then(|name| command.find_subcommand(name));
+            match suggestion {
+                Some(suggestion) => {
+                    format!("unknown command '{typed}'; did you mean {}?", suggestion.get_name())
                 }
                 None => format!("unknown command '{typed}'; see {help}"),
             }
@@ -203,7 +220,7 @@ fn explained(
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             format!("{}: a command is missing\n\n{}", path.join(" "), text.trim_end())
         }
-        _ if is_unknown && is_shell && option(&Cli::command(), word).is_some() => {
+        _ if is_unknown && is_shell && find_option(&Cli::command(), word).is_some() => {
             format!("{word} is given when the shell starts; see also connect and addauth")
         }
         _ if is_unknown && (word == "-s" || is_host) => {
@@ -212,18 +229,18 @@ fn explained(
         // clap's tip makes a misspelt option the value of an argument.
         _ if is_unknown && word.trim_start_matches('-').starts_with(char::is_alphabetic) => {
             let lines = text.lines().filter(|line| !line.contains("tip: to pass"));
-            reworded(
+            reword_clap_error(
                 &lines.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n"),
                 command,
                 &help,
             )
         }
-        _ => reworded(&text, command, &help),
+        _ => reword_clap_error(&text, command, &help),
     }))
 }
 
 /// clap's message with its tips and usage line, but without advice that does not apply.
-fn reworded(text: &str, command: &clap::Command, help: &str) -> String {
+fn reword_clap_error(text: &str, command: &clap::Command, help: &str) -> String {
     let text = text.strip_prefix("error: ").unwrap_or(text);
     let text = text.replace("invalid digit found in string", "give a whole number");
     // Only data and commands may begin with a dash.
@@ -255,18 +272,22 @@ mod tests {
             ("-s ls put /a x --context c", "--context c -s ls put /a x"),
             ("ls --servers", "--servers"),
         ] {
-            assert_eq!(hoisted(&Cli::command(), words(line)).0, words(moved), "{line}");
+            assert_eq!(
+                hoist_global_options(&Cli::command(), words(line)).0,
+                words(moved),
+                "{line}"
+            );
         }
         for line in ["demo up --servers 5", "tls check f --ca c", "lock /a -- x --user u -server"] {
-            assert_eq!(hoisted(&Cli::command(), words(line)).0, words(line));
+            assert_eq!(hoist_global_options(&Cli::command(), words(line)).0, words(line));
         }
     }
 
     #[test]
     fn each_key_of_a_context_is_a_global_option() {
-        let table = Cli::command();
+        let root = Cli::command();
         for (key, _) in context::KEYS {
-            let arg = option(&table, &format!("--{key}")).expect(key);
+            let arg = find_option(&root, &format!("--{key}")).expect(key);
             assert_eq!(*arg.get_id(), key.replace('-', "_"));
         }
     }

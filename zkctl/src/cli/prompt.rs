@@ -19,20 +19,20 @@ use crate::session::context::join;
 const HISTORY_MAX: usize = 2000;
 
 /// Most names that a completion lists. All others still count for the common beginning.
-const OFFERS_MAX: usize = 200;
+const CANDIDATES_MAX: usize = 200;
 
 /// A completion may take this fraction of a call's time limit. The keyboard is not read meanwhile.
 const COMPLETION_DIVISOR: u64 = 3;
 
 /// A line that contains one of these may hold a password, and stays out of the history file.
-const SECRETS: [&str; 3] = ["addauth", "--auth", "--user"];
+const SECRET_MARKERS: [&str; 3] = ["addauth", "--auth", "--user"];
 
 /// A terminal that reads lines.
-pub struct Prompt(Editor<Offers, DefaultHistory>);
+pub struct Prompt(Editor<ShellCompleter, DefaultHistory>);
 
 /// The state that completion uses.
 #[derive(Default, Helper, Hinter, Highlighter, Validator)]
-struct Offers {
+struct ShellCompleter {
     client: Option<Client>,
     cwd: String,
     /// Each command with its subcommands.
@@ -44,7 +44,7 @@ pub fn is_interactive() -> bool {
     std::io::stdin().is_terminal()
 }
 
-fn trouble(error: ReadlineError) -> Failure {
+fn terminal_failure(error: ReadlineError) -> Failure {
     Failure::new(exit::FAILED, format!("terminal: {error}"))
 }
 
@@ -58,12 +58,12 @@ impl Prompt {
         let config = rustyline::Config::builder()
             .max_history_size(HISTORY_MAX)
             .and_then(|config| config.history_ignore_dups(true))
-            .map_err(trouble)?
+            .map_err(terminal_failure)?
             .completion_type(rustyline::CompletionType::List)
-            .completion_prompt_limit(OFFERS_MAX + 1)
+            .completion_prompt_limit(CANDIDATES_MAX + 1)
             .build();
-        let mut editor = Editor::with_config(config).map_err(trouble)?;
-        editor.set_helper(Some(Offers { commands, ..Offers::default() }));
+        let mut editor = Editor::with_config(config).map_err(terminal_failure)?;
+        editor.set_helper(Some(ShellCompleter { commands, ..ShellCompleter::default() }));
         if let Some(file) = history_file() {
             // The history file does not exist at the first start.
             let _ = editor.load_history(&file);
@@ -83,19 +83,21 @@ impl Prompt {
         client: Option<Client>,
         cwd: &str,
     ) -> Result<Option<String>> {
-        let offers = self.0.helper_mut().expect("open has set it");
-        (offers.client, offers.cwd) = (client, cwd.to_owned());
+        let completer = self.0.helper_mut().expect("open has set it");
+        completer.client = client;
+        completer.cwd = cwd.to_owned();
         let read = self.0.readline(&printable(text));
         // A clone of the client would keep a lost session open.
         self.0.helper_mut().expect("open has set it").client = None;
+
         let line = match read {
             Ok(line) => line,
             Err(ReadlineError::Interrupted) => String::new(),
             Err(ReadlineError::Eof) => return Ok(None),
-            Err(error) => return Err(trouble(error)),
+            Err(error) => return Err(terminal_failure(error)),
         };
-        if !line.trim().is_empty() && !SECRETS.iter().any(|word| line.contains(word)) {
-            self.0.add_history_entry(&line).map_err(trouble)?;
+        if !line.trim().is_empty() && !SECRET_MARKERS.iter().any(|word| line.contains(word)) {
+            self.0.add_history_entry(&line).map_err(terminal_failure)?;
         }
         Ok(Some(line))
     }
@@ -111,7 +113,7 @@ impl Drop for Prompt {
     }
 }
 
-impl Completer for Offers {
+impl Completer for ShellCompleter {
     type Candidate = Pair;
 
     fn complete(
@@ -120,76 +122,82 @@ impl Completer for Offers {
         pos: usize,
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<Pair>)> {
-        Ok(self.of(&line[..pos]))
+        Ok(self.candidates(&line[..pos]))
     }
 }
 
-impl Offers {
+impl ShellCompleter {
     /// The start of the last word of a line, and its completions.
-    fn of(&self, line: &str) -> (usize, Vec<Pair>) {
-        let (at, word) = last_word(line);
-        let before: Vec<&str> = line[..at].split_whitespace().collect();
+    fn candidates(&self, line: &str) -> (usize, Vec<Pair>) {
+        let (offset, word) = last_word(line);
+        let before: Vec<&str> = line[..offset].split_whitespace().collect();
         let names: Vec<&String> = match before[..] {
             [] | ["help" | "?"] => self.commands.iter().map(|(name, _)| name).collect(),
             [first] => {
                 let command = self.commands.iter().filter(|(name, _)| name == first);
-                command.flat_map(|(_, below)| below).collect()
+                command.flat_map(|(_, subcommands)| subcommands).collect()
             }
             _ => Vec::new(),
         };
         if !names.is_empty() {
-            let fits = names.into_iter().filter(|name| name.starts_with(&word));
+            let matching = names.into_iter().filter(|name| name.starts_with(&word));
             let pair =
                 |name: &String| Pair { display: name.clone(), replacement: format!("{name} ") };
-            return (at, fits.map(pair).collect());
+            return (offset, matching.map(pair).collect());
         }
-        let Some(client) = self.client.as_ref().filter(|_| !word.starts_with('-')) else {
-            return (at, Vec::new());
+
+        let client = match &self.client {
+            Some(client) if !word.starts_with('-') => client,
+            _ => return (offset, Vec::new()),
         };
-        let (above, begun) = word.split_at(word.rfind('/').map_or(0, |at| at + 1));
-        let parent = join(&self.cwd, above);
+        let (parent_prefix, prefix) = word.split_at(word.rfind('/').map_or(0, |offset| offset + 1));
+        let parent = join(&self.cwd, parent_prefix);
         let limit_ms = client.call_timeout_ms().div_ceil(COMPLETION_DIVISOR);
         // Errors are ignored: they must not disturb the line.
         let names = client.run_with(calls::children(&parent, false), None, limit_ms);
-        (at, paths(above, begun, names.unwrap_or_default()))
+        (offset, path_candidates(parent_prefix, prefix, names.unwrap_or_default()))
     }
 }
 
 /// Where the last word of a line starts, and that word without its quotes.
 fn last_word(line: &str) -> (usize, String) {
-    let after_blanks = line.char_indices().filter(|(_, c)| c.is_whitespace());
-    let starts = after_blanks.map(|(at, c)| at + c.len_utf8()).rev();
+    let whitespace = line.char_indices().filter(|(_, c)| c.is_whitespace());
+    let starts = whitespace.map(|(offset, c)| offset + c.len_utf8()).rev();
     // A blank inside quotes or after a backslash does not end a word, so the next character would
     // not start another one.
     let count = |text: &str| split(text).ok().map(|words| words.len());
-    let is_start = |at: &usize| {
-        let before = count(&line[..*at]);
-        before.is_some() && before != count(&format!("{}x", &line[..*at]))
+    let is_start = |offset: &usize| {
+        let before = count(&line[..*offset]);
+        before.is_some() && before != count(&format!("{}x", &line[..*offset]))
     };
-    let at = starts.into_iter().find(is_start).unwrap_or(0);
+    let offset = starts.into_iter().find(is_start).unwrap_or(0);
     let closed =
-        ["", "\"", "'"].iter().find_map(|end| split(&format!("{}{end}", &line[at..])).ok());
-    (at, closed.and_then(|mut words| words.pop()).unwrap_or_default())
+        ["", "\"", "'"].iter().find_map(|end| split(&format!("{}{end}", &line[offset..])).ok());
+    (offset, closed.and_then(|mut words| words.pop()).unwrap_or_default())
 }
 
 /// The completions of `above` + `begun`, from the names of the children of `above`. The editor
 /// inserts what all replacements share, so each is the common beginning of all names that fit.
-fn paths(above: &str, begun: &str, mut names: Vec<String>) -> Vec<Pair> {
+fn path_candidates(parent_prefix: &str, prefix: &str, mut names: Vec<String>) -> Vec<Pair> {
     // The editor would send the other characters to the terminal as they are.
-    names.retain(|name| name.starts_with(begun) && printable(name) == *name);
+    names.retain(|name| name.starts_with(prefix) && printable(name) == *name);
     names.sort_unstable();
     let (Some(first), Some(last)) = (names.first(), names.last()) else { return Vec::new() };
+
     let shared = first.chars().zip(last.chars()).take_while(|(a, b)| a == b).map(|(c, _)| c);
-    let word: String = above.chars().chain(shared).collect();
+    let word: String = parent_prefix.chars().chain(shared).collect();
     let mut replacement = if word.is_empty() { word } else { quoted(&word) };
     if names.len() > 1 && replacement.ends_with('"') {
         // The rest of the name belongs inside the quotes.
         replacement.pop();
     }
+
     let count = names.len();
-    let note = (count > OFFERS_MAX).then(|| format!("({OFFERS_MAX} of {})", grouped(count as u64)));
-    let listed = note.into_iter().chain(names.into_iter().take(OFFERS_MAX));
-    listed.map(|display| Pair { display, replacement: replacement.clone() }).collect()
+    if count > CANDIDATES_MAX {
+        names.truncate(CANDIDATES_MAX);
+        names.insert(0, format!("({CANDIDATES_MAX} of {})", grouped(count as u64)));
+    }
+    names.into_iter().map(|display| Pair { display, replacement: replacement.clone() }).collect()
 }
 
 #[cfg(test)]
@@ -198,40 +206,43 @@ mod tests {
 
     #[test]
     fn commands_are_completed() {
-        let command = |name: &str, below: &[&str]| {
-            (name.to_owned(), below.iter().map(|name| (*name).to_owned()).collect())
+        let command = |name: &str, subcommands: &[&str]| {
+            (name.to_owned(), subcommands.iter().map(|name| (*name).to_owned()).collect())
         };
         let commands = vec![command("acl", &["set"]), command("get", &[]), command("getAcl", &[])];
-        let offers = Offers { commands, ..Offers::default() };
-        let of = |line| -> Vec<String> {
-            offers.of(line).1.into_iter().map(|pair| pair.replacement).collect()
+        let completer = ShellCompleter { commands, ..ShellCompleter::default() };
+        let candidates = |line| -> Vec<String> {
+            completer.candidates(line).1.into_iter().map(|pair| pair.replacement).collect()
         };
-        assert_eq!(of("ge"), ["get ", "getAcl "]);
-        assert_eq!((of("help a"), of("acl s")), (vec!["acl ".into()], vec!["set ".into()]));
-        assert!(of("get /a").is_empty(), "nothing is known without a session");
+        assert_eq!(candidates("ge"), ["get ", "getAcl "]);
+        assert_eq!(
+            (candidates("help a"), candidates("acl s")),
+            (vec!["acl ".into()], vec!["set ".into()])
+        );
+        assert!(candidates("get /a").is_empty(), "nothing is known without a session");
     }
 
     #[test]
     fn the_last_word_may_be_quoted() {
-        for (line, at, word) in [
+        for (line, offset, word) in [
             ("ls ", 3, ""),
             ("ls /a", 3, "/a"),
             ("ls \"/a b", 3, "/a b"),
             ("ls '/a b'/c", 3, "/a b/c"),
             ("cp \"x y\" /a\\ b", 9, "/a b"),
         ] {
-            assert_eq!(last_word(line), (at, word.to_owned()), "{line}");
+            assert_eq!(last_word(line), (offset, word.to_owned()), "{line}");
         }
     }
 
     #[test]
     fn names_that_are_not_listed_count_for_the_common_beginning() {
-        let names = || (0..100_000).map(|at| format!("node-{at:06}")).collect::<Vec<_>>();
-        let offers = paths("/big/", "n", names());
-        assert_eq!((offers.len(), offers[0].display.as_str()), (201, "(200 of 100,000)"));
-        assert!(offers.iter().all(|pair| pair.replacement == "/big/node-0"));
-        let blanks = || vec!["a b1".to_owned(), "a b2".to_owned()];
-        assert_eq!(paths("/", "a", blanks())[0].replacement, "\"/a b");
-        assert_eq!(paths("/", "a b2", blanks())[0].replacement, "\"/a b2\"");
+        let names = || (0..100_000).map(|index| format!("node-{index:06}")).collect::<Vec<_>>();
+        let candidates = path_candidates("/big/", "n", names());
+        assert_eq!((candidates.len(), candidates[0].display.as_str()), (201, "(200 of 100,000)"));
+        assert!(candidates.iter().all(|pair| pair.replacement == "/big/node-0"));
+        let with_spaces = || vec!["a b1".to_owned(), "a b2".to_owned()];
+        assert_eq!(path_candidates("/", "a", with_spaces())[0].replacement, "\"/a b");
+        assert_eq!(path_candidates("/", "a b2", with_spaces())[0].replacement, "\"/a b2\"");
     }
 }

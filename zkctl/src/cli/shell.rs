@@ -44,47 +44,53 @@ pub fn shell(ctx: &mut Context<'_>, context: Option<String>) -> Result<()> {
         call_timeout_ms: ctx.target.call_timeout_ms,
         first_failure: None,
     };
+
     // Report unreachable servers now, not at the first command.
     interrupt::cut_waits(true);
     ctx.conn()?;
-    match is_interactive() {
-        true => interactive(ctx, &mut shell),
-        false => {
-            for line in std::io::stdin().lock().lines() {
-                if !shell.line(ctx, &line?)? {
-                    break;
-                }
-            }
-            shell.first_failure.map_or(Ok(()), |failure| Err(Failure::new(failure.exit, "")))
+    if is_interactive() {
+        return interactive(ctx, &mut shell);
+    }
+
+    for line in std::io::stdin().lock().lines() {
+        if !shell.line(ctx, &line?)? {
+            break;
         }
+    }
+    match shell.first_failure {
+        Some(failure) => Err(Failure::new(failure.exit, "")),
+        None => Ok(()),
     }
 }
 
 /// Each command with its subcommands.
 fn commands() -> Vec<(String, Vec<String>)> {
     let name = |command: &clap::Command| command.get_name().to_owned();
-    let table = Line::command();
-    let all =
-        table.get_subcommands().map(|it| (name(it), it.get_subcommands().map(name).collect()));
-    all.chain(["help", "exit"].map(|name| (name.to_owned(), Vec::new()))).collect()
+    let root = Line::command();
+    let commands = root
+        .get_subcommands()
+        .map(|command| (name(command), command.get_subcommands().map(name).collect()));
+    commands.chain(["help", "exit"].map(|name| (name.to_owned(), Vec::new()))).collect()
 }
 
 fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
     let mut prompt = Prompt::open(commands())?;
     // If the terminal cannot print above the line, events wait until the line is entered.
-    let above = prompt.above().map(|printer| Arc::new(Mutex::new(printer)));
+    let printer = prompt.above().map(|printer| Arc::new(Mutex::new(printer)));
     let servers = &ctx.target.servers;
     eprintln!("Connected to {servers}. help lists the commands, Tab completes, exit leaves.");
+
     loop {
-        shell.tap(ctx, above.as_ref())?;
+        shell.tap(ctx, printer.as_ref())?;
         shell.print_events(ctx)?;
         let cwd = ctx.cwd.clone().unwrap_or_default();
         let conn = if ctx.connected() { Some(ctx.conn()?) } else { None };
-        let place = conn
-            .as_ref()
-            .map_or("closed", |conn| shell.context.as_deref().unwrap_or(conn.servers()));
+        let label = match &conn {
+            Some(conn) => shell.context.as_deref().unwrap_or(conn.servers()),
+            None => "closed",
+        };
         let client = conn.as_ref().map(|conn| conn.client().clone());
-        let read = prompt.read(&format!("{place} {cwd}> "), client, &cwd);
+        let read = prompt.read(&format!("{label} {cwd}> "), client, &cwd);
         if let Some(conn) = conn {
             conn.tap(None);
         }
@@ -100,14 +106,18 @@ impl Shell {
     fn tap<P: ExternalPrinter + Send + 'static>(
         &self,
         ctx: &mut Context<'_>,
-        above: Option<&Arc<Mutex<P>>>,
+        printer: Option<&Arc<Mutex<P>>>,
     ) -> Result<()> {
-        let Some(above) = above.filter(|_| ctx.connected()).map(Arc::clone) else { return Ok(()) };
-        let (print, json) = (self.print_watches, self.output == Output::Json);
+        let printer = match printer {
+            Some(printer) if ctx.connected() => Arc::clone(printer),
+            _ => return Ok(()),
+        };
+        let print_watches = self.print_watches;
+        let json = self.output == Output::Json;
         ctx.conn()?.tap(Some(Box::new(move |event| {
-            if let (true, Ok(mut above)) = (print, above.lock()) {
+            if print_watches && let Ok(mut printer) = printer.lock() {
                 // If the terminal is gone, the next read ends the shell.
-                let _ = above.print(format!("{}\n", harmless(&event_line(json, event, None))));
+                let _ = printer.print(format!("{}\n", harmless(&event_line(json, event, None))));
             }
         })));
         Ok(())
@@ -126,15 +136,15 @@ impl Shell {
                 Ok(None) => return Ok(()),
                 Err(error) => {
                     drop(conn);
-                    return self.lost(ctx, &reasons::of_client_error(&error));
+                    return self.on_session_lost(ctx, &reasons::of_client_error(&error));
                 }
             }
         }
     }
 
-    fn lost(&mut self, ctx: &mut Context<'_>, why: &str) -> Result<()> {
+    fn on_session_lost(&mut self, ctx: &mut Context<'_>, reason: &str) -> Result<()> {
         ctx.drop_conn();
-        complain(&format!("{why}; the next command opens a new session"));
+        complain(&format!("{reason}; the next command opens a new session"));
         Ok(())
     }
 
@@ -149,6 +159,7 @@ impl Shell {
             Some(topic) => format!("help {topic}"),
             None => line.to_owned(),
         };
+
         // A script may have such a word as data.
         if is_interactive() {
             if line.trim() == "clear" {
@@ -157,10 +168,14 @@ impl Shell {
             if !line.contains(['"', '\''])
                 && line.split(' ').any(|word| [">", ">>", "<", "|"].contains(&word))
             {
-                self.failed(&Failure::usage("the shell has no pipes or redirections; run zkctl from bash, or quote the word"));
+                self.record_failure(&Failure::usage(
+                    "the shell has no pipes or redirections; run zkctl from bash, or quote the \
+                     word",
+                ));
                 return Ok(true);
             }
         }
+
         let line = match split(&line).and_then(of_shell) {
             Ok(Parsed::Run(line)) => line,
             Ok(Parsed::Text(text)) => {
@@ -168,38 +183,40 @@ impl Shell {
                 return ctx.printer.flush().map(|()| true);
             }
             Err(failure) => {
-                self.failed(&failure);
+                self.record_failure(&failure);
                 return Ok(true);
             }
         };
         if matches!(line.command, Command::Quit) {
             return Ok(false);
         }
+
         interrupt::cut_waits(true);
         ctx.started = Instant::now();
         ctx.printer.output = line.output.unwrap_or(self.output);
         ctx.limit = limit(line.timeout).unwrap_or_default();
-        let usual_admin = ctx.admin.clone();
-        ctx.admin = line.admin.or_else(|| usual_admin.clone());
-        let ran = self.command(ctx, &line.command);
-        ctx.admin = usual_admin;
+        let previous_admin = ctx.admin.clone();
+        ctx.admin = line.admin.or_else(|| previous_admin.clone());
+        let result = self.command(ctx, &line.command);
+        ctx.admin = previous_admin;
         ctx.printer.flush()?;
         ctx.printer.output = self.output;
         ctx.target.call_timeout_ms = self.call_timeout_ms;
-        match ran {
+
+        match result {
             Ok(()) => self.print_events(ctx)?,
             Err(failure) if failure.exit == exit::PIPE => return Err(failure),
             Err(failure) => {
-                self.failed(&failure);
+                self.record_failure(&failure);
                 if failure.exit == exit::NOT_REACHED && ctx.connected() {
-                    self.lost(ctx, &failure.what)?;
+                    self.on_session_lost(ctx, &failure.what)?;
                 }
             }
         }
         Ok(true)
     }
 
-    fn failed(&mut self, failure: &Failure) {
+    fn record_failure(&mut self, failure: &Failure) {
         report(failure);
         self.first_failure.get_or_insert_with(|| failure.clone());
     }
@@ -229,20 +246,20 @@ impl Shell {
                 ctx.printer.list(vec![serde_json::json!(cwd)])
             }
             Command::History(args) if args.path.is_none() => {
-                let from = self.history.len().saturating_sub(11);
-                let lines = self.history.iter().enumerate().skip(from);
-                lines
-                    .into_iter()
-                    .try_for_each(|(at, line)| ctx.printer.line(&format!("{at} - {line}")))
+                let first = self.history.len().saturating_sub(11);
+                for (number, line) in self.history.iter().enumerate().skip(first) {
+                    ctx.printer.line(&format!("{number} - {line}"))?;
+                }
+                Ok(())
             }
             Command::Source(args) => self.source(ctx, &args.file),
             Command::Redo(args) => self.redo(ctx, args.number),
             Command::Printwatches(args) => {
                 match args.to.as_deref() {
-                    Some(to) => self.print_watches = to == "on",
+                    Some(setting) => self.print_watches = setting == "on",
                     None => {
-                        let is = if self.print_watches { "on" } else { "off" };
-                        ctx.printer.line(&format!("printwatches is {is}"))?;
+                        let setting = if self.print_watches { "on" } else { "off" };
+                        ctx.printer.line(&format!("printwatches is {setting}"))?;
                     }
                 }
                 Ok(())
@@ -263,24 +280,30 @@ impl Shell {
             }
         });
         parsed.map_err(|failure| failure.within(format_args!("{file}: nothing was run")))?;
-        let (output, usual_limit, admin) = (ctx.printer.output, ctx.limit, ctx.admin.clone());
-        let mut lines =
-            lines.into_iter().take_while(|(_, it)| !matches!(it.command, Command::Quit));
-        lines.try_for_each(|(limit, line)| {
+
+        let default_output = ctx.printer.output;
+        let default_limit = ctx.limit;
+        let default_admin = ctx.admin.clone();
+        for (limit, line) in lines {
+            if matches!(line.command, Command::Quit) {
+                break;
+            }
             ctx.go_on()?;
-            (ctx.started, ctx.limit) = (Instant::now(), limit.or(usual_limit));
-            ctx.printer.output = line.output.unwrap_or(output);
-            ctx.admin = line.admin.or_else(|| admin.clone());
-            self.command(ctx, &line.command).map_err(|failure| failure.within(file))
-        })
+            ctx.started = Instant::now();
+            ctx.limit = limit.or(default_limit);
+            ctx.printer.output = line.output.unwrap_or(default_output);
+            ctx.admin = line.admin.or_else(|| default_admin.clone());
+            self.command(ctx, &line.command).map_err(|failure| failure.within(file))?;
+        }
+        Ok(())
     }
 
     fn redo(&mut self, ctx: &mut Context<'_>, number: usize) -> Result<()> {
         // The last entry is this redo.
         let last = self.history.len() - 1;
         let Some(line) = self.history[..last].get(number).cloned() else {
-            let what = format!("redo {number}: no such line; see history");
-            return Err(Failure::usage(what));
+            let message = format!("redo {number}: no such line; see history");
+            return Err(Failure::usage(message));
         };
         match split(&line).and_then(of_shell)? {
             Parsed::Run(line) if matches!(line.command, Command::Redo(_) | Command::Quit) => {

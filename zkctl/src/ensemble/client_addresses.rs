@@ -10,7 +10,7 @@ use crate::session::four_letter::host;
 use crate::session::secure;
 
 /// The default client port.
-const PORT: &str = "2181";
+const DEFAULT_PORT: &str = "2181";
 
 /// Finds the address of a member from its line and the command line.
 #[derive(Clone, Debug)]
@@ -27,15 +27,17 @@ pub fn joined(host: &str, port: &str) -> String {
 }
 
 /// The host for clients. A wildcard address is replaced by the host of the quorum port.
-fn host_of<'a>(server: &'a Server, place: Option<&'a HostPort>) -> &'a str {
-    let place = place.map(|place| place.host.as_str());
-    place.filter(|host| !host.is_empty() && !is_wildcard(host)).unwrap_or(&server.addresses[0].host)
+fn host_of<'a>(server: &'a Server, endpoint: Option<&'a HostPort>) -> &'a str {
+    let endpoint = endpoint.map(|endpoint| endpoint.host.as_str());
+    endpoint
+        .filter(|host| !host.is_empty() && !is_wildcard(host))
+        .unwrap_or(&server.addresses[0].host)
 }
 
 /// The plain client address in a server's line, if any.
 pub fn plain(server: &Server) -> Option<String> {
-    let place = server.client.as_ref()?;
-    Some(joined(host_of(server, Some(place)), &place.port.to_string()))
+    let endpoint = server.client.as_ref()?;
+    Some(joined(host_of(server, Some(endpoint)), &endpoint.port.to_string()))
 }
 
 impl ClientAddresses {
@@ -58,19 +60,19 @@ impl ClientAddresses {
     pub fn of(&self, server: &Server) -> String {
         let listed = if self.tls { &server.secure_client } else { &server.client };
         match listed {
-            Some(place) => joined(host_of(server, Some(place)), &place.port.to_string()),
+            Some(endpoint) => joined(host_of(server, Some(endpoint)), &endpoint.port.to_string()),
             None => {
-                let found = host_of(server, server.client.as_ref());
-                joined(found, self.port(found))
+                let client_host = host_of(server, server.client.as_ref());
+                joined(client_host, self.port(client_host))
             }
         }
     }
 
     /// The port that `-s` has for a host, or else for its first server.
-    fn port(&self, of: &str) -> &str {
-        let same = self.named.iter().find(|named| host(named).eq_ignore_ascii_case(of));
+    fn port(&self, name: &str) -> &str {
+        let same = self.named.iter().find(|named| host(named).eq_ignore_ascii_case(name));
         let named = same.or(self.named.first()).and_then(|named| named.rsplit_once(':'));
-        named.map_or(PORT, |(_, port)| port)
+        named.map_or(DEFAULT_PORT, |(_, port)| port)
     }
 }
 
@@ -80,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    fn of(tls: bool, named: &[&str], line: &str) -> String {
+    fn resolve(tls: bool, named: &[&str], line: &str) -> String {
         let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
         let named = named.iter().map(|text| (*text).to_owned()).collect();
         ClientAddresses { tls, named }.of(&Server::parse(line, &rules).unwrap())
@@ -100,7 +102,7 @@ mod tests {
         ] {
             let named = ["c:99", "b:77"];
             assert_eq!(
-                (&*of(false, &named, line), &*of(true, &named, line)),
+                (&*resolve(false, &named, line), &*resolve(true, &named, line)),
                 (plain, tls),
                 "{line}"
             );

@@ -53,6 +53,7 @@ impl TlsRoute {
         if !is_default && ctx.target.tls.is_some() {
             return None;
         }
+
         let packaged = Path::new(zoo_cfg::PACKAGED);
         let running = Client::local(ctx).ok().flatten().and_then(|client| client.settings().ok());
         let mut documents =
@@ -61,6 +62,7 @@ impl TlsRoute {
         if is_default && packaged.exists() && connect(SERVERS, limit(ctx)).is_err() {
             documents.extend(zoo_cfg::read(packaged).ok());
         }
+
         documents.iter().find_map(|document| {
             let config = ServerConfig::of_document(packaged, document);
             let (endpoints, member_host) = zoo_cfg::own_endpoints(&config).ok()?;
@@ -106,10 +108,12 @@ pub fn with_route<T>(
         Some(route) if !ctx.connected() => route,
         _ => return command(ctx),
     };
+
     let previous_target = std::mem::replace(&mut ctx.target, route.target);
     let previous_security = secure::replace_security(route.security);
     let result = command(ctx);
     let closed = ctx.close();
+
     ctx.target = previous_target;
     secure::replace_security(previous_security);
     result.and_then(|value| closed.map(|()| value))

@@ -15,8 +15,16 @@ impl PeerReachability {
     /// From the members that serve, and from the local socket.
     pub fn of(members: &[Seen], own: Option<&Report>) -> PeerReachability {
         let serving = members.iter().filter(|member| member.status.mode().is_some());
-        let answers = serving.filter_map(|it| Some((it.id, it.info.as_ref()?.unreachable.clone())));
-        PeerReachability(answers.chain(own.map(|it| (it.id, it.unreachable.clone()))).collect())
+        let mut reports = BTreeMap::new();
+        for member in serving {
+            if let Some(info) = &member.info {
+                reports.insert(member.id, info.unreachable.clone());
+            }
+        }
+        if let Some(report) = own {
+            reports.insert(report.id, report.unreachable.clone());
+        }
+        PeerReachability(reports)
     }
 
     /// Why a member cannot be reached, as a predicate for its name.
@@ -31,9 +39,10 @@ impl PeerReachability {
         self.fault_among(id, |witness| !has_witness || staying.contains(&witness))
     }
 
-    fn fault_among(&self, id: i64, counts: impl Fn(i64) -> bool) -> Option<String> {
-        let mut answers = self.0.iter().filter(|(witness, _)| counts(**witness));
-        let (witness, cause) = answers.find_map(|(witness, it)| Some((witness, it.get(&id)?)))?;
+    fn fault_among(&self, id: i64, is_relevant: impl Fn(i64) -> bool) -> Option<String> {
+        let mut reports = self.0.iter().filter(|(witness, _)| is_relevant(**witness));
+        let (witness, cause) =
+            reports.find_map(|(witness, peers)| Some((witness, peers.get(&id)?)))?;
         Some(format!(
             "cannot be reached by server {witness} ({cause}), so check its address and the firewall"
         ))

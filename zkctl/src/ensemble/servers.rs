@@ -16,14 +16,14 @@ pub const CONFIG: &str = "/zookeeper/config";
 
 /// The servers to ask: those of `-s`, or with `all` the members in the configuration.
 pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
-    let (found, members) = located(ctx, all)?;
+    let (targets, members) = located(ctx, all)?;
     for Seen { id, status, .. } in members.iter().filter(|member| member.address.is_none()) {
         crate::output::printer::remark(&format!(
             "server {id} is {}",
             status.fault().unwrap_or_default()
         ));
     }
-    Ok(found)
+    Ok(targets)
 }
 
 /// Like [`servers`], and with `all` what each member has answered.
@@ -37,8 +37,8 @@ pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<See
         return Ok((named, Vec::new()));
     }
     let members = Survey::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
-    let found: Vec<String> = members.iter().filter_map(|member| member.address.clone()).collect();
-    Ok((if found.is_empty() { named } else { found }, members))
+    let targets: Vec<String> = members.iter().filter_map(|member| member.address.clone()).collect();
+    Ok((if targets.is_empty() { named } else { targets }, members))
 }
 
 /// Reads the configuration from the servers of `-s`; `None` on a standalone server.

@@ -52,7 +52,10 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
 /// are asked with the server's own, provided that it can be read without a password of the settings.
 pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
     let as_member = || {
-        let (client, report) = own.filter(|_| ctx.target.tls.is_none())?;
+        if ctx.target.tls.is_some() {
+            return None;
+        }
+        let (client, report) = own?;
         // The list may name a plain port that the server has closed.
         let (config, endpoints) = zoo_cfg::reported(&client.settings().ok()?)?;
         let port = endpoints.tls_only()?.port.to_string();
@@ -60,7 +63,10 @@ pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Surve
         let survey = Survey::new(ctx).ok()?.with_tls(stores::client_tls(&config).ok()??).ok()?;
         Some(survey.near(&[joined(host, &port)]))
     };
-    as_member().map_or_else(|| Survey::new(ctx), Ok)
+    match as_member() {
+        Some(survey) => Ok(survey),
+        None => Survey::new(ctx),
+    }
 }
 
 pub fn role(server: &Server) -> Value {

@@ -23,10 +23,10 @@ use crate::session::four_letter::{Answer, NoAnswer, ask_by};
 use crate::session::secure;
 
 /// Time limit for one answer: a slower server does not count.
-const ANSWER_MS_MAX: u64 = 3000;
+const RESPONSE_TIMEOUT_MS_MAX: u64 = 3000;
 
 /// The session that identifies a server cannot be closed without a login, so it is short.
-const SESSION_MS: i32 = 6000;
+const SESSION_TIMEOUT_MS: i32 = 6000;
 
 /// A server's state, from `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Status {
             Answer::Text(text) => ServerStatus::parse(text),
             Answer::NotServing => return Status::Not(ServerFault::NotServing),
             Answer::Forbidden => return Status::Not(ServerFault::SrvrForbidden),
-            Answer::Unreached(why) => return Status::Silent(why.clone()),
+            Answer::Unreached(reason) => return Status::Silent(reason.clone()),
         };
         if let Some(trouble) = &reported.trouble {
             return Status::Not(ServerFault::Unhealthy(printable(trouble)));
@@ -74,7 +74,7 @@ impl Status {
         match self {
             Status::Serves { .. } => None,
             Status::Not(fault) => Some(fault.to_string()),
-            Status::Silent(why) => Some(format!("not reached: {why}")),
+            Status::Silent(reason) => Some(format!("not reached: {reason}")),
         }
     }
 }
@@ -137,7 +137,7 @@ pub struct Reply {
 
 impl Reply {
     /// Whether it can be from this member. A session fits all ids with the same last byte.
-    fn fits(&self, id: i64) -> bool {
+    fn may_be_from(&self, id: i64) -> bool {
         match &self.info {
             Some(info) => !info.is_standalone() && info.id == id,
             None => self.session.is_some_and(|session| (session >> 56) & 0xff == id & 0xff),
@@ -146,8 +146,11 @@ impl Reply {
 
     /// The only member that it can be from.
     pub fn member(&self, ensemble: &Ensemble) -> Option<i64> {
-        let mut ids = ensemble.servers.keys().filter(|id| self.fits(**id));
-        ids.next().copied().filter(|_| ids.next().is_none())
+        let mut ids = ensemble.servers.keys().filter(|id| self.may_be_from(**id));
+        match (ids.next(), ids.next()) {
+            (Some(id), None) => Some(*id),
+            _ => None,
+        }
     }
 }
 
@@ -162,9 +165,12 @@ pub struct Survey {
 impl Survey {
     /// With the servers and the credentials of the command line.
     pub fn new(ctx: &Context<'_>) -> Result<Survey> {
-        let call_timeout_ms = ctx.target.call_timeout_ms.min(ANSWER_MS_MAX);
-        let target =
-            Target { call_timeout_ms, session_timeout_ms: SESSION_MS, ..ctx.target.clone() };
+        let call_timeout_ms = ctx.target.call_timeout_ms.min(RESPONSE_TIMEOUT_MS_MAX);
+        let target = Target {
+            call_timeout_ms,
+            session_timeout_ms: SESSION_TIMEOUT_MS,
+            ..ctx.target.clone()
+        };
         Ok(Survey { named: addresses(&target.servers)?, target, security: secure::security() })
     }
 
@@ -190,18 +196,23 @@ impl Survey {
     pub fn ask(&self, address: &str) -> Reply {
         let ask = |word| ask_by(self.security.clone(), address, word, self.limit());
         let status = Status::of(&ask("srvr"));
-        let may_be_ours = match &status {
-            Status::Serves { reported, .. } => reported.as_ref().is_some_and(|it| it.is_zk_agent()),
+        let may_be_zk_agent = match &status {
+            Status::Serves { reported, .. } => {
+                reported.as_ref().is_some_and(|status| status.is_zk_agent())
+            }
             Status::Not(_) => true,
             Status::Silent(_) => false,
         };
-        let info = match may_be_ours.then(|| ask("self")) {
-            Some(Answer::Text(text)) => MemberStatus::parse(&text),
-            _ => None,
+        let info = if may_be_zk_agent && let Answer::Text(text) = ask("self") {
+            MemberStatus::parse(&text)
+        } else {
+            None
         };
+
         let is_unknown =
             info.is_none() && status.mode().is_some_and(|mode| mode != ServerMode::Standalone);
-        Reply { status, info, session: is_unknown.then(|| self.session(address)).flatten() }
+        let session = if is_unknown { self.session(address) } else { None };
+        Reply { status, info, session }
     }
 
     fn session(&self, address: &str) -> Option<i64> {
@@ -215,44 +226,53 @@ impl Survey {
 
     /// The address at which a member is expected to serve clients.
     pub fn address_of(&self, server: &Server) -> String {
-        self.places().of(server)
+        self.resolver().of(server)
     }
 
-    fn places(&self) -> ClientAddresses {
+    fn resolver(&self) -> ClientAddresses {
         ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
     }
 
     /// Asks all members at once; returns them by id.
     pub fn members(&self, ensemble: &Ensemble) -> Vec<Seen> {
-        let places = self.places();
+        let resolver = self.resolver();
         let expected: BTreeMap<i64, String> =
-            ensemble.servers.iter().map(|(id, server)| (*id, places.of(server))).collect();
-        let mut asked: BTreeSet<&String> = expected.values().collect();
-        if asked.len() < expected.len() || ensemble.servers.values().any(|it| places.guesses(it)) {
-            asked.extend(&self.named);
+            ensemble.servers.iter().map(|(id, server)| (*id, resolver.of(server))).collect();
+        let mut targets: BTreeSet<&String> = expected.values().collect();
+        if targets.len() < expected.len()
+            || ensemble.servers.values().any(|server| resolver.guesses(server))
+        {
+            targets.extend(&self.named);
         }
-        let asked = Vec::from_iter(asked.into_iter().cloned());
-        let replies = in_parallel(&asked, |address| self.ask(address));
-        let replies = asked.into_iter().zip(replies).collect();
-        expected.keys().map(|id| attributed(*id, ensemble, &expected, &replies)).collect()
+
+        let targets = Vec::from_iter(targets.into_iter().cloned());
+        let replies = in_parallel(&targets, |address| self.ask(address));
+        let replies = targets.into_iter().zip(replies).collect();
+        expected.keys().map(|id| attribute_reply(*id, ensemble, &expected, &replies)).collect()
     }
 }
 
 /// Finds the reply of one member. `replies` has each of the `expected` addresses.
-fn attributed(
+fn attribute_reply(
     id: i64,
     ensemble: &Ensemble,
     expected: &BTreeMap<i64, String>,
     replies: &BTreeMap<String, Reply>,
 ) -> Seen {
-    let (address, there) = (&expected[&id], &replies[&expected[&id]]);
+    let address = &expected[&id];
+    let reply = &replies[address];
     let is_shared = expected.values().filter(|other| *other == address).count() > 1;
-    let is_anonymous = there.info.is_none() && there.session.is_none();
-    let found = Some((address, there))
-        .filter(|_| !is_shared && there.fits(id))
-        .or_else(|| replies.iter().find(|(_, reply)| reply.member(ensemble) == Some(id)))
-        .or((is_anonymous && there.status.fault().is_some()).then_some((address, there)));
-    if let Some((address, Reply { status, info, .. })) = found {
+    let is_anonymous = reply.info.is_none() && reply.session.is_none();
+
+    let matched = if !is_shared && reply.may_be_from(id) {
+        Some((address, reply))
+    } else {
+        match replies.iter().find(|(_, other)| other.member(ensemble) == Some(id)) {
+            None if is_anonymous && reply.status.fault().is_some() => Some((address, reply)),
+            identified => identified,
+        }
+    };
+    if let Some((address, Reply { status, info, .. })) = matched {
         return Seen {
             id,
             address: Some(address.clone()),
@@ -260,26 +280,27 @@ fn attributed(
             info: info.clone(),
         };
     }
-    let why = match (there.status.mode(), there.member(ensemble)) {
+
+    let reason = match (reply.status.mode(), reply.member(ensemble)) {
         (Some(ServerMode::Standalone), _) => "is a standalone server".to_owned(),
         (_, Some(other)) => format!("is server {other}; name each member's client port in -s"),
         _ if is_anonymous => "opens no session, so its id is unknown".to_owned(),
         _ => "is another server".to_owned(),
     };
-    let status = Status::Silent(NoAnswer::Other(format!("{address} {why}")));
+    let status = Status::Silent(NoAnswer::Other(format!("{address} {reason}")));
     Seen { id, address: None, status, info: None }
 }
 
 /// The ids of the members that serve.
-pub fn serving(seen: &[Seen]) -> BTreeSet<i64> {
-    seen.iter().filter(|seen| seen.status.mode().is_some()).map(|seen| seen.id).collect()
+pub fn serving(members: &[Seen]) -> BTreeSet<i64> {
+    members.iter().filter(|member| member.status.mode().is_some()).map(|member| member.id).collect()
 }
 
 /// Calls `ask` for all items at the same time, and returns the results in their order.
-pub fn in_parallel<T: Sync, R: Send>(items: &[T], ask: impl Fn(&T) -> R + Sync) -> Vec<R> {
+pub fn in_parallel<T: Sync, R: Send>(items: &[T], query: impl Fn(&T) -> R + Sync) -> Vec<R> {
     std::thread::scope(|scope| {
-        let asking: Vec<_> = items.iter().map(|item| scope.spawn(|| ask(item))).collect();
-        asking.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
+        let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| query(item))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
     })
 }
 
@@ -296,13 +317,15 @@ mod tests {
     fn counted(members: &[(i64, &str, Option<i64>)]) -> Vec<i64> {
         let list: String = members.iter().map(|(id, ..)| format!("server.{id}=h:1:2\n")).collect();
         let ensemble = parse_members(&list).unwrap().unwrap();
-        let (mut expected, mut replies) = (BTreeMap::new(), BTreeMap::new());
-        for (id, address, there) in members {
-            let (status, session) = (status("Zxid: 0x1\nMode: follower"), there.map(|id| id << 56));
+        let mut expected = BTreeMap::new();
+        let mut replies = BTreeMap::new();
+        for (id, address, responder) in members {
+            let status = status("Zxid: 0x1\nMode: follower");
+            let session = responder.map(|id| id << 56);
             expected.insert(*id, address.to_string());
             replies.insert(address.to_string(), Reply { status, info: None, session });
         }
-        let seen = expected.keys().map(|id| attributed(*id, &ensemble, &expected, &replies));
+        let seen = expected.keys().map(|id| attribute_reply(*id, &ensemble, &expected, &replies));
         serving(&seen.collect::<Vec<_>>()).into_iter().collect()
     }
 

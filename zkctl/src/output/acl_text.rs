@@ -8,12 +8,12 @@ use crate::base::failure::{Failure, Result};
 use crate::output::encoding::from_base64;
 
 /// Letters as permissions.
-fn bits(text: &str) -> Result<i32> {
+fn parse_permissions(text: &str) -> Result<i32> {
     let mut perms = 0;
     for c in text.chars() {
         let Some((_, bit)) = LETTERS.iter().find(|(letter, _)| *letter == c) else {
-            let what = format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a");
-            return Err(Failure::usage(what));
+            let message = format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a");
+            return Err(Failure::usage(message));
         };
         perms |= bit;
     }
@@ -28,25 +28,25 @@ pub fn split(entry: &str) -> Option<(&str, &str, &str)> {
 }
 
 /// What a server shows instead of a digest to a session that may not change the ACL.
-const HIDDEN: &str = "x";
+const MASKED_DIGEST: &str = "x";
 
 /// The user and the digest of an entry of the scheme `digest`.
 fn digest(entry: &Acl) -> Option<(&str, &str)> {
-    entry.id.id().split_once(':').filter(|_| entry.id.scheme() == "digest")
+    if entry.id.scheme() == "digest" { entry.id.id().split_once(':') } else { None }
 }
 
 /// Whether the server has hidden a digest of this list.
 pub fn has_hidden(list: &[Acl]) -> bool {
-    list.iter().filter_map(digest).any(|(_, digest)| digest == HIDDEN)
+    list.iter().filter_map(digest).any(|(_, digest)| digest == MASKED_DIGEST)
 }
 
 /// Whether a server shows `stored` as `shown`, perhaps with hidden digests.
 pub fn is_shown_as(stored: &[Acl], shown: &[Acl]) -> bool {
-    let hidden = |entry: &Acl| match digest(entry) {
-        Some((user, _)) => Acl::new(entry.perms, "digest", &format!("{user}:{HIDDEN}")),
+    let masked = |entry: &Acl| match digest(entry) {
+        Some((user, _)) => Acl::new(entry.perms, "digest", &format!("{user}:{MASKED_DIGEST}")),
         None => entry.clone(),
     };
-    stored == shown || stored.iter().map(hidden).collect::<Vec<_>>() == shown
+    stored == shown || stored.iter().map(masked).collect::<Vec<_>>() == shown
 }
 
 /// Reads a list that a person has typed. A password in the place of its digest is refused: the
@@ -57,7 +57,7 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
     let list = entries(text)?;
     let is_digest = |text| from_base64(text).is_ok_and(|hash| hash.len() >= DIGEST_BYTES_MIN);
     let mut digests = list.iter().filter_map(digest);
-    match digests.find(|(_, digest)| *digest != HIDDEN && !is_digest(digest)) {
+    match digests.find(|(_, digest)| *digest != MASKED_DIGEST && !is_digest(digest)) {
         None => Ok(list),
         Some((user, _)) => Err(Failure::usage(format!(
             "acl digest:{user}: this needs the password's hash, not the password; give --auth \
@@ -68,18 +68,20 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
 
 fn entries(text: &str) -> Result<Vec<Acl>> {
     // The name of a certificate has commas: x509:CN=ann,O=corp:r is one entry.
-    let (mut list, mut start, mut end) = (Vec::new(), 0, 0);
+    let mut list = Vec::new();
+    let mut start = 0;
+    let mut end = 0;
     for part in text.split(',') {
         end += part.len() + 1;
-        let whole = &text[start..end - 1];
-        if split(whole).is_none() && whole.starts_with("x509:") && end <= text.len() {
+        let entry = &text[start..end - 1];
+        if split(entry).is_none() && entry.starts_with("x509:") && end <= text.len() {
             continue;
         }
-        let Some((scheme, id, perms)) = split(whole) else {
-            let what = format!("acl {whole:?} is not scheme:id:perms, such as world:anyone:r");
-            return Err(Failure::usage(what));
+        let Some((scheme, id, perms)) = split(entry) else {
+            let message = format!("acl {entry:?} is not scheme:id:perms, such as world:anyone:r");
+            return Err(Failure::usage(message));
         };
-        list.push(Acl::new(bits(perms)?, scheme, id));
+        list.push(Acl::new(parse_permissions(perms)?, scheme, id));
         start = end;
     }
     Ok(list)
@@ -97,14 +99,14 @@ pub fn to_json(list: &[Acl]) -> Value {
 
 /// Parses the array that [`to_json`] writes.
 pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
-    let wrong = || Failure::usage(format!("acl {value}: not an array of scheme:id:perms"));
+    let invalid = || Failure::usage(format!("acl {value}: not an array of scheme:id:perms"));
     let mut list = Vec::new();
-    for item in value.as_array().ok_or_else(wrong)? {
-        let text = item.as_str().ok_or_else(wrong)?;
+    for item in value.as_array().ok_or_else(invalid)? {
+        let text = item.as_str().ok_or_else(invalid)?;
         match (entries(text), split(text)) {
             // An id may hold commas.
             (Err(_), Some((scheme @ ("digest" | "sasl" | "x509"), id, perms))) => {
-                list.push(Acl::new(bits(perms)?, scheme, id))
+                list.push(Acl::new(parse_permissions(perms)?, scheme, id))
             }
             (entries, _) => list.extend(entries?),
         }

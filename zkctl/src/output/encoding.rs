@@ -44,17 +44,18 @@ pub fn hex_dump(bytes: &[u8]) -> String {
     let mut out = String::new();
     for (line, chunk) in bytes.chunks(16).enumerate() {
         out.push_str(&format!("{:08x} ", line * 16));
-        for at in 0..16 {
-            if at == 8 {
+        for index in 0..16 {
+            if index == 8 {
                 out.push(' ');
             }
-            match chunk.get(at) {
+            match chunk.get(index) {
                 Some(byte) => out.push_str(&format!(" {byte:02x}")),
                 None => out.push_str("   "),
             }
         }
-        let shown = |byte: &u8| if (0x20..0x7f).contains(byte) { char::from(*byte) } else { '.' };
-        let text: String = chunk.iter().map(shown).collect();
+        let to_ascii =
+            |byte: &u8| if (0x20..0x7f).contains(byte) { char::from(*byte) } else { '.' };
+        let text: String = chunk.iter().map(to_ascii).collect();
         out.push_str(&format!("  |{text}|\n"));
     }
     out
@@ -86,12 +87,13 @@ pub fn take_data(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, Failure
 }
 
 /// Data on one line, at most `chars` characters of it.
-pub fn short(data: &[u8], chars: usize) -> String {
+pub fn short(data: &[u8], chars_max: usize) -> String {
     let Ok(text) = std::str::from_utf8(data) else {
         return format!("({} bytes, no text)", data.len());
     };
-    let mut out: String = text.chars().take(chars).collect::<String>().escape_debug().to_string();
-    if text.chars().nth(chars).is_some() {
+    let mut out: String =
+        text.chars().take(chars_max).collect::<String>().escape_debug().to_string();
+    if text.chars().nth(chars_max).is_some() {
         out.push_str("...");
     }
     out

@@ -16,7 +16,7 @@ use crate::output::style::{Tone, has_colours, padded, width};
 use crate::output::wording::for_people;
 
 /// After this many bytes of one answer on a terminal, an interrupt ends the printing.
-const BURST_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -35,20 +35,21 @@ pub struct Printer<'a> {
     pub output: Output,
     out: &'a mut dyn Write,
     is_terminal: bool,
-    colours: bool,
+    colors: bool,
 }
 
 impl<'a> Printer<'a> {
     /// Prints to `out`, which is not a terminal.
     pub fn new(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
-        Printer { output, out, is_terminal: false, colours: false }
+        Printer { output, out, is_terminal: false, colors: false }
     }
 
     /// Prints to `out`, which leads to standard output.
     pub fn of_stdout(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
         let stdout = std::io::stdout();
-        let (is_terminal, colours) = (stdout.is_terminal(), has_colours(&stdout));
-        Printer { is_terminal, colours, ..Printer::new(output, out) }
+        let is_terminal = stdout.is_terminal();
+        let colors = has_colours(&stdout);
+        Printer { is_terminal, colors, ..Printer::new(output, out) }
     }
 
     /// True for JSON.
@@ -63,9 +64,10 @@ impl<'a> Printer<'a> {
 
     /// Bytes as they are; on a terminal, see [`harmless`].
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<()> {
-        match self.is_terminal {
-            true => self.write(harmless(&String::from_utf8_lossy(bytes)).as_bytes()),
-            false => self.write(bytes),
+        if self.is_terminal {
+            self.write(harmless(&String::from_utf8_lossy(bytes)).as_bytes())
+        } else {
+            self.write(bytes)
         }
     }
 
@@ -81,21 +83,26 @@ impl<'a> Printer<'a> {
 
     /// Text in a colour, if tables have colours.
     pub fn painted(&mut self, tone: Tone, text: &str) -> Result<()> {
-        match self.colours && self.output == Output::Table {
-            true => self.write(tone.paint(&printable(text), true).as_bytes()),
-            false => self.text(text),
+        if self.colors && self.output == Output::Table {
+            self.write(tone.paint(&printable(text), true).as_bytes())
+        } else {
+            self.text(text)
         }
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        if !self.is_terminal || bytes.len() <= BURST_BYTES {
+        if !self.is_terminal || bytes.len() <= CHUNK_BYTES {
             return Ok(self.out.write_all(bytes)?);
         }
+
         // Each burst ends with a line if it can, so that no colour stays on.
         let mut rest = bytes;
         while !rest.is_empty() {
-            let most = &rest[..rest.len().min(BURST_BYTES)];
-            let end = most.iter().rposition(|byte| *byte == b'\n').map_or(most.len(), |at| at + 1);
+            let chunk = &rest[..rest.len().min(CHUNK_BYTES)];
+            let end = chunk
+                .iter()
+                .rposition(|byte| *byte == b'\n')
+                .map_or(chunk.len(), |index| index + 1);
             self.out.write_all(&rest[..end])?;
             self.out.flush()?;
             interrupt::check()?;
@@ -132,18 +139,21 @@ impl<'a> Printer<'a> {
     /// One record: a field a line, or a JSON object.
     pub fn record(&mut self, fields: Map<String, Value>) -> Result<()> {
         match self.output {
-            Output::Json => self.value(&Value::Object(fields)),
-            Output::Plain => fields
-                .iter()
-                .try_for_each(|(name, value)| self.text(&format!("{name}\t{}\n", cell(value)))),
+            Output::Json => self.value(&Value::Object(fields))?,
+            Output::Plain => {
+                for (name, value) in &fields {
+                    self.text(&format!("{name}\t{}\n", cell(value)))?;
+                }
+            }
             Output::Table => {
-                let columns = fields.keys().map(|name| width(name)).max().unwrap_or(0);
-                fields.iter().try_for_each(|(name, value)| {
-                    self.painted(Tone::Head, &padded(name, columns, false))?;
-                    self.text(&format!("  {}\n", cell(value)))
-                })
+                let name_width = fields.keys().map(|name| width(name)).max().unwrap_or(0);
+                for (name, value) in &fields {
+                    self.painted(Tone::Head, &padded(name, name_width, false))?;
+                    self.text(&format!("  {}\n", cell(value)))?;
+                }
             }
         }
+        Ok(())
     }
 
     /// Like [`Self::rows`], but a table on a narrow terminal omits `optional` columns, in their order.
@@ -178,7 +188,7 @@ impl<'a> Printer<'a> {
             }
             Output::Table => {
                 let headings = for_people(columns, &mut rows);
-                self.write(aligned(&headings, &rows, self.colours).as_bytes())
+                self.write(format_table(&headings, &rows, self.colors).as_bytes())
             }
         }
     }
@@ -240,7 +250,10 @@ impl Failures {
 
     /// The last failure, with the exit code of the first. The others were printed.
     pub fn end(self) -> Result<()> {
-        self.0.map_or(Ok(()), Err)
+        match self.0 {
+            Some(failure) => Err(failure),
+            None => Ok(()),
+        }
     }
 }
 
@@ -263,7 +276,7 @@ fn to_stderr(tone: Tone, text: &str) {
 
 /// Rows below headings, columns aligned: numbers to the right.
 pub fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
-    aligned(columns, rows, false)
+    format_table(columns, rows, false)
 }
 
 /// Removes `optional` columns until the table fits. Remarks can have any length, so they may wrap.
@@ -294,26 +307,39 @@ fn remove_column(columns: &mut Vec<&str>, rows: &mut [Vec<Value>], name: &str) {
     }
 }
 
-fn aligned(columns: &[&str], rows: &[Vec<Value>], colours: bool) -> String {
-    let shown = |row: &Vec<Value>| row.iter().map(|value| printable(&cell(value))).collect();
-    let heads = columns.iter().map(|name| name.to_uppercase()).collect();
-    let lines: Vec<Vec<String>> = std::iter::once(heads).chain(rows.iter().map(shown)).collect();
-    let widest = |at: usize| lines.iter().map(|line| width(&line[at])).max().unwrap_or(0);
+fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
+    let format_row = |row: &Vec<Value>| row.iter().map(|value| printable(&cell(value))).collect();
+    let headings = columns.iter().map(|name| name.to_uppercase()).collect();
+    let lines: Vec<Vec<String>> =
+        std::iter::once(headings).chain(rows.iter().map(format_row)).collect();
+
+    let widest = |index: usize| lines.iter().map(|line| width(&line[index])).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns.len()).map(widest).collect();
-    let right: Vec<bool> = (0..columns.len())
-        .map(|at| !rows.is_empty() && rows.iter().all(|row| row[at].is_number()))
+    let is_numeric: Vec<bool> = (0..columns.len())
+        .map(|index| !rows.is_empty() && rows.iter().all(|row| row[index].is_number()))
         .collect();
+
     let mut out = String::new();
     for (number, cells) in lines.iter().enumerate() {
         let mut line = String::new();
-        for (at, text) in cells.iter().enumerate() {
-            let tone = match (colours, number) {
-                (false, _) => Tone::Plain,
-                (true, 0) => Tone::Head,
-                (true, _) => Tone::of_cell(columns[at], text),
+        for (index, text) in cells.iter().enumerate() {
+            let tone = if !colors {
+                Tone::Plain
+            } else if number == 0 {
+                Tone::Head
+            } else {
+                Tone::of_cell(columns[index], text)
             };
-            let (blanks, text) = (" ".repeat(widths[at] - width(text)), tone.paint(text, true));
-            line.extend(if right[at] { [&*blanks, &text, "  "] } else { [&*text, &blanks, "  "] });
+            let padding = " ".repeat(widths[index] - width(text));
+            let text = tone.paint(text, true);
+            if is_numeric[index] {
+                line.push_str(&padding);
+                line.push_str(&text);
+            } else {
+                line.push_str(&text);
+                line.push_str(&padding);
+            }
+            line.push_str("  ");
         }
         out.push_str(line.trim_end());
         out.push('\n');
@@ -407,7 +433,8 @@ mod tests {
     #[test]
     fn rows_look_as_asked() {
         let rows = || vec![vec![json!("a"), json!(7)], vec![json!("long"), json!(123)]];
-        let show = |output| printed(output, |p| p.rows(&["name", "n"], rows()).unwrap());
+        let show =
+            |output| printed(output, |printer| printer.rows(&["name", "n"], rows()).unwrap());
         assert_eq!(show(Output::Plain), "a\t7\nlong\t123\n");
         assert_eq!(
             show(Output::Json),
@@ -432,7 +459,7 @@ mod tests {
         let fields = || -> Map<String, Value> {
             [("a".to_owned(), json!("x y")), ("bcd".to_owned(), Value::Null)].into_iter().collect()
         };
-        let show = |output| printed(output, |p| p.record(fields()).unwrap());
+        let show = |output| printed(output, |printer| printer.record(fields()).unwrap());
         assert_eq!(show(Output::Plain), "a\tx y\nbcd\t-\n");
         assert_eq!(show(Output::Json), "{\"a\":\"x y\",\"bcd\":null}\n");
         assert_eq!(show(Output::Table), "a    x y\nbcd  -\n");

@@ -9,11 +9,12 @@ pub struct Progress(Option<ProgressBar>);
 
 impl Progress {
     /// Starts the bar; a `total` of 0 means unknown.
-    pub fn start(shown: bool, what: &'static str, total: u64) -> Progress {
-        if !shown {
+    pub fn start(is_visible: bool, label: &'static str, total: u64) -> Progress {
+        if !is_visible {
             return Progress(None);
         }
-        let form = match total {
+
+        let template = match total {
             0 => "{spinner} {msg} {count}",
             _ => "{msg} {count} [{wide_bar}] {eta}",
         };
@@ -22,15 +23,16 @@ impl Progress {
             _ => ProgressBar::new(total),
         };
         bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(8));
-        let style = ProgressStyle::with_template(form).expect("the form is right");
+
+        let style = ProgressStyle::with_template(template).expect("the form is right");
         bar.set_style(style.with_key(
             "count",
-            |state: &ProgressState, to: &mut dyn std::fmt::Write| {
+            |state: &ProgressState, out: &mut dyn std::fmt::Write| {
                 // The target is a string.
-                let _ = to.write_str(&count(state.pos(), state.len(), state.per_sec()));
+                let _ = out.write_str(&count(state.pos(), state.len(), state.per_sec()));
             },
         ));
-        bar.set_message(what);
+        bar.set_message(label);
         Progress(Some(bar))
     }
 
@@ -51,9 +53,9 @@ impl Drop for Progress {
 }
 
 fn count(done: u64, total: Option<u64>, per_second: f64) -> String {
-    let of = total.map(|total| format!(" of {}", grouped(total))).unwrap_or_default();
+    let of_total = total.map(|total| format!(" of {}", grouped(total))).unwrap_or_default();
     let rate = if per_second.is_finite() { per_second.round() as u64 } else { 0 };
-    format!("{}{of} ({}/s)", grouped(done), grouped(rate))
+    format!("{}{of_total} ({}/s)", grouped(done), grouped(rate))
 }
 
 #[cfg(test)]

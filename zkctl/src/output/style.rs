@@ -27,8 +27,8 @@ pub enum Tone {
 
 impl Tone {
     /// Text in this tone. Without `colours` only bold and reverse remain, which a full screen needs.
-    pub fn paint(self, text: &str, colours: bool) -> String {
-        let code = match (self, colours) {
+    pub fn paint(self, text: &str, colors: bool) -> String {
+        let code = match (self, colors) {
             (Tone::Head, _) | (Tone::Bad, false) => "1",
             (Tone::Selected, _) => "7",
             (Tone::Plain, _) | (_, false) => return text.to_owned(),
@@ -72,11 +72,11 @@ pub fn width(text: &str) -> usize {
 /// The longest start of a text that fits into `columns`.
 pub fn start_of(text: &str, columns: usize) -> &str {
     let mut used = 0;
-    for (at, c) in text.char_indices() {
+    for (offset, c) in text.char_indices() {
         // The variation selector turns the narrow symbol before it into a wide emoji.
         used += if c == '\u{fe0f}' { 1 } else { c.width().unwrap_or(0) };
         if used > columns {
-            return &text[..at];
+            return &text[..offset];
         }
     }
     text
@@ -91,9 +91,9 @@ pub fn clipped(text: &str, columns: usize) -> String {
 }
 
 /// A text with blanks before or after it, to fill `columns`.
-pub fn padded(text: &str, columns: usize, to_the_right: bool) -> String {
-    let blanks = " ".repeat(columns.saturating_sub(width(text)));
-    if to_the_right { blanks + text } else { text.to_owned() + &blanks }
+pub fn padded(text: &str, columns: usize, align_right: bool) -> String {
+    let padding = " ".repeat(columns.saturating_sub(width(text)));
+    if align_right { padding + text } else { text.to_owned() + &padding }
 }
 
 /// A number with commas between thousands.

@@ -2,46 +2,65 @@
 
 use serde_json::{Value, json};
 
-/// The four letters by which `cons` names an operation, and its name.
-const OPERATIONS: &str = "ADDW addWatch CHEC check CHKW checkWatches CLOS closeSession CREA create DELE delete \
-    EXIS exists GETA getACL GETACN getAllChildrenNumber GETC getChildren GETD getData GETE getEphemerals \
-    HOMI whoAmI MLTR multiRead MULT multi PING ping RECO reconfig REMW removeWatches SESS createSession \
-    SETA setACL SETD setData SETW setWatches STW2 setWatches2 SYNC sync";
+/// The abbreviations that `cons` uses for operations, with their full names.
+const OPERATIONS: &[(&str, &str)] = &[
+    ("ADDW", "addWatch"),
+    ("CHEC", "check"),
+    ("CHKW", "checkWatches"),
+    ("CLOS", "closeSession"),
+    ("CREA", "create"),
+    ("DELE", "delete"),
+    ("EXIS", "exists"),
+    ("GETA", "getACL"),
+    ("GETACN", "getAllChildrenNumber"),
+    ("GETC", "getChildren"),
+    ("GETD", "getData"),
+    ("GETE", "getEphemerals"),
+    ("HOMI", "whoAmI"),
+    ("MLTR", "multiRead"),
+    ("MULT", "multi"),
+    ("PING", "ping"),
+    ("RECO", "reconfig"),
+    ("REMW", "removeWatches"),
+    ("SESS", "createSession"),
+    ("SETA", "setACL"),
+    ("SETD", "setData"),
+    ("SETW", "setWatches"),
+    ("STW2", "setWatches2"),
+    ("SYNC", "sync"),
+];
 
 /// The name of an operation for its letters.
-pub fn operation(letters: &str) -> &str {
-    OPERATIONS.split(' ').skip_while(|word| *word != letters).nth(1).unwrap_or(letters)
+pub fn operation(abbreviation: &str) -> &str {
+    match OPERATIONS.iter().find(|(known, _)| *known == abbreviation) {
+        Some(&(_, name)) => name,
+        None => abbreviation,
+    }
 }
 
 /// Rewords the headings and cells of a table.
 pub fn for_people<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a str> {
-    let is_checks = columns.contains(&"check");
+    let lists_checks = columns.contains(&"check");
     for (column, cell) in rows.iter_mut().flat_map(|row| columns.iter().zip(row)) {
-        *cell = json!(match (*column, cell.as_str()) {
-            ("health", Some("well")) =>
-                if is_checks {
-                    "ok"
-                } else {
-                    "healthy"
-                },
-            ("health", Some("sick")) =>
-                if is_checks {
-                    "failed"
-                } else {
-                    "unhealthy"
-                },
+        let reworded = match (*column, cell.as_str()) {
+            ("health", Some("well")) if lists_checks => "ok",
+            ("health", Some("well")) => "healthy",
+            ("health", Some("sick")) if lists_checks => "failed",
+            ("health", Some("sick")) => "unhealthy",
             ("state", Some("well")) => "ok",
             ("role", Some("participant")) => "yes",
             ("role", Some("observer")) => "no",
             ("mode" | "remark", Some("does not serve")) => "runs, waits for a quorum",
-            ("last_op", Some(letters)) => operation(letters),
+            ("last_op", Some(abbreviation)) => operation(abbreviation),
             _ => continue,
-        });
+        };
+        *cell = json!(reworded);
     }
-    let is_servers = ["server", "client"].iter().any(|name| columns.contains(name));
+
+    let lists_servers = ["server", "client"].iter().any(|name| columns.contains(name));
     let heading = |column: &&'a str| match *column {
-        "role" if is_servers && columns.contains(&"mode") => "voter",
-        "mode" if is_servers => "role",
+        "role" if lists_servers && columns.contains(&"mode") => "voter",
+        "mode" if lists_servers => "role",
         other => other,
     };
     columns.iter().map(heading).collect()
@@ -54,7 +73,7 @@ mod tests {
     #[test]
     fn a_member_has_a_role_and_a_vote() {
         let mut rows =
-            [["participant", "leader", "well", "GETD", "well"].map(|it| json!(it)).to_vec()];
+            [["participant", "leader", "well", "GETD", "well"].map(|text| json!(text)).to_vec()];
         let headings = for_people(&["role", "mode", "health", "last_op", "client"], &mut rows);
         assert_eq!(headings, ["voter", "role", "health", "last_op", "client"]);
         assert_eq!(rows[0], ["yes", "leader", "healthy", "getData", "well"]);

@@ -28,7 +28,7 @@ use crate::session::no_session::{self, nobody};
 pub const SERVERS: &str = "localhost:2181";
 
 /// After this time without a session, check whether any server listens at all.
-const QUICK_MS: u64 = 250;
+const INITIAL_WAIT_MS: u64 = 250;
 
 /// The settings for opening a session.
 #[derive(Clone, Debug)]
@@ -63,16 +63,16 @@ pub struct Conn {
 
 /// An outstanding reply.
 pub struct Pending<R> {
-    verb: &'static str,
+    operation: &'static str,
     path: String,
-    told: Receiver<zkclient::Result<R>>,
+    receiver: Receiver<zkclient::Result<R>>,
 }
 
 impl<R> Pending<R> {
     /// Waits for the reply, at most until the call's time limit.
     pub fn wait(self) -> Result<R> {
-        let answer = interrupt::receive(&self.told)?.unwrap_or(Err(Error::Closing));
-        answer.map_err(|error| Failure::of(self.verb, &self.path, &error))
+        let reply = interrupt::receive(&self.receiver)?.unwrap_or(Err(Error::Closing));
+        reply.map_err(|error| Failure::of(self.operation, &self.path, &error))
     }
 }
 
@@ -120,7 +120,7 @@ impl Conn {
 
     fn open_blocking(target: &Target, option: &str) -> Result<Conn> {
         let hosts = addresses(&target.servers)?;
-        let wrong = |error: Error| Failure::of("servers", &target.servers, &error);
+        let to_failure = |error: Error| Failure::of("servers", &target.servers, &error);
         let feed = Feed::default();
         let settings = Settings {
             servers: target.servers.clone(),
@@ -131,49 +131,55 @@ impl Conn {
             sasl: target.sasl.clone(),
             ..Settings::default()
         };
-        let client = Client::open(settings).map_err(wrong)?;
+        let client = Client::open(settings).map_err(to_failure)?;
         warn_of_repeated_chroot(client.chroot());
+
         let limit = Duration::from_millis(target.call_timeout_ms);
-        let mut connected = client.wait_connected(target.call_timeout_ms.min(QUICK_MS));
+        let mut connected = client.wait_connected(target.call_timeout_ms.min(INITIAL_WAIT_MS));
         // TLS that fails with the only server will fail again.
         let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
-        let is_late = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
-        if connected.as_ref().is_err_and(is_late) && !is_hopeless {
+        let is_timeout = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
+        if connected.as_ref().is_err_and(is_timeout) && !is_hopeless {
             // The library retries until the time limit; report unreachable servers at once.
-            if let Some(why) = nobody(&hosts, limit) {
-                let is_usual = hosts.iter().all(|host| host.ends_with(":2181"));
-                let port =
-                    (target.tls.is_some() && is_usual).then_some("; TLS is usually on port 2281");
-                let (remedy, port) = (reasons::other_servers(option), port.unwrap_or_default());
-                let what = format!("no server reached: {why}; {remedy}{port}");
-                return Err(Failure::new(exit::NOT_REACHED, what));
+            if let Some(reason) = nobody(&hosts, limit) {
+                let uses_default_port = hosts.iter().all(|host| host.ends_with(":2181"));
+                let hint = if target.tls.is_some() && uses_default_port {
+                    "; TLS is usually on port 2281"
+                } else {
+                    ""
+                };
+                let remedy = reasons::other_servers(option);
+                let message = format!("no server reached: {reason}; {remedy}{hint}");
+                return Err(Failure::new(exit::NOT_REACHED, message));
             }
             // An election may end soon, so zkctl keeps waiting. On a terminal it prints the reason now.
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
-                let why = no_session::reasons(&hosts, limit);
+                let reason = no_session::reasons(&hosts, limit);
                 if !client.state().is_connected() {
                     crate::output::printer::remark(&format!(
-                        "{why}; trying for {} s",
+                        "{reason}; trying for {} s",
                         limit.as_secs()
                     ));
                 }
             }
             connected = client.wait_connected(target.call_timeout_ms);
         }
+
         match connected {
             Ok(()) => {}
             Err(Error::Timeout { .. }) => {
-                let why = no_session::reasons(&hosts, limit);
-                let what = format!("no session: {why}; see zkctl health, or change {option}");
-                return Err(Failure::new(exit::TIMEOUT, what));
+                let reason = no_session::reasons(&hosts, limit);
+                let message = format!("no session: {reason}; see zkctl health, or change {option}");
+                return Err(Failure::new(exit::TIMEOUT, message));
             }
             Err(error @ Error::NoSession { code, .. }) => {
                 let is_refused = code == Code::AUTH_FAILED;
                 let exit = if is_refused { exit::NO_AUTH } else { exit::NOT_REACHED };
                 return Err(Failure::new(exit, format!("servers {}: {error}", target.servers)));
             }
-            Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..wrong(error) }),
+            Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..to_failure(error) }),
         }
+
         let conn = Conn {
             client,
             feed,
@@ -182,12 +188,14 @@ impl Conn {
             users: RefCell::default(),
             login: login(target),
         };
-        target.auth.iter().try_for_each(|(scheme, credential)| conn.auth(scheme, credential))?;
+        for (scheme, credential) in &target.auth {
+            conn.auth(scheme, credential)?;
+        }
         Ok(conn)
     }
 
     /// The failure of a request, with the most exact reason that the server can be asked for.
-    fn failed(&self, request: Request<'_>, error: &Error) -> Failure {
+    fn diagnose(&self, request: Request<'_>, error: &Error) -> Failure {
         let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
         explain(&self.client, self.servers(), &users, request, error)
     }
@@ -198,7 +206,7 @@ impl Conn {
         request: Request<'_>,
         call: Call<'_, R, impl Encode>,
     ) -> Result<R> {
-        interruptible::write(&self.client, call).map_err(|error| self.failed(request, &error))
+        interruptible::write(&self.client, call).map_err(|error| self.diagnose(request, &error))
     }
 
     /// Runs a call that changes no data, and diagnoses its failure. If the call sets a watch, the
@@ -211,7 +219,7 @@ impl Conn {
     ) -> Result<R> {
         let watcher = feed.map(|feed| feed.watcher.clone());
         interruptible::read(&self.client, call, watcher)
-            .map_err(|error| self.failed(request, &error))
+            .map_err(|error| self.diagnose(request, &error))
     }
 
     /// Whether an identity was added to the session.
@@ -258,9 +266,10 @@ impl Conn {
         mode: Mode,
     ) -> Result<String> {
         // The server appends a number, so the given path may end with a slash.
-        match mode.is_sequential() {
-            true => checked(&format!("{path}0")).map(|_| ())?,
-            false => checked(path).map(|_| ())?,
+        if mode.is_sequential() {
+            checked(&format!("{path}0"))?;
+        } else {
+            checked(path)?;
         }
         let request =
             Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
@@ -276,11 +285,11 @@ impl Conn {
         mode: Mode,
         (version, counter): (i32, i32),
     ) -> Result<()> {
-        let made =
+        let result =
             self.client.run(calls::restore(checked(path)?, data, acl, mode, version, counter));
         let request =
             Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
-        made.map_err(|error| self.failed(request, &error))
+        result.map_err(|error| self.diagnose(request, &error))
     }
 
     /// Deletes; -1 takes any version.
@@ -293,14 +302,14 @@ impl Conn {
         match interruptible::read(&self.client, calls::exists(checked(path)?, watch), None) {
             Ok(stat) => Ok(Some(stat)),
             Err(Error::Server(Code::NO_NODE)) => Ok(None),
-            Err(error) => Err(self.failed(Request::on("stat", path), &error)),
+            Err(error) => Err(self.diagnose(Request::on("stat", path), &error)),
         }
     }
 
     /// The stat; an error when there is no such znode.
     pub fn stat(&self, path: &str) -> Result<Stat> {
-        let none = || self.failed(Request::on("stat", path), &Error::Server(Code::NO_NODE));
-        self.exists(path, false)?.ok_or_else(none)
+        let no_node = || self.diagnose(Request::on("stat", path), &Error::Server(Code::NO_NODE));
+        self.exists(path, false)?.ok_or_else(no_node)
     }
 
     /// Data and stat; null data is `None`.
@@ -375,21 +384,23 @@ impl Conn {
 
     fn start<R: Send + 'static, E: Encode>(
         &self,
-        verb: &'static str,
+        operation: &'static str,
         path: &str,
         call: Call<'_, R, E>,
     ) -> Result<Pending<R>> {
-        let (tell, told) = channel();
-        // The receiver is gone once the command has ended.
-        let started = self.client.start(call, move |answer| drop(tell.send(answer)));
-        started.map_err(|error| Failure::of(verb, path, &error))?;
-        Ok(Pending { verb, path: path.to_owned(), told })
+        let (sender, receiver) = channel();
+        let started = self.client.start(call, move |reply| {
+            // Sending fails if the command has ended and dropped the receiver.
+            let _ = sender.send(reply);
+        });
+        started.map_err(|error| Failure::of(operation, path, &error))?;
+        Ok(Pending { operation, path: path.to_owned(), receiver })
     }
 
     /// Waits until the server has caught up with the leader.
     pub fn sync(&self, path: &str) -> Result<()> {
-        let done = interruptible::read(&self.client, calls::sync(checked(path)?), None);
-        done.map_err(|error| Failure::of("sync", path, &error))
+        let result = interruptible::read(&self.client, calls::sync(checked(path)?), None);
+        result.map_err(|error| Failure::of("sync", path, &error))
     }
 
     /// Adds an identity.
@@ -397,7 +408,8 @@ impl Conn {
         let owned_scheme = scheme.to_owned();
         let secret = credential.to_owned();
         interruptible::aside(&self.client, move |client| client.auth(&owned_scheme, &secret))
-            .map_err(|error| refused(scheme, &error))?;
+            .map_err(|error| auth_failure(scheme, &error))?;
+
         let user = match String::from_utf8_lossy(credential).split_once(':') {
             Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
             _ => scheme.to_owned(),
@@ -419,29 +431,29 @@ impl Conn {
 
     /// The ephemerals of this session below a path, sorted.
     pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
-        let got = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
-        let mut list = got.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
+        let result = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
+        let mut list = result.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
         list.sort();
         Ok(list)
     }
 
     /// The number of all znodes below a path.
     pub fn all_children_number(&self, path: &str) -> Result<i32> {
-        let got =
+        let result =
             interruptible::read(&self.client, calls::all_children_number(checked(path)?), None);
-        got.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
+        result.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
     }
 
     /// Scheme and user of each identity.
     pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
-        let got = interruptible::read(&self.client, calls::who_am_i(), None);
-        got.map_err(|error| Failure::of("whoami", "", &error))
+        let result = interruptible::read(&self.client, calls::who_am_i(), None);
+        result.map_err(|error| Failure::of("whoami", "", &error))
     }
 
     /// Changes the members. Returns the new configuration and its stat.
     pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
-        let got = interruptible::write(&self.client, calls::reconfig(request));
-        let (data, stat) = got.map_err(|error| Failure::of("reconfig", "", &error))?;
+        let result = interruptible::write(&self.client, calls::reconfig(request));
+        let (data, stat) = result.map_err(|error| Failure::of("reconfig", "", &error))?;
         Ok((data.unwrap_or_default(), stat))
     }
 
@@ -457,8 +469,10 @@ impl Conn {
             };
             bytes += checked(path)?.len() + data.map_or(0, <[u8]>::len);
         }
+
         let request = Request { bytes, ..Request::on("multi", "") };
-        multi::check_writes(&self.client, writes).map_err(|error| self.failed(request, &error))?;
+        multi::check_writes(&self.client, writes)
+            .map_err(|error| self.diagnose(request, &error))?;
         self.write(request, multi::multi(writes))
     }
 
@@ -468,8 +482,8 @@ impl Conn {
     }
 
     /// Passes the events of the default feed to `tap` as they arrive; `None` queues them again.
-    pub fn tap(&self, tap: Option<Tap>) {
-        *self.feed.tap.lock().expect("a tap does not panic") = tap;
+    pub fn tap(&self, handler: Option<Tap>) {
+        *self.feed.tap.lock().expect("event handlers do not panic") = handler;
     }
 
     /// The next event of a feed within `wait`. Fails if the session is lost, or has been
@@ -491,7 +505,7 @@ impl Conn {
         let watched = path.to_owned();
         let watcher = feed.watcher.clone();
         interruptible::aside(&self.client, move |client| client.unwatch(&watched, mode, &watcher))
-            .map_err(|error| self.failed(Request::on("watch", path), &error))
+            .map_err(|error| self.diagnose(Request::on("watch", path), &error))
     }
 
     /// Whether a znode exists; its next change comes to the feed.
@@ -500,7 +514,7 @@ impl Conn {
         match interruptible::read(&self.client, call, Some(feed.watcher.clone())) {
             Ok(_) => Ok(true),
             Err(Error::Server(Code::NO_NODE)) => Ok(false),
-            Err(error) => Err(self.failed(Request::on("stat", path), &error)),
+            Err(error) => Err(self.diagnose(Request::on("stat", path), &error)),
         }
     }
 
@@ -520,7 +534,9 @@ impl Conn {
     /// Closes the session, which deletes its ephemerals. A session that has already ended is no
     /// error.
     pub fn close(self) -> Result<()> {
-        self.copy_session.into_inner().map_or(Ok(()), |conn| conn.close())?;
+        if let Some(copy_session) = self.copy_session.into_inner() {
+            copy_session.close()?;
+        }
         match self.client.close() {
             Ok(()) | Err(Error::SessionExpired | Error::AuthFailed | Error::Closing) => Ok(()),
             Err(error) => Err(Failure::of("close", "", &error)),
@@ -528,7 +544,7 @@ impl Conn {
     }
 }
 
-fn refused(scheme: &str, error: &Error) -> Failure {
+fn auth_failure(scheme: &str, error: &Error) -> Failure {
     match error {
         Error::AuthFailed | Error::Server(_) => {
             let what = format!("auth {scheme}: {}", reasons::of_identity(scheme));
@@ -544,8 +560,8 @@ mod tests {
 
     #[test]
     fn lists_of_servers() {
-        let long = addresses("a, b:1,[::1],fe80::2,[::1]:7/root").unwrap();
-        assert_eq!(long, ["a:2181", "b:1", "[::1]:2181", "[fe80::2]:2181", "[::1]:7"]);
+        let expanded = addresses("a, b:1,[::1],fe80::2,[::1]:7/root").unwrap();
+        assert_eq!(expanded, ["a:2181", "b:1", "[::1]:2181", "[fe80::2]:2181", "[::1]:7"]);
         assert_eq!(addresses("a:port").unwrap_err().exit, exit::USAGE);
         assert_eq!(addresses(" ,").unwrap_err().exit, exit::USAGE);
     }

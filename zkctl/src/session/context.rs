@@ -85,25 +85,22 @@ impl<'a> Context<'a> {
     }
 
     /// A path as it was given, made absolute in the shell, without `/` at its end.
-    pub fn path(&self, given: &str) -> Result<String> {
+    pub fn path(&self, argument: &str) -> Result<String> {
         let path = match &self.cwd {
-            Some(cwd) => join(cwd, given),
-            None => given.to_owned(),
+            Some(cwd) => join(cwd, argument),
+            None => argument.to_owned(),
         };
         let path = match path.trim_end_matches('/') {
             "" if path.starts_with('/') => "/",
             trimmed => trimmed,
         };
-        zk_wire::path::check(path).map_err(|error| Failure::path(given, error))?;
+        zk_wire::path::check(path).map_err(|error| Failure::path(argument, error))?;
         Ok(path.to_owned())
     }
 
     /// Fails after SIGINT or SIGTERM.
     pub fn go_on(&self) -> Result<()> {
-        match self.stop.load(Ordering::Relaxed) {
-            true => Err(interrupt::failure()),
-            false => Ok(()),
-        }
+        if self.stop.load(Ordering::Relaxed) { Err(interrupt::failure()) } else { Ok(()) }
     }
 
     /// What is left of the limit; `None` without one.
@@ -118,15 +115,18 @@ impl<'a> Context<'a> {
 }
 
 /// Resolves a path against the working znode, including `.` and `..`.
-pub fn join(cwd: &str, given: &str) -> String {
-    let mut parts: Vec<&str> = match given.starts_with('/') {
-        true => Vec::new(),
-        false => cwd.split('/').filter(|part| !part.is_empty()).collect(),
+pub fn join(cwd: &str, argument: &str) -> String {
+    let mut parts: Vec<&str> = if argument.starts_with('/') {
+        Vec::new()
+    } else {
+        cwd.split('/').filter(|part| !part.is_empty()).collect()
     };
-    for part in given.split('/') {
+    for part in argument.split('/') {
         match part {
             "" | "." => {}
-            ".." => drop(parts.pop()),
+            ".." => {
+                parts.pop();
+            }
             part => parts.push(part),
         }
     }

@@ -26,6 +26,7 @@ impl Conn {
         if self.has_identity() || may_have_user && lists_user() {
             return Ok(Some(self));
         }
+
         if self.copy_session.get().is_none() {
             let auth = vec![("digest".to_owned(), credential(self.servers())?)];
             let opened = match Conn::open(&Target { auth, ..self.target.clone() }) {

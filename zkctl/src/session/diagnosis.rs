@@ -47,34 +47,36 @@ pub fn explain(
 ) -> Failure {
     let Request { verb, path, bytes, acl, ttl_ms } = request;
     let failure = Failure::of(verb, path, error);
-    let lacks_root = || {
+    let is_root_missing = || {
         interruptible::read(client, calls::exists("/", false), None)
-            .is_err_and(|e| e.code() == Code::NO_NODE)
+            .is_err_and(|error| error.code() == Code::NO_NODE)
     };
-    let why = match (error.of_server(), error.code()) {
+
+    let reason = match (error.of_server(), error.code()) {
         // zk-agent answers with this code. Apache's server closes the connection.
         (Some(Code::CONNECTION_LOSS), _) => Some(reasons::too_large(bytes)),
         (None, Code::CONNECTION_LOSS) if bytes + path.len() + 64 > REQUEST_BYTES_MAX => {
             Some(format!("the connection was lost; it seems that {}", reasons::too_large(bytes)))
         }
-        (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && lacks_root() => {
+        (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && is_root_missing() => {
             Some(reasons::no_chroot(servers, client.chroot()))
         }
         (Some(Code::NO_NODE), _) if verb == "set" => Some(reasons::NOTHING_TO_SET.to_owned()),
         (Some(Code::NO_AUTH), _) => {
-            let by_parent = matches!(verb, "create" | "delete");
-            let guard = if by_parent { reasons::parent(path) } else { path };
+            let uses_parent_acl = matches!(verb, "create" | "delete");
+            let acl_path = if uses_parent_acl { reasons::parent(path) } else { path };
             let entries = |(acl, _): (Vec<Acl>, _)| acl.iter().map(acl_text::entry).collect();
             let acl: Option<Vec<String>> =
-                interruptible::read(client, calls::get_acl(guard), None).ok().map(entries);
-            Some(reasons::not_permitted(guard, acl.map(|acl| acl.join(",")).as_deref(), users))
+                interruptible::read(client, calls::get_acl(acl_path), None).ok().map(entries);
+            Some(reasons::not_permitted(acl_path, acl.map(|acl| acl.join(",")).as_deref(), users))
         }
         (Some(Code::INVALID_ACL), _) => reasons::of_acl(acl),
         (Some(code), _) => ttl_ms.and_then(|ms| reasons::of_ttl(ms, code)),
         _ => None,
     };
-    match why {
-        Some(why) => failure.because(verb, path, &why),
+
+    match reason {
+        Some(reason) => failure.because(verb, path, &reason),
         None => failure,
     }
 }

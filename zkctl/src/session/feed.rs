@@ -27,25 +27,27 @@ pub struct Feed {
     events: Receiver<WatchEvent>,
     pub(super) tap: Arc<Mutex<Option<Tap>>>,
     /// When the connection was lost.
-    away: Cell<Option<Instant>>,
+    disconnected_since: Cell<Option<Instant>>,
 }
 
 impl Default for Feed {
     fn default() -> Feed {
-        let (tell, events) = channel();
+        let (sender, events) = channel();
         let tap: Arc<Mutex<Option<Tap>>> = Arc::default();
-        let open = Arc::clone(&tap);
+        let shared_handler = Arc::clone(&tap);
         let watcher = Watcher::new(move |event| {
-            let mut tap = open.lock().expect("a tap does not panic");
-            match (event, &mut *tap) {
-                (WatchEvent::Node { kind, path, zxid }, Some(take)) => {
-                    take(&Event { kind: *kind, path: path.clone(), zxid: *zxid });
+            let mut handler = shared_handler.lock().expect("event handlers do not panic");
+            match (event, &mut *handler) {
+                (WatchEvent::Node { kind, path, zxid }, Some(handler)) => {
+                    handler(&Event { kind: *kind, path: path.clone(), zxid: *zxid });
                 }
-                // The receiver is gone once the command has ended.
-                _ => drop(tell.send(event.clone())),
+                _ => {
+                    // Sending fails if the command has ended and dropped the receiver.
+                    let _ = sender.send(event.clone());
+                }
             }
         });
-        Feed { watcher, events, tap, away: Cell::new(None) }
+        Feed { watcher, events, tap, disconnected_since: Cell::new(None) }
     }
 }
 
@@ -54,32 +56,35 @@ impl Feed {
     pub(super) fn next(
         &self,
         wait: Duration,
-        bearable: Duration,
+        disconnected_max: Duration,
     ) -> zkclient::Result<Option<Event>> {
-        let until = Instant::now() + wait;
+        let deadline = Instant::now() + wait;
         loop {
-            match self.events.recv_timeout(until.saturating_duration_since(Instant::now())) {
+            match self.events.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
                 Ok(WatchEvent::Node { kind, path, zxid }) => {
                     return Ok(Some(Event { kind, path, zxid }));
                 }
-                Ok(WatchEvent::Session(state)) => self.moved(state)?,
+                Ok(WatchEvent::Session(state)) => self.on_state_change(state)?,
                 Err(RecvTimeoutError::Timeout) => break,
                 Err(RecvTimeoutError::Disconnected) => return Err(Error::Closing),
             }
         }
-        match self.away.get().is_some_and(|since| since.elapsed() >= bearable) {
-            true => Err(Error::SessionExpired),
-            false => Ok(None),
+        if self.disconnected_since.get().is_some_and(|since| since.elapsed() >= disconnected_max) {
+            Err(Error::SessionExpired)
+        } else {
+            Ok(None)
         }
     }
 
-    fn moved(&self, state: State) -> zkclient::Result<()> {
+    fn on_state_change(&self, state: State) -> zkclient::Result<()> {
         match state {
-            State::Connected | State::ReadOnly => self.away.set(None),
+            State::Connected | State::ReadOnly => self.disconnected_since.set(None),
             State::Expired => return Err(Error::SessionExpired),
             State::AuthFailed => return Err(Error::AuthFailed),
             State::Closed => return Err(Error::Closing),
-            _ if self.away.get().is_none() => self.away.set(Some(Instant::now())),
+            _ if self.disconnected_since.get().is_none() => {
+                self.disconnected_since.set(Some(Instant::now()))
+            }
             _ => {}
         }
         Ok(())

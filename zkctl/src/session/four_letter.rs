@@ -49,14 +49,14 @@ pub enum NoAnswer {
 }
 
 impl NoAnswer {
-    fn of(error: &std::io::Error, limit: Duration) -> NoAnswer {
+    fn of(error: &std::io::Error, timeout: Duration) -> NoAnswer {
         if let Some(cause) = error.get_ref().and_then(|inner| inner.downcast_ref::<NoAnswer>()) {
             return cause.clone();
         }
         let message = without_errno(&error.to_string()).into_owned();
         match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-                NoAnswer::Other(format!("no answer within {} ms", limit.as_millis()))
+                NoAnswer::Other(format!("no answer within {} ms", timeout.as_millis()))
             }
             ErrorKind::ConnectionReset => NoAnswer::Reset(message),
             _ => NoAnswer::Other(message),
@@ -81,33 +81,33 @@ pub fn remedy(word: &str) -> String {
 }
 
 /// Connects to a server, by the first of its addresses that answers.
-pub fn connect(server: &str, limit: Duration) -> std::io::Result<TcpStream> {
-    let mut last = std::io::Error::other("the name has no address");
-    let unknown = |error: std::io::Error| match error.kind() {
+pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
+    let mut last_error = std::io::Error::other("the name has no address");
+    let unknown_host = |error: std::io::Error| match error.kind() {
         ErrorKind::InvalidInput => error,
         _ => std::io::Error::other(NoAnswer::UnknownHost(host(server).to_owned())),
     };
-    for address in server.to_socket_addrs().map_err(unknown)? {
-        match TcpStream::connect_timeout(&address, limit) {
+    for address in server.to_socket_addrs().map_err(unknown_host)? {
+        match TcpStream::connect_timeout(&address, timeout) {
             // There is no listener: the kernel chose just this port for the client, and TCP
             // connected it to itself.
             Ok(stream) if stream.local_addr().is_ok_and(|own| own == address) => {
-                last = ErrorKind::ConnectionRefused.into();
+                last_error = ErrorKind::ConnectionRefused.into();
             }
             Ok(stream) => return Ok(stream),
             // A refusal says more than the error of a further address, such as IPv6 where it is off.
-            Err(_) if last.kind() == ErrorKind::ConnectionRefused => {}
-            Err(error) => last = error,
+            Err(_) if last_error.kind() == ErrorKind::ConnectionRefused => {}
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// As [`connect`], with time limits for reading and writing, and with TLS.
-pub fn open(server: &str, security: &Security, limit: Duration) -> std::io::Result<Stream> {
-    let socket = connect(server, limit)?;
-    socket.set_read_timeout(Some(limit))?;
-    socket.set_write_timeout(Some(limit))?;
+pub fn open(server: &str, security: &Security, timeout: Duration) -> std::io::Result<Stream> {
+    let socket = connect(server, timeout)?;
+    socket.set_read_timeout(Some(timeout))?;
+    socket.set_write_timeout(Some(timeout))?;
     Stream::new(socket, security.seal(host(server))?)
 }
 
@@ -121,9 +121,9 @@ fn exchange(
     server: &str,
     word: &str,
     security: &Security,
-    limit: Duration,
+    timeout: Duration,
 ) -> std::io::Result<String> {
-    let mut stream = open(server, security, limit)?;
+    let mut stream = open(server, security, timeout)?;
     stream.write_all(word.as_bytes())?;
     let mut bytes = Vec::new();
     stream.take(ANSWER_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -131,35 +131,36 @@ fn exchange(
 }
 
 /// Sends a word and reads until the server closes the connection.
-pub fn ask(address: &str, word: &str, limit: Duration) -> Answer {
-    ask_by(secure::security(), address, word, limit)
+pub fn ask(address: &str, word: &str, timeout: Duration) -> Answer {
+    ask_by(secure::security(), address, word, timeout)
 }
 
 /// Like [`ask`], with other certificates than those of the command line.
-pub fn ask_by(security: Security, address: &str, word: &str, limit: Duration) -> Answer {
-    let (address, word) = (address.to_owned(), word.to_owned());
-    crate::base::interrupt::aside(move || ask_with(&security, &address, &word, limit))
+pub fn ask_by(security: Security, address: &str, word: &str, timeout: Duration) -> Answer {
+    let address = address.to_owned();
+    let word = word.to_owned();
+    crate::base::interrupt::aside(move || ask_with(&security, &address, &word, timeout))
         .unwrap_or_else(|failure| Answer::Unreached(NoAnswer::Other(failure.what)))
 }
 
 /// Like [`ask`], but never with TLS: for ports that are known to be plain.
-pub fn ask_plain(address: &str, word: &str, limit: Duration) -> Answer {
-    ask_with(&Security::default(), address, word, limit)
+pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> Answer {
+    ask_with(&Security::default(), address, word, timeout)
 }
 
-fn ask_with(security: &Security, address: &str, word: &str, limit: Duration) -> Answer {
-    let limit = limit.max(Duration::from_millis(1));
-    match exchange(address, word, security, limit) {
+fn ask_with(security: &Security, address: &str, word: &str, timeout: Duration) -> Answer {
+    let timeout = timeout.max(Duration::from_millis(1));
+    match exchange(address, word, security, timeout) {
         Ok(text) if text.contains(NOT_WHITELISTED) => Answer::Forbidden,
         Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).trouble.is_none() => {
             Answer::NotServing
         }
         Ok(text) if text.is_empty() => {
-            let why = "it closed without an answer; a port for TLS needs --ca";
-            Answer::Unreached(NoAnswer::Other(why.to_owned()))
+            let reason = "it closed without an answer; a port for TLS needs --ca";
+            Answer::Unreached(NoAnswer::Other(reason.to_owned()))
         }
         Ok(text) => Answer::Text(text),
-        Err(error) => Answer::Unreached(NoAnswer::of(&error, limit)),
+        Err(error) => Answer::Unreached(NoAnswer::of(&error, timeout)),
     }
 }
 
@@ -167,8 +168,8 @@ fn ask_with(security: &Security, address: &str, word: &str, limit: Duration) -> 
 pub fn fields(text: &str) -> BTreeMap<String, String> {
     text.lines()
         .filter_map(|line| {
-            let at = line.find([':', '=', '\t'])?;
-            Some((line[..at].trim().to_owned(), line[at + 1..].trim().to_owned()))
+            let separator = line.find([':', '=', '\t'])?;
+            Some((line[..separator].trim().to_owned(), line[separator + 1..].trim().to_owned()))
         })
         .collect()
 }
@@ -210,16 +211,17 @@ pub fn ephemerals(text: &str) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     let mut owner: Option<String> = None;
     for line in text.lines() {
-        match (line.starts_with("0x") && line.ends_with(':'), &owner) {
-            (true, _) => {
-                let id = line.trim_end_matches(':').to_owned();
-                counts.insert(id.clone(), 0);
-                owner = Some(id);
-            }
-            (false, Some(id)) if line.starts_with(['\t', ' ']) && line.trim().starts_with('/') => {
-                *counts.entry(id.clone()).or_default() += 1;
-            }
-            _ => owner = None,
+        if line.starts_with("0x") && line.ends_with(':') {
+            let id = line.trim_end_matches(':').to_owned();
+            counts.insert(id.clone(), 0);
+            owner = Some(id);
+        } else if let Some(id) = &owner
+            && line.starts_with(['\t', ' '])
+            && line.trim().starts_with('/')
+        {
+            *counts.entry(id.clone()).or_default() += 1;
+        } else {
+            owner = None;
         }
     }
     counts
@@ -232,8 +234,8 @@ mod tests {
     #[test]
     fn errors_are_classified_by_type_and_not_by_text() {
         let classify = |error: std::io::Error| NoAnswer::of(&error, Duration::ZERO);
-        let unknown = NoAnswer::UnknownHost("zk9".to_owned());
-        assert_eq!(classify(std::io::Error::other(unknown.clone())), unknown);
+        let unknown_host = NoAnswer::UnknownHost("zk9".to_owned());
+        assert_eq!(classify(std::io::Error::other(unknown_host.clone())), unknown_host);
         assert!(matches!(classify(ErrorKind::ConnectionReset.into()), NoAnswer::Reset(_)));
         for text in ["unknown host zk9", "reset by peer"] {
             assert_eq!(classify(std::io::Error::other(text)), NoAnswer::Other(text.to_owned()));
@@ -242,10 +244,9 @@ mod tests {
 
     #[test]
     fn labels_of_three_words() {
-        let of = |text: &str| fields(text);
-        assert_eq!(of("Zxid: 0x5\nMode: leader\n")["Mode"], "leader");
-        assert_eq!(of("clientPort=2181\n")["clientPort"], "2181");
-        assert_eq!(of("zk_server_state\tfollower\n")["zk_server_state"], "follower");
+        assert_eq!(fields("Zxid: 0x5\nMode: leader\n")["Mode"], "leader");
+        assert_eq!(fields("clientPort=2181\n")["clientPort"], "2181");
+        assert_eq!(fields("zk_server_state\tfollower\n")["zk_server_state"], "follower");
     }
 
     #[test]

@@ -26,20 +26,24 @@ fn run<R: Send + 'static>(
             watcher => client.run_watching(call, watcher),
         };
     }
+
     interrupt::check().map_err(|_| Error::Cancelled { maybe_executed: false })?;
-    let (done, result) = channel();
-    // The receiver is gone after an interrupt.
-    let then = move |answer| drop(done.send(answer));
-    let ticket = match watcher {
-        None => client.start(call, then)?,
-        watcher => client.start_with(call, watcher, client.call_timeout_ms(), then)?,
+    let (sender, receiver) = channel();
+    let on_reply = move |reply| {
+        // Sending fails if the caller was interrupted and has dropped the receiver.
+        let _ = sender.send(reply);
     };
-    match interrupt::receive(&result) {
-        Ok(answer) => answer.unwrap_or(Err(Error::Closing)),
+    let ticket = match watcher {
+        None => client.start(call, on_reply)?,
+        watcher => client.start_with(call, watcher, client.call_timeout_ms(), on_reply)?,
+    };
+
+    match interrupt::receive(&receiver) {
+        Ok(reply) => reply.unwrap_or(Err(Error::Closing)),
         Err(_) => {
             // A request that was not sent yet is now never sent. The completion follows at once.
             client.cancel(ticket)?;
-            result.recv().unwrap_or(Err(Error::Closing))
+            receiver.recv().unwrap_or(Err(Error::Closing))
         }
     }
 }

@@ -9,29 +9,33 @@ use crate::base::reasons::{AT_LIMIT, of_connect};
 use crate::session::four_letter::{Answer, DISK_IS_FULL, NoAnswer, ask, connect};
 
 /// Time limit for one answer.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
 
 /// Pause between two polls.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why none of the servers is reached; `None` if one accepts a connection.
 pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
-    let why = |server: &String| {
-        // Only a server that has accepted the connection resets it.
-        let error = connect(server, limit).err().filter(|e| e.kind() != ErrorKind::ConnectionReset);
-        error.map(|error| of_connect(server, &error))
-    };
-    Some(servers.iter().map(why).collect::<Option<Vec<_>>>()?.join(", "))
+    let mut causes = Vec::new();
+    for server in servers {
+        let error = connect(server, limit).err()?;
+        // A reset means that the server accepted the connection first.
+        if error.kind() == ErrorKind::ConnectionReset {
+            return None;
+        }
+        causes.push(of_connect(server, &error));
+    }
+    Some(causes.join(", "))
 }
 
 /// Asks all servers in parallel, and returns the answers in the same order.
 fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
-    let limit = limit.min(ANSWER_MAX);
+    let limit = limit.min(RESPONSE_TIMEOUT_MAX);
     std::thread::scope(|scope| {
-        let asking: Vec<_> =
+        let threads: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
-        let fallen = |_| Answer::Unreached(NoAnswer::Other("it could not be asked".to_owned()));
-        asking.into_iter().map(|thread| thread.join().unwrap_or_else(fallen)).collect()
+        let on_panic = |_| Answer::Unreached(NoAnswer::Other("it could not be asked".to_owned()));
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(on_panic)).collect()
     })
 }
 
@@ -45,21 +49,21 @@ fn has_no_quorum(answer: &Answer) -> bool {
 
 /// Whether servers run but none has a quorum during `limit`, which is longer than an election.
 pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
-    let until = Instant::now() + limit;
+    let deadline = Instant::now() + limit;
     while is_lost_now(servers, limit) {
-        if Instant::now() >= until {
+        if Instant::now() >= deadline {
             return true;
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     false
 }
 
 fn is_lost_now(servers: &[String], limit: Duration) -> bool {
     let answers = ask_each(servers, limit);
-    let serves =
+    let is_serving =
         |answer: &Answer| !matches!(answer, Answer::Unreached(_)) && !has_no_quorum(answer);
-    answers.iter().any(has_no_quorum) && !answers.iter().any(serves)
+    answers.iter().any(has_no_quorum) && !answers.iter().any(is_serving)
 }
 
 fn reason(answer: &Answer) -> String {
@@ -69,7 +73,7 @@ fn reason(answer: &Answer) -> String {
             format!("runs, but {DISK_IS_FULL}")
         }
         Answer::Unreached(NoAnswer::Reset(_)) => AT_LIMIT.to_owned(),
-        Answer::Unreached(why) => format!("was not reached ({why})"),
+        Answer::Unreached(cause) => format!("was not reached ({cause})"),
         _ => "runs but opens no session; its log has the reason, such as a full disk".to_owned(),
     }
 }
@@ -77,7 +81,8 @@ fn reason(answer: &Answer) -> String {
 /// What keeps each server from granting a session, in one line.
 pub fn reasons(servers: &[String], limit: Duration) -> String {
     let answers = ask_each(servers, limit);
-    let reasons = servers.iter().zip(&answers).map(|(server, a)| format!("{server} {}", reason(a)));
+    let reasons =
+        servers.iter().zip(&answers).map(|(server, answer)| format!("{server} {}", reason(answer)));
     reasons.collect::<Vec<_>>().join("; ")
 }
 

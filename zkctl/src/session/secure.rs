@@ -88,8 +88,10 @@ pub const WITH_VALUE: [&str; 10] = [
 impl Secure {
     /// Returns TLS and SASL for sessions, and stores the TLS settings for four-letter words.
     pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
-        let (tls, sasl) = self.of_java.clone();
-        let (tls, sasl) = (self.tls()?.or(tls), self.sasl()?.or(sasl));
+        let (java_tls, java_sasl) = self.of_java.clone();
+        let tls = self.tls()?.or(java_tls);
+        let sasl = self.sasl()?.or(java_sasl);
+
         let opened = Security::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
             SecurityError::StoreLocked(error) if self.ca.is_some() => Failure::usage(format!(
                 "{error}; give it by --key-password-file or --ca-password-file"
@@ -138,9 +140,11 @@ impl Secure {
         if self.keytab.is_some() && self.user.is_none() {
             eprintln!("zkctl: --keytab has no effect without --kerberos");
         }
-        let Some(user) = self.user.as_ref().filter(|_| self.login().is_none()) else {
+
+        let Some(user) = &self.user else { return Ok(None) };
+        if self.login().is_some() {
             return Ok(None);
-        };
+        }
         if self.password_file.is_none() {
             return Err(Failure::usage(
                 "--user needs a password: add --password-file FILE for SASL, or give NAME:PASSWORD \
@@ -160,10 +164,11 @@ pub fn system_cas() -> Option<PathBuf> {
 /// The first line of a file; empty without a file.
 pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
-    let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
+    let invalid =
+        |reason: &str| Failure::usage(format!("password file {}: {reason}", path.display()));
     match PasswordFile::read(path).and_then(|file| file.text(PasswordExtent::FirstLine)) {
-        Ok(line) if line.is_empty() => Err(wrong("the first line must be the password")),
-        line => line.map_err(|error| wrong(&error.to_string())),
+        Ok(line) if line.is_empty() => Err(invalid("the first line must be the password")),
+        line => line.map_err(|error| invalid(&error.to_string())),
     }
 }
 

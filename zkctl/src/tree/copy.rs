@@ -50,10 +50,12 @@ pub struct Copy {
 impl CopyOptions {
     /// A writer to `conn` with these options.
     pub fn writer(self, conn: &Conn, counters: Counters) -> Writer<'_> {
-        let existing = match (self.overwrite, self.skip) {
-            (true, _) => Existing::Overwrite,
-            (_, true) => Existing::Skip,
-            _ => Existing::Refuse,
+        let existing = if self.overwrite {
+            Existing::Overwrite
+        } else if self.skip {
+            Existing::Skip
+        } else {
+            Existing::Refuse
         };
         Writer::new(conn, existing, !self.no_acl, self.exact, counters)
     }
@@ -62,7 +64,8 @@ impl CopyOptions {
 /// Prints how many znodes a copy has written and skipped.
 pub fn print_counts(ctx: &mut Context<'_>, counts: Counts) -> Result<()> {
     let fields = [("written", counts.written), ("skipped", counts.skipped)];
-    ctx.printer.record(fields.into_iter().map(|(name, n)| (name.to_owned(), json!(n))).collect())
+    ctx.printer
+        .record(fields.into_iter().map(|(name, count)| (name.to_owned(), json!(count))).collect())
 }
 
 /// The session on the other servers, or this one.
@@ -86,13 +89,17 @@ pub fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<
 
 /// Counts the children that each copy will get. Also returns the first ephemeral, which is not copied.
 pub fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, Option<String>)> {
-    let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
-    let (mut counters, mut ephemeral) = (Counters::default(), None);
+    let source = ctx.path(&args.from)?;
+    let target = ctx.path(&args.to)?;
+
+    let mut counters = Counters::default();
+    let mut ephemeral = None;
     from.stat(&source)?;
     list(from, &source, |path, mode| {
-        match mode {
-            Mode::Ephemeral => drop(ephemeral.get_or_insert_with(|| path.to_owned())),
-            _ => counters.expect(&at(&target, relative(&source, path))),
+        if mode == Mode::Ephemeral {
+            ephemeral.get_or_insert_with(|| path.to_owned());
+        } else {
+            counters.expect(&at(&target, relative(&source, path)));
         }
         ctx.go_on()
     })?;
@@ -107,11 +114,13 @@ pub fn transfer(
     args: &Copy,
     counters: Counters,
 ) -> Result<Counts> {
-    let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
+    let source = ctx.path(&args.from)?;
+    let target = ctx.path(&args.to)?;
     if args.to_servers.is_none() && is_inside(&source, &target) {
-        let what = format!("{target} is inside {source}: the copy would copy itself");
-        return Err(Failure::usage(what));
+        let message = format!("{target} is inside {source}: the copy would copy itself");
+        return Err(Failure::usage(message));
     }
+
     crate::tree::znode::create_parents(to, &target)?;
     let progress = Progress::start(ctx.shows_progress(), "copying", 0);
     let mut writer = args.how.writer(to, counters);
@@ -146,11 +155,11 @@ pub fn side(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    acl: bool,
-    ephemerals: bool,
+    with_acl: bool,
+    with_ephemerals: bool,
 ) -> Result<BTreeMap<String, Node>> {
     let mut nodes = BTreeMap::new();
-    read(conn, root, acl, ephemerals, |node| {
+    read(conn, root, with_acl, with_ephemerals, |node| {
         ctx.go_on()?;
         nodes.insert(node.relative.clone(), node);
         Ok(())
@@ -161,40 +170,42 @@ pub fn side(
 pub fn differences(
     ctx: &Context<'_>,
     mut old: BTreeMap<String, Node>,
-    right: (&Conn, &str),
-    acl: bool,
-    ephemerals: bool,
+    (conn, root): (&Conn, &str),
+    with_acl: bool,
+    with_ephemerals: bool,
 ) -> Result<Vec<Difference>> {
-    let mut found = Vec::new();
-    let shown = |node: &Node| match &node.data {
+    let mut differences = Vec::new();
+    let preview = |node: &Node| match &node.data {
         Some(data) => json!(short(data, 80)),
         None => Value::Null,
     };
     let mut push = |kind, relative: &str, left, right| {
-        found.push(Difference { kind, relative: relative.to_owned(), left, right });
+        differences.push(Difference { kind, relative: relative.to_owned(), left, right });
     };
-    read(right.0, right.1, acl, ephemerals, |node| {
+
+    read(conn, root, with_acl, with_ephemerals, |node| {
         ctx.go_on()?;
         let relative = node.relative.as_str();
         let Some(before) = old.remove(relative) else {
-            push(Kind::Added, relative, Value::Null, shown(&node));
+            push(Kind::Added, relative, Value::Null, preview(&node));
             return Ok(());
         };
         if before.data != node.data {
-            push(Kind::Data, relative, shown(&before), shown(&node));
+            push(Kind::Data, relative, preview(&before), preview(&node));
         }
         if before.mode != node.mode {
             let name = |node: &Node| json!(format!("{:?}", node.mode));
             push(Kind::Mode, relative, name(&before), name(&node));
         }
-        if acl && before.acl != node.acl {
+        if with_acl && before.acl != node.acl {
             push(Kind::Acl, relative, acl_text::to_json(&before.acl), acl_text::to_json(&node.acl));
         }
         Ok(())
     })?;
+
     for node in old.values() {
-        push(Kind::Removed, &node.relative, shown(node), Value::Null);
+        push(Kind::Removed, &node.relative, preview(node), Value::Null);
     }
-    found.sort_by(|a, b| a.relative.cmp(&b.relative));
-    Ok(found)
+    differences.sort_by(|a, b| a.relative.cmp(&b.relative));
+    Ok(differences)
 }

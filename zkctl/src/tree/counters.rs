@@ -18,13 +18,13 @@ use crate::session::conn::Conn;
 use crate::session::context::child;
 
 /// Stats that are asked for at once.
-const STATS_AT_ONCE: usize = 200;
+const STAT_BATCH_SIZE: usize = 200;
 /// A counter is raised by at most this much more than its parent has children.
 const RAISED_MAX: i32 = 100_000;
 /// Bytes of the paths in one multi that raises a counter.
-const RAISING_BYTES: usize = 20 << 10;
+const RAISE_BATCH_BYTES: usize = 20 << 10;
 /// Parents that a remark names.
-const NAMED_MAX: usize = 10;
+const LISTED_MAX: usize = 10;
 
 /// The sequence number of a znode's next child.
 pub fn counter_of(stat: &Stat) -> i32 {
@@ -33,36 +33,37 @@ pub fn counter_of(stat: &Stat) -> i32 {
 }
 
 #[derive(Debug, Default)]
-struct Parent {
+struct ParentCounter {
     /// The children that it will get.
     children: i32,
     /// The highest sequence number in their names.
-    highest: Option<i32>,
+    highest_sequence: Option<i32>,
     /// Its counter in the source, once it is written; 0 if the input has none.
-    wanted: Option<i32>,
+    source_counter: Option<i32>,
     /// Its counter is raised even without numbered children.
     is_required: bool,
 }
 
-impl Parent {
+impl ParentCounter {
     fn needs_counter(&self) -> bool {
-        self.is_required || self.highest.is_some()
+        self.is_required || self.highest_sequence.is_some()
     }
 }
 
 /// The parents of one copy, by their paths in the target.
 #[derive(Debug, Default)]
-pub struct Counters(BTreeMap<String, Parent>);
+pub struct Counters(BTreeMap<String, ParentCounter>);
 
 impl Counters {
     /// Notes a znode that will be created. All are noted before the first is written.
     pub fn expect(&mut self, path: &str) {
         if path != "/" {
             let digits = path.get(path.len().saturating_sub(10)..);
-            let number = digits.filter(|it| it.bytes().all(|byte| byte.is_ascii_digit()));
+            let number = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
             let parent = self.0.entry(parent(path).to_owned()).or_default();
             parent.children += 1;
-            parent.highest = parent.highest.max(number.and_then(|it| it.parse().ok()));
+            parent.highest_sequence =
+                parent.highest_sequence.max(number.and_then(|digits| digits.parse().ok()));
         }
     }
 
@@ -74,7 +75,7 @@ impl Counters {
     /// Notes the counter of a znode that may exist already, in case that it gets children.
     pub fn keep(&mut self, path: &str, counter: i32) {
         if let Some(parent) = self.0.get_mut(path) {
-            parent.wanted = Some(counter);
+            parent.source_counter = Some(counter);
         }
     }
 
@@ -84,7 +85,7 @@ impl Counters {
             return 0;
         }
         let parent = self.0.entry(path.to_owned()).or_default();
-        parent.wanted = Some(counter);
+        parent.source_counter = Some(counter);
         (counter - parent.children).max(0)
     }
 
@@ -92,52 +93,62 @@ impl Counters {
     /// whether a sequential create can fail in the copy although it cannot in the source.
     pub fn settle(&self, conn: &Conn) -> Result<bool> {
         // A parent whose children have no numbers is not one of sequential znodes.
-        let counts = |it: &Parent| it.wanted.is_some() && (it.needs_counter() || it.children == 0);
-        let parents: Vec<_> = self.0.iter().filter(|(_, it)| counts(it)).collect();
-        let (mut raised, mut low, mut unknown, mut may_fail) =
-            (Vec::new(), Vec::new(), Vec::new(), false);
-        for parents in parents.chunks(STATS_AT_ONCE) {
-            let asked = parents.iter().map(|(path, _)| conn.start_stat(path));
-            for (asked, (path, parent)) in
-                asked.collect::<Result<Vec<_>>>()?.into_iter().zip(parents)
-            {
-                let found = match asked.wait() {
+        let is_relevant = |parent: &ParentCounter| {
+            parent.source_counter.is_some() && (parent.needs_counter() || parent.children == 0)
+        };
+        let parents: Vec<_> = self.0.iter().filter(|(_, parent)| is_relevant(parent)).collect();
+
+        let mut raised = Vec::new();
+        let mut low = Vec::new();
+        let mut unknown = Vec::new();
+        let mut may_fail = false;
+        for batch in parents.chunks(STAT_BATCH_SIZE) {
+            let replies =
+                batch.iter().map(|(path, _)| conn.start_stat(path)).collect::<Result<Vec<_>>>()?;
+            for (reply, (path, parent)) in replies.into_iter().zip(batch) {
+                let actual = match reply.wait() {
                     // A copy that this session may not read, or that is deleted again, cannot be checked.
-                    Err(it) if matches!(it.code, Some(Code::NO_AUTH | Code::NO_NODE)) => continue,
+                    Err(failure) if matches!(failure.code, Some(Code::NO_AUTH | Code::NO_NODE)) => {
+                        continue;
+                    }
                     stat => counter_of(&stat?),
                 };
-                let (wanted, is_in_way) =
-                    (parent.wanted.unwrap_or(0), parent.highest >= Some(found));
-                let may_raise =
-                    parent.needs_counter() && wanted - found - parent.children <= RAISED_MAX;
-                if wanted == 0 && is_in_way {
+                let source_counter = parent.source_counter.unwrap_or(0);
+                let may_collide = parent.highest_sequence >= Some(actual);
+                let may_raise = parent.needs_counter()
+                    && source_counter - actual - parent.children <= RAISED_MAX;
+                if source_counter == 0 && may_collide {
                     unknown.push(path.to_string());
-                } else if found < wanted && may_raise && raise(conn, path, wanted - found)? {
+                } else if actual < source_counter
+                    && may_raise
+                    && raise(conn, path, source_counter - actual)?
+                {
                     raised.push(path.to_string());
-                } else if found < wanted {
-                    low.push(format!("{path} ({found}, not {wanted})"));
-                    may_fail |= is_in_way;
+                } else if actual < source_counter {
+                    low.push(format!("{path} ({actual}, not {source_counter})"));
+                    may_fail |= may_collide;
                 }
             }
         }
+
         name(raised, "sequence counters were raised by creating and deleting a child", "");
-        let what = "sequence counters are lower than in the source, so a sequential create may repeat \
+        let message = "sequence counters are lower than in the source, so a sequential create may repeat \
                     a number or fail";
-        name(low, what, "; copy to a new path on zk-agent, whose leader has this version too");
-        let what =
+        name(low, message, "; copy to a new path on zk-agent, whose leader has this version too");
+        let message =
             "the input has numbered children but no counter, so a sequential create may fail below";
-        name(unknown, what, "; export again with this version, or add the field counter");
+        name(unknown, message, "; export again with this version, or add the field counter");
         Ok(may_fail)
     }
 }
 
 /// Raises a counter by this much. Returns false if the server refuses, as for a lack of permissions.
-fn raise(conn: &Conn, parent: &str, by: i32) -> Result<bool> {
-    let (path, acl) =
-        (child(parent, &format!("zkctl-counter-{}", std::process::id())), Acl::open());
-    let mut left = by as usize;
-    while left > 0 {
-        let count = left.min(RAISING_BYTES.div_ceil(path.len()));
+fn raise(conn: &Conn, parent: &str, amount: i32) -> Result<bool> {
+    let path = child(parent, &format!("zkctl-counter-{}", std::process::id()));
+    let acl = Acl::open();
+    let mut remaining = amount as usize;
+    while remaining > 0 {
+        let count = remaining.min(RAISE_BATCH_BYTES.div_ceil(path.len()));
         let create =
             || Write::Create { path: &path, data: None, acl: &acl, mode: Mode::Persistent };
         let writes: Vec<_> =
@@ -145,17 +156,17 @@ fn raise(conn: &Conn, parent: &str, by: i32) -> Result<bool> {
         if conn.multi(&writes)?.last() != Some(&Outcome::Deleted) {
             return Ok(false);
         }
-        left -= count;
+        remaining -= count;
     }
     Ok(true)
 }
 
 /// Prints a remark that names the first of these znodes, if there are any.
-pub fn name(mut parents: Vec<String>, what: &str, remedy: &str) {
-    if let Some(more @ 1..) = parents.len().checked_sub(NAMED_MAX) {
-        parents.splice(NAMED_MAX.., [format!("and {more} more")]);
+pub fn name(mut paths: Vec<String>, message: &str, remedy: &str) {
+    if let Some(more @ 1..) = paths.len().checked_sub(LISTED_MAX) {
+        paths.splice(LISTED_MAX.., [format!("and {more} more")]);
     }
-    if !parents.is_empty() {
-        remark(&format!("{what}: {}{remedy}", parents.join(", ")));
+    if !paths.is_empty() {
+        remark(&format!("{message}: {}{remedy}", paths.join(", ")));
     }
 }

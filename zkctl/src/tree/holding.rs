@@ -17,7 +17,7 @@ use crate::session::context::Context;
 const PROBES_PER_TIMEOUT: u32 = 10;
 
 /// Poll interval for the running command.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A held lock or leadership.
 pub enum Acquired {
@@ -54,22 +54,29 @@ pub fn wait(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    win: impl FnOnce() -> zkclient::Result<Option<Acquired>> + Send,
+    acquire: impl FnOnce() -> zkclient::Result<Option<Acquired>> + Send,
 ) -> Result<Acquired> {
-    let (tell, told) = channel();
+    let (sender, receiver) = channel();
     std::thread::scope(|scope| {
-        // The receiver is gone after an interrupt.
-        scope.spawn(move || drop(tell.send(win())));
+        scope.spawn(move || {
+            // The result is no longer needed after an interrupt.
+            let _ = sender.send(acquire());
+        });
         loop {
-            match told.recv_timeout(LOOK) {
-                Ok(Ok(Some(won))) => return Ok(won),
+            match receiver.recv_timeout(POLL_INTERVAL) {
+                Ok(Ok(Some(acquired))) => return Ok(acquired),
                 Ok(Ok(None)) => {
-                    let what =
+                    let message =
                         format!("{root}: another session holds it; wait longer with --timeout");
-                    return Err(Failure::new(exit::TIMEOUT, what));
+                    return Err(Failure::new(exit::TIMEOUT, message));
                 }
                 Ok(Err(error)) => return Err(Failure::of("acquire", root, &error)),
-                Err(_) => ctx.go_on().inspect_err(|_| drop(conn.client().close()))?,
+                Err(_) => {
+                    if let Err(interrupted) = ctx.go_on() {
+                        let _ = conn.client().close();
+                        return Err(interrupted);
+                    }
+                }
             }
         }
     })
@@ -80,14 +87,15 @@ fn run(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    won: &Acquired,
+    acquired: &Acquired,
     mut job: Job,
 ) -> Result<ExitStatus> {
     // The session lives for a whole timeout after a request that was answered. The command gets SIGTERM
     // after two thirds of that, and SIGKILL before its end.
     let timeout = Duration::from_millis(conn.session_timeout_ms());
-    let (tell, answered) = channel();
-    let (mut asked_at, mut heard_at) = (Instant::now(), Instant::now());
+    let (sender, confirmations) = channel();
+    let mut probed_at = Instant::now();
+    let mut confirmed_at = Instant::now();
     loop {
         if let Some(status) = job.status()? {
             return Ok(status);
@@ -95,29 +103,32 @@ fn run(
         if ctx.go_on().is_err() {
             return job.end(GRACE);
         }
-        if asked_at.elapsed() >= timeout / PROBES_PER_TIMEOUT {
-            asked_at = Instant::now();
-            let tell = tell.clone();
+
+        if probed_at.elapsed() >= timeout / PROBES_PER_TIMEOUT {
+            probed_at = Instant::now();
+            let sender = sender.clone();
             // This fails only if the session has ended, which `holding` detects.
-            let _ = conn.client().start(calls::exists(root, false), move |answer| {
-                if matches!(answer, Ok(_) | Err(zkclient::Error::Server(_))) {
+            let _ = conn.client().start(calls::exists(root, false), move |reply| {
+                if matches!(reply, Ok(_) | Err(zkclient::Error::Server(_))) {
                     // The receiver is gone once the command has ended.
-                    let _ = tell.send(asked_at);
+                    let _ = sender.send(probed_at);
                 }
             });
         }
-        heard_at = answered.try_iter().last().unwrap_or(heard_at);
-        let is_lost = won.holding() == Holding::Lost;
-        if is_lost || heard_at.elapsed() >= timeout * 2 / 3 {
+
+        confirmed_at = confirmations.try_iter().last().unwrap_or(confirmed_at);
+        let is_lost = acquired.holding() == Holding::Lost;
+        if is_lost || confirmed_at.elapsed() >= timeout * 2 / 3 {
             job.end(if is_lost { GRACE } else { GRACE.min(timeout / 4) })?;
-            let why = match is_lost {
-                true => "its session has ended, or its znode was deleted",
-                false => "no server answers, see zkctl health",
+            let reason = if is_lost {
+                "its session has ended, or its znode was deleted"
+            } else {
+                "no server answers, see zkctl health"
             };
-            let what = format!("{root}: lost, the command was ended; {why}");
-            return Err(Failure::new(exit::FAILED, what));
+            let message = format!("{root}: lost, the command was ended; {reason}");
+            return Err(Failure::new(exit::FAILED, message));
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -133,14 +144,14 @@ pub fn hold(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    won: Acquired,
+    acquired: Acquired,
     command: &[String],
-    name: (&str, String),
+    env_var: (&str, String),
 ) -> Result<()> {
-    let envs = [name, ("ZKCTL_TOKEN", won.token().to_string())];
-    let ran = Job::start(command, &envs).and_then(|job| run(ctx, conn, root, &won, job));
-    let released = won.release(root);
-    let status = ran?;
+    let envs = [env_var, ("ZKCTL_TOKEN", acquired.token().to_string())];
+    let result = Job::start(command, &envs).and_then(|job| run(ctx, conn, root, &acquired, job));
+    let released = acquired.release(root);
+    let status = result?;
     released?;
     match code(status) {
         0 => Ok(()),
@@ -149,8 +160,8 @@ pub fn hold(
 }
 
 /// The root znode of a recipe. The recipe creates it and its parents.
-pub fn place(ctx: &Context<'_>, given: &str) -> Result<String> {
-    let root = ctx.path(given)?;
+pub fn place(ctx: &Context<'_>, argument: &str) -> Result<String> {
+    let root = ctx.path(argument)?;
     if root == "/" {
         return Err(Failure::usage("path /: the root cannot be a lock; name a znode below it"));
     }

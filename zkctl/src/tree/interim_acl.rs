@@ -10,35 +10,35 @@ pub const AWAITS_CHILDREN: i32 = perms::CREATE | perms::ADMIN;
 /// The writer's permissions on a znode whose data was too large for the create request.
 pub const AWAITS_DATA: i32 = AWAITS_CHILDREN | perms::WRITE;
 /// A client with ADMIN permission can grant itself READ.
-const REVEALING: i32 = perms::READ | perms::ADMIN;
+const DATA_ACCESS: i32 = perms::READ | perms::ADMIN;
 
 /// Whether every client has at least one of these permissions.
-pub fn lets_all(acl: &[Acl], wanted: i32) -> bool {
-    acl.iter().any(|entry| entry.id.scheme() == "world" && entry.perms & wanted != 0)
+pub fn lets_all(acl: &[Acl], permissions: i32) -> bool {
+    acl.iter().any(|entry| entry.id.scheme() == "world" && entry.perms & permissions != 0)
 }
 
 /// Whether `found` is the final ACL followed by a writer's entries with `own_perms`.
-pub fn is_interim(found: &[Acl], final_acl: &[Acl], own_perms: i32) -> bool {
-    let added = found.strip_prefix(final_acl).unwrap_or_default();
+pub fn is_interim(current: &[Acl], final_acl: &[Acl], own_perms: i32) -> bool {
+    let added = current.strip_prefix(final_acl).unwrap_or_default();
     !added.is_empty() && added.iter().all(|entry| entry.perms == own_perms)
 }
 
 /// Whether `acl` lets the clients of `entry` read the data.
-fn admits(acl: &[Acl], entry: &Acl) -> bool {
+fn grants_read(acl: &[Acl], entry: &Acl) -> bool {
     lets_all(acl, perms::READ)
-        || acl.iter().any(|other| other.id == entry.id && other.perms & REVEALING != 0)
+        || acl.iter().any(|other| other.id == entry.id && other.perms & DATA_ACCESS != 0)
 }
 
 /// Whether `current` may reveal data to a client that `final_acl` keeps out.
 pub fn reveals_more(current: &[Acl], final_acl: &[Acl]) -> bool {
-    current.iter().any(|entry| entry.perms & REVEALING != 0 && !admits(final_acl, entry))
+    current.iter().any(|entry| entry.perms & DATA_ACCESS != 0 && !grants_read(final_acl, entry))
 }
 
 /// Returns the final ACL without the readers that `current` lacks. It protects both the old and the new data.
 /// The final administrators keep their permission, so that an interruption cannot lock everyone out.
 pub fn for_overwrite(current: &[Acl], final_acl: &[Acl]) -> Vec<Acl> {
     let mut acl = final_acl.to_vec();
-    for entry in acl.iter_mut().filter(|entry| !admits(current, entry)) {
+    for entry in acl.iter_mut().filter(|entry| !grants_read(current, entry)) {
         entry.perms &= !perms::READ;
     }
     acl
@@ -55,8 +55,8 @@ mod tests {
         assert!(reveals_more(&bob, &ann));
         assert!(!reveals_more(&ann, &Acl::open()));
         assert_eq!(for_overwrite(&Acl::open(), &ann), ann);
-        let between = for_overwrite(&bob, &ann);
-        assert!(!reveals_more(&between, &ann));
-        assert_eq!(between[0].perms & REVEALING, perms::ADMIN);
+        let interim = for_overwrite(&bob, &ann);
+        assert!(!reveals_more(&interim, &ann));
+        assert_eq!(interim[0].perms & DATA_ACCESS, perms::ADMIN);
     }
 }

@@ -9,10 +9,10 @@ use crate::session::context::Context;
 use crate::tree::walk::Denied;
 
 /// The given path; by default the shell's working znode, or the root.
-pub fn start(ctx: &Context<'_>, given: &str) -> Result<String> {
-    match (given, &ctx.cwd) {
+pub fn start(ctx: &Context<'_>, argument: &str) -> Result<String> {
+    match (argument, &ctx.cwd) {
         ("", None) => Ok("/".to_owned()),
-        _ => ctx.path(given),
+        _ => ctx.path(argument),
     }
 }
 
@@ -35,8 +35,8 @@ pub fn long(
     };
     let kind = kind(&stat);
     let owner = if kind == "ephemeral" { json!(hex(stat.ephemeral_owner)) } else { Value::Null };
-    let people = ctx.printer.output == Output::Table;
-    let time = if people { json!(date(stat.mtime_ms)) } else { json!(stat.mtime_ms) };
+    let is_table = ctx.printer.output == Output::Table;
+    let time = if is_table { json!(date(stat.mtime_ms)) } else { json!(stat.mtime_ms) };
     Ok(Some(vec![
         json!(name),
         json!(kind),

@@ -21,11 +21,11 @@ pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
             return Err(Failure::usage(format!("mode {name} cannot have a ttl; leave it out")));
         }
         _ => {
-            let what = format!(
+            let message = format!(
                 "unknown mode {name:?}; use persistent, ephemeral, sequential, \
                  ephemeral-sequential, container or ttl"
             );
-            return Err(Failure::usage(what));
+            return Err(Failure::usage(message));
         }
     })
 }

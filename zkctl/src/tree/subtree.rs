@@ -13,7 +13,6 @@ use crate::base::lines;
 use crate::base::reasons::is_servers_own;
 use crate::output::acl_text;
 use crate::output::encoding::{put_data, take_data};
-use crate::output::printer::kind;
 use crate::session::conn::Conn;
 use crate::session::context::child;
 use crate::tree::counters::counter_of;
@@ -57,28 +56,34 @@ pub fn read(
     root: &str,
     with_acl: bool,
     with_ephemerals: bool,
-    mut each: impl FnMut(Node) -> Result<()>,
+    mut on_znode: impl FnMut(Node) -> Result<()>,
 ) -> Result<()> {
     let mut batch = Vec::new();
     list(conn, root, |path, mode| {
         if mode == Mode::Persistent || with_ephemerals {
             batch.push((path.to_owned(), mode));
         }
-        match batch.len() < READ_BATCH {
-            true => Ok(()),
-            false => read_batch(conn, root, with_acl, std::mem::take(&mut batch), &mut each),
+        if batch.len() >= READ_BATCH {
+            read_batch(conn, root, with_acl, std::mem::take(&mut batch), &mut on_znode)?;
         }
+        Ok(())
     })?;
-    read_batch(conn, root, with_acl, batch, &mut each)
+    read_batch(conn, root, with_acl, batch, &mut on_znode)
 }
 
 /// Passes the path and the mode of each znode that [`read`] may read to `each`.
-pub fn list(conn: &Conn, root: &str, mut each: impl FnMut(&str, Mode) -> Result<()>) -> Result<()> {
-    let leaves_out_own = root == "/" && conn.chroot().is_empty();
-    walk::visit(conn, root, usize::MAX, |visit| match kind(&visit.stat) {
-        _ if leaves_out_own && is_servers_own(&visit.path) => Ok(()),
-        "ephemeral" => each(&visit.path, Mode::Ephemeral),
-        _ => each(&visit.path, Mode::Persistent),
+pub fn list(
+    conn: &Conn,
+    root: &str,
+    mut on_znode: impl FnMut(&str, Mode) -> Result<()>,
+) -> Result<()> {
+    let skips_reserved = root == "/" && conn.chroot().is_empty();
+    walk::visit(conn, root, usize::MAX, |visit| {
+        if skips_reserved && is_servers_own(&visit.path) {
+            return Ok(());
+        }
+        let mode = if visit.stat.ephemeral_owner == 0 { Mode::Persistent } else { Mode::Ephemeral };
+        on_znode(&visit.path, mode)
     })
 }
 
@@ -93,23 +98,24 @@ fn read_batch(
     root: &str,
     with_acl: bool,
     batch: Vec<(String, Mode)>,
-    each: &mut dyn FnMut(Node) -> Result<()>,
+    on_znode: &mut dyn FnMut(Node) -> Result<()>,
 ) -> Result<()> {
-    let mut asked = Vec::with_capacity(batch.len());
+    let mut pending = Vec::with_capacity(batch.len());
     for (path, mode) in batch {
         let data = conn.start_get(&path)?;
         let acl = if with_acl { Some(conn.start_get_acl(&path)?) } else { None };
-        asked.push((path, mode, data, acl));
+        pending.push((path, mode, data, acl));
     }
-    for (path, mode, data, acl) in asked {
-        let got = data.wait().and_then(|found| match acl {
-            Some(acl) => Ok((found, acl.wait()?.0)),
-            None => Ok((found, Acl::open())),
+
+    for (path, mode, data, acl) in pending {
+        let result = data.wait().and_then(|contents| match acl {
+            Some(acl) => Ok((contents, acl.wait()?.0)),
+            None => Ok((contents, Acl::open())),
         });
-        match got {
+        match result {
             Ok(((data, stat), acl)) => {
                 let relative = relative(root, &path).to_owned();
-                each(Node {
+                on_znode(Node {
                     relative,
                     data,
                     acl,
@@ -128,13 +134,13 @@ fn read_batch(
 
 /// Refuses an ACL in which the server has hidden a digest: nobody would match its copy.
 pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
-    match acl_text::has_hidden(acl) {
-        false => Ok(()),
-        true => Err(Failure::usage(format!(
+    if acl_text::has_hidden(acl) {
+        return Err(Failure::usage(format!(
             "the ACL of {path} has x in place of a digest, because it was read without the \
              permission a; read it with an identity that has it, or give --no-acl"
-        ))),
+        )));
     }
+    Ok(())
 }
 
 /// A znode as a JSON object: one line of an export.
@@ -143,8 +149,12 @@ pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
     object.insert("path".to_owned(), json!(at(root, &node.relative)));
     put_data(&mut object, node.data.as_deref());
     match node.mode {
-        Mode::Container => drop(object.insert("mode".to_owned(), json!("container"))),
-        Mode::Ephemeral => drop(object.insert("mode".to_owned(), json!("ephemeral"))),
+        Mode::Container => {
+            object.insert("mode".to_owned(), json!("container"));
+        }
+        Mode::Ephemeral => {
+            object.insert("mode".to_owned(), json!("ephemeral"));
+        }
         Mode::Ttl(ms) => {
             object.insert("mode".to_owned(), json!("ttl"));
             object.insert("ttl".to_owned(), json!(ms));
@@ -167,6 +177,7 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
     if line == INCOMPLETE_LINE {
         return Err(Failure::usage("the export failed or was interrupted here; export again"));
     }
+
     // `stat` is in the output of `get -o json`, and is ignored.
     let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
     let object = lines::object(line, &fields)?;
@@ -178,13 +189,16 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
         Some(value) => acl_text::from_json(value)?,
         None => Acl::open(),
     };
-    let [version, counter] = [("version", i32::MIN), ("counter", 0)].map(|(name, least)| {
+
+    let integer_field = |name: &str, min: i32| -> Result<i32> {
         let number = lines::integer(&object, name)?.unwrap_or(0);
-        i32::try_from(number).ok().filter(|number| *number >= least).ok_or_else(|| {
-            Failure::usage(format!("the field {name} is {number}; give {least} to {}", i32::MAX))
+        i32::try_from(number).ok().filter(|number| *number >= min).ok_or_else(|| {
+            Failure::usage(format!("the field {name} is {number}; give {min} to {}", i32::MAX))
         })
-    });
-    let (data, version, counter) = (take_data(&object)?, version?, counter?);
+    };
+    let data = take_data(&object)?;
+    let version = integer_field("version", i32::MIN)?;
+    let counter = integer_field("counter", 0)?;
     Ok((path.to_owned(), Node { relative: String::new(), data, acl, mode, version, counter }))
 }
 
@@ -204,9 +218,9 @@ mod tests {
                 counter: i32::MAX,
             };
             let line = to_json("/r", &node, true).to_string();
-            let (path, back) = from_json(&line).unwrap();
+            let (path, parsed) = from_json(&line).unwrap();
             assert_eq!(path, "/r/x");
-            assert_eq!(back, Node { relative: String::new(), ..node });
+            assert_eq!(parsed, Node { relative: String::new(), ..node });
         }
     }
 

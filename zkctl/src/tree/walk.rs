@@ -13,16 +13,16 @@ use crate::session::conn::{Conn, Pending};
 use crate::session::context::child;
 
 /// Deletes of one multi. Small enough for a request of 1 MB with paths of 4 KB.
-const BATCH: usize = 200;
+const DELETE_BATCH_SIZE: usize = 200;
 
 /// Znodes that are prefetched.
-const AHEAD: usize = 64;
+const PREFETCH_COUNT: usize = 64;
 
 /// A znode that is still to be visited.
-struct Open {
+struct UnvisitedZnode {
     path: String,
     depth: usize,
-    asked: Option<Pending<(Vec<String>, Stat)>>,
+    reply: Option<Pending<(Vec<String>, Stat)>>,
 }
 
 /// A visited znode.
@@ -41,10 +41,10 @@ pub fn visit(
     conn: &Conn,
     root: &str,
     depth_max: usize,
-    mut each: impl FnMut(&Visit) -> Result<()>,
+    mut visitor: impl FnMut(&Visit) -> Result<()>,
 ) -> Result<()> {
     walk(conn, root, depth_max, |step| match step {
-        Step::Seen(visit) => each(visit),
+        Step::Seen(visit) => visitor(visit),
         Step::Denied { failure, .. } => Err((*failure).clone()),
     })
 }
@@ -104,10 +104,10 @@ pub fn visit_seen(
     conn: &Conn,
     root: &str,
     depth_max: usize,
-    mut each: impl FnMut(&Visit) -> Result<()>,
+    mut visitor: impl FnMut(&Visit) -> Result<()>,
 ) -> Result<Denied> {
     visit_all(conn, root, depth_max, |step| match step {
-        Step::Seen(visit) => each(visit),
+        Step::Seen(visit) => visitor(visit),
         Step::Denied { .. } => Ok(()),
     })
 }
@@ -117,14 +117,14 @@ pub fn visit_all(
     conn: &Conn,
     root: &str,
     depth_max: usize,
-    mut each: impl FnMut(&Step<'_>) -> Result<()>,
+    mut visitor: impl FnMut(&Step<'_>) -> Result<()>,
 ) -> Result<Denied> {
     let mut denied = Denied::default();
     walk(conn, root, depth_max, |step| {
         if let Step::Denied { failure, .. } = step {
             denied.add(failure);
         }
-        each(step)
+        visitor(step)
     })?;
     Ok(denied)
 }
@@ -133,24 +133,26 @@ fn walk(
     conn: &Conn,
     root: &str,
     depth_max: usize,
-    mut each: impl FnMut(&Step<'_>) -> Result<()>,
+    mut visitor: impl FnMut(&Step<'_>) -> Result<()>,
 ) -> Result<()> {
-    let mut open = vec![Open { path: root.to_owned(), depth: 0, asked: None }];
+    let mut stack = vec![UnvisitedZnode { path: root.to_owned(), depth: 0, reply: None }];
     loop {
         // Prefetch, so that the walk does not pay one round trip per znode.
-        for next in open.iter_mut().rev().take(AHEAD).filter(|next| next.asked.is_none()) {
-            next.asked = Some(conn.start_children(&next.path)?);
+        for next in stack.iter_mut().rev().take(PREFETCH_COUNT).filter(|next| next.reply.is_none())
+        {
+            next.reply = Some(conn.start_children(&next.path)?);
         }
-        let Some(Open { path, depth, asked }) = open.pop() else { return Ok(()) };
-        let asked = asked.expect("the next one was asked for just now");
-        let (children, stat) = match asked.wait() {
+
+        let Some(UnvisitedZnode { path, depth, reply }) = stack.pop() else { return Ok(()) };
+        let reply = reply.expect("the next one was asked for just now");
+        let (children, stat) = match reply.wait() {
             Ok((mut children, stat)) => {
                 children.sort();
                 (children, stat)
             }
             Err(failure) if failure.is_no_node() && depth > 0 => continue,
             Err(failure) if failure.exit == exit::NO_AUTH && depth > 0 => {
-                each(&Step::Denied { path: &path, depth, failure: &failure })?;
+                visitor(&Step::Denied { path: &path, depth, failure: &failure })?;
                 continue;
             }
             // A blocking call finds the exact reason.
@@ -159,14 +161,15 @@ fn walk(
             }
             Err(failure) => return Err(failure),
         };
+
         let visit = Visit { path, depth, stat, children };
-        each(&Step::Seen(&visit))?;
+        visitor(&Step::Seen(&visit))?;
         if depth < depth_max {
-            let below = visit.children.iter().rev();
-            open.extend(below.map(|name| Open {
+            let names = visit.children.iter().rev();
+            stack.extend(names.map(|name| UnvisitedZnode {
                 path: child(&visit.path, name),
                 depth: depth + 1,
-                asked: None,
+                reply: None,
             }));
         }
     }
@@ -174,12 +177,12 @@ fn walk(
 
 /// All paths from `root` on, parents before their children.
 pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
-    let mut found = Vec::new();
+    let mut paths = Vec::new();
     visit(conn, root, usize::MAX, |visit| {
-        found.push(visit.path.clone());
+        paths.push(visit.path.clone());
         Ok(())
     })?;
-    Ok(found)
+    Ok(paths)
 }
 
 /// Deletes the paths in reverse order, in batches, and returns the count. A missing znode is fine;
@@ -188,9 +191,9 @@ pub fn delete(
     conn: &Conn,
     paths: &[String],
     progress: &Progress,
-    go_on: &dyn Fn() -> Result<()>,
+    check_interrupt: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
-    delete_versions(conn, paths, &|_| -1, progress, go_on)
+    delete_versions(conn, paths, &|_| -1, progress, check_interrupt)
 }
 
 /// The same, but a znode that does not have the version for its path is an error too.
@@ -199,23 +202,22 @@ pub fn delete_versions(
     paths: &[String],
     version_of: &dyn Fn(&str) -> i32,
     progress: &Progress,
-    go_on: &dyn Fn() -> Result<()>,
+    check_interrupt: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
     let mut deleted = 0;
-    for batch in paths.rchunks(BATCH) {
-        go_on()?;
+    for batch in paths.rchunks(DELETE_BATCH_SIZE) {
+        check_interrupt()?;
         let writes: Vec<Write<'_>> =
             batch.iter().rev().map(|path| Write::Delete(path, version_of(path))).collect();
         let outcomes = conn.multi(&writes)?;
-        match outcomes.iter().all(|outcome| *outcome == Outcome::Deleted) {
-            true => deleted += batch.len() as u64,
-            false => {
-                for path in batch.iter().rev() {
-                    match conn.delete(path, version_of(path)) {
-                        Ok(()) => deleted += 1,
-                        Err(failure) if failure.is_no_node() => {}
-                        Err(failure) => return Err(failure),
-                    }
+        if outcomes.iter().all(|outcome| *outcome == Outcome::Deleted) {
+            deleted += batch.len() as u64
+        } else {
+            for path in batch.iter().rev() {
+                match conn.delete(path, version_of(path)) {
+                    Ok(()) => deleted += 1,
+                    Err(failure) if failure.is_no_node() => {}
+                    Err(failure) => return Err(failure),
                 }
             }
         }
@@ -225,15 +227,16 @@ pub fn delete_versions(
 }
 
 /// The first failed operation of a multi; `asked` holds each operation's verb and path.
-pub fn multi_failure(outcomes: &[Outcome], asked: &[(String, String)]) -> Option<Failure> {
-    let failed = outcomes.iter().enumerate().find_map(|(at, outcome)| match outcome {
-        Outcome::Failed(code) if *code != Code::OK && *code != Code::RUNTIME_INCONSISTENCY => {
-            Some((at, *code))
+pub fn multi_failure(outcomes: &[Outcome], operations: &[(String, String)]) -> Option<Failure> {
+    for (index, outcome) in outcomes.iter().enumerate() {
+        if let Outcome::Failed(code) = outcome
+            && *code != Code::OK
+            && *code != Code::RUNTIME_INCONSISTENCY
+        {
+            let (name, path) = &operations[index];
+            let failure = Failure::server(name, path, *code);
+            return Some(failure.within(format_args!("operation {}", index + 1)));
         }
-        _ => None,
-    });
-    failed.map(|(at, code)| {
-        let (verb, path) = &asked[at];
-        Failure::server(verb, path, code).within(format_args!("operation {}", at + 1))
-    })
+    }
+    None
 }

@@ -20,10 +20,10 @@ use crate::tree::interim_acl::{
 use crate::tree::subtree::Node;
 
 /// Znodes that are written in one transaction.
-const BATCH: usize = 200;
+const BATCH_ZNODES_MAX: usize = 200;
 
 /// A batch ends at this many bytes: servers refuse requests of 1 MB.
-const BATCH_BYTES: usize = 200 << 10;
+const BATCH_BYTES_MAX: usize = 200 << 10;
 
 /// A connection that is lost during a smaller create was not closed because of the request's size.
 const LARGE_BYTES_MIN: usize = 16 << 10;
@@ -51,16 +51,16 @@ pub struct Counts {
 }
 
 /// A znode that waits in the batch, with the version and the counter that it is created with.
-struct Entry {
+struct BatchEntry {
     path: String,
     node: Node,
     /// Children follow it, and its ACL may forbid this session to create them.
     blocks_children: bool,
 }
 
-impl Entry {
+impl BatchEntry {
     fn is_plain(&self) -> bool {
-        (self.node.version, self.node.counter) == (0, 0) || !self.can_be_restored()
+        (self.node.version == 0 && self.node.counter == 0) || !self.can_be_restored()
     }
 
     fn can_be_restored(&self) -> bool {
@@ -90,14 +90,14 @@ pub struct Writer<'a> {
     counters: Counters,
     /// Whether the server knows restoreZnode; `None` until that has been tried.
     can_restore: Option<bool>,
-    batch: Vec<Entry>,
+    batch: Vec<BatchEntry>,
     bytes: usize,
     /// Whether `conn` has a login; `None` until one is needed.
     has_login: Option<bool>,
     /// The znodes whose versions have overflowed, which no server can restore.
     overflowed: Vec<String>,
     /// The znodes that get their final ACL at the end.
-    acls_due: Vec<(String, Vec<Acl>)>,
+    deferred_acls: Vec<(String, Vec<Acl>)>,
     counts: Counts,
 }
 
@@ -122,7 +122,7 @@ impl<'a> Writer<'a> {
             bytes: 0,
             has_login: None,
             overflowed: Vec::new(),
-            acls_due: Vec::new(),
+            deferred_acls: Vec::new(),
             counts: Counts::default(),
         }
     }
@@ -135,13 +135,19 @@ impl<'a> Writer<'a> {
         }
         let acl_bytes: usize = node.acl.iter().map(|entry| entry.id.id().len() + 24).sum();
         let bytes = path.len() + node.data.as_ref().map_or(0, Vec::len) + acl_bytes;
-        if self.batch.len() >= BATCH || self.bytes + bytes > BATCH_BYTES || path == "/" {
+        if self.batch.len() >= BATCH_ZNODES_MAX
+            || self.bytes + bytes > BATCH_BYTES_MAX
+            || path == "/"
+        {
             self.flush()?;
         }
+
         if !self.with_acl {
             node.acl = Acl::open();
         }
-        node.version = if self.with_versions { node.version } else { 0 };
+        if !self.with_versions {
+            node.version = 0;
+        }
         if node.version < 0 {
             self.overflowed.push(format!("{path} ({})", node.version));
             node.version = 0;
@@ -154,12 +160,13 @@ impl<'a> Writer<'a> {
                 )));
             }
         }
+
         node.counter = self.counters.first(&path, node.counter);
         if path == "/" && self.put_root(&node)? {
             return Ok(());
         }
         self.bytes += bytes;
-        self.batch.push(Entry { path, node, blocks_children: false });
+        self.batch.push(BatchEntry { path, node, blocks_children: false });
         Ok(())
     }
 
@@ -169,18 +176,19 @@ impl<'a> Writer<'a> {
         if stat.data_length == 0 && is_interim(&acl, &node.acl, AWAITS_DATA) {
             self.conn.set(&path, node.data.as_deref(), stat.version)?;
         }
-        self.acls_due.push((path, node.acl));
+        self.deferred_acls.push((path, node.acl));
         Ok(())
     }
 
     /// Writes what is left, unless `read` has failed, and sets the final ACLs in either case.
-    pub fn finish(mut self, read: Result<()>) -> Result<Counts> {
-        let written = read.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
-        let due = std::mem::take(&mut self.acls_due);
-        let closed = due.chunks(BATCH).try_for_each(|acls| {
+    pub fn finish(mut self, read_result: Result<()>) -> Result<Counts> {
+        let written = read_result.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
+        let deferred = std::mem::take(&mut self.deferred_acls);
+        let acls_set = deferred.chunks(BATCH_ZNODES_MAX).try_for_each(|acls| {
             self.set_acls(acls.iter().map(|(path, acl)| (path.as_str(), acl.as_slice())))
         });
-        match (written.and(closed), self.counts.written) {
+
+        match (written.and(acls_set), self.counts.written) {
             (Ok(()), _) if std::ptr::eq(self.conn, self.caller) => Ok(self.counts),
             // The two sessions may be connected to different servers.
             (Ok(()), _) => self.caller.sync("/").map(|()| self.counts),
@@ -195,8 +203,8 @@ impl<'a> Writer<'a> {
         if self.with_versions && self.can_restore == Some(false) {
             remark("versions are not kept; that needs zk-agent, with a leader of this version");
         }
-        let what = "versions that have overflowed cannot be restored, and start again at 0";
-        counters::name(std::mem::take(&mut self.overflowed), what, "");
+        let message = "versions that have overflowed cannot be restored, and start again at 0";
+        counters::name(std::mem::take(&mut self.overflowed), message, "");
         self.counts.has_low_counter = self.counters.settle(self.conn)?;
         Ok(())
     }
@@ -207,15 +215,17 @@ impl<'a> Writer<'a> {
         if self.conn.exists("/", false)?.is_none() {
             return Ok(false);
         }
-        let (data, acl) = (self.conn.get("/", false)?.0, self.conn.get_acl("/")?.0);
+
+        let (data, _) = self.conn.get("/", false)?;
+        let (acl, _) = self.conn.get_acl("/")?;
         let has_other_data = data != node.data && data.as_ref().is_some_and(|old| !old.is_empty());
         let has_other_acl = self.with_acl && acl != node.acl && acl != Acl::open();
         match self.existing {
-            Existing::Refuse if has_other_data || has_other_acl => return Err(exists("/")),
+            Existing::Refuse if has_other_data || has_other_acl => return Err(already_exists("/")),
             Existing::Skip => self.counts.skipped += 1,
             _ => {
                 if self.overwrite("/", node)? {
-                    self.acls_due.push(("/".to_owned(), node.acl.clone()));
+                    self.deferred_acls.push(("/".to_owned(), node.acl.clone()));
                 }
                 self.counts.written += 1;
             }
@@ -230,59 +240,63 @@ impl<'a> Writer<'a> {
         if self.can_restore == Some(true)
             && batch.len() > 1
             && self.existing != Existing::Refuse
-            && batch.iter().all(Entry::can_be_restored)
-            && !batch.iter().all(Entry::is_plain)
+            && batch.iter().all(BatchEntry::can_be_restored)
+            && !batch.iter().all(BatchEntry::is_plain)
         {
             return self.restore_all(&batch);
         }
+
         let can_restore = self.can_restore != Some(false);
         for run in batch.chunk_by(|a, b| !can_restore || a.is_plain() && b.is_plain()) {
-            if run.len() == 1 || !self.write_together(run)? {
-                run.iter().try_for_each(|entry| self.write_one(entry))?;
+            if run.len() == 1 || !self.write_as_multi(run)? {
+                for entry in run {
+                    self.write_one(entry)?;
+                }
             }
         }
         Ok(())
     }
 
     /// Sends a restoreZnode for each entry at once, and then repeats the refused ones one by one.
-    fn restore_all(&mut self, batch: &[Entry]) -> Result<()> {
-        let (mut asked, mut refused) = (Vec::new(), Vec::new());
-        for entry @ Entry { path, node, .. } in batch {
-            let (first_acl, numbers) = (self.first_acl(entry)?, (node.version, node.counter));
-            let acl = first_acl.as_ref().unwrap_or(&node.acl);
-            asked.push(self.conn.start_restore(
-                path,
-                node.data.as_deref(),
-                acl,
-                node.mode,
-                numbers,
-            )?);
+    fn restore_all(&mut self, batch: &[BatchEntry]) -> Result<()> {
+        let mut replies = Vec::new();
+        for entry @ BatchEntry { path, node, .. } in batch {
+            let initial_acl = self.initial_acl(entry)?;
+            let acl = initial_acl.as_ref().unwrap_or(&node.acl);
+            let data = node.data.as_deref();
+            let numbers = (node.version, node.counter);
+            replies.push(self.conn.start_restore(path, data, acl, node.mode, numbers)?);
         }
-        for (entry, asked) in batch.iter().zip(asked) {
-            match asked.wait() {
-                Ok(()) => self.on_written(entry, self.has_first_acl(entry)),
+
+        let mut refused = Vec::new();
+        for (entry, reply) in batch.iter().zip(replies) {
+            match reply.wait() {
+                Ok(()) => self.on_written(entry, self.has_initial_acl(entry)),
                 Err(failure) if failure.code.is_some() => refused.push(entry),
                 Err(failure) => return Err(failure),
             }
         }
-        refused.into_iter().try_for_each(|entry| self.write_one(entry))
+        for entry in refused {
+            self.write_one(entry)?;
+        }
+        Ok(())
     }
 
-    fn on_written(&mut self, entry: &Entry, needs_acl: bool) {
+    fn on_written(&mut self, entry: &BatchEntry, needs_acl: bool) {
         if needs_acl {
-            self.acls_due.push((entry.path.clone(), entry.node.acl.clone()));
+            self.deferred_acls.push((entry.path.clone(), entry.node.acl.clone()));
         }
         self.counts.written += 1;
     }
 
     /// For each znode that exists, how its ACL changes. Asks nothing if none may exist.
-    fn probe(&self, batch: &[Entry]) -> Result<Vec<Option<AclChange>>> {
+    fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<AclChange>>> {
         if self.existing == Existing::Refuse {
             return Ok(vec![None; batch.len()]);
         }
-        let asked = batch.iter().map(|entry| self.conn.start_get_acl(&entry.path));
-        let answers = asked.collect::<Result<Vec<_>>>()?.into_iter().zip(batch);
-        let found = answers.map(|(asked, entry)| match asked.wait() {
+        let requests = batch.iter().map(|entry| self.conn.start_get_acl(&entry.path));
+        let replies = requests.collect::<Result<Vec<_>>>()?.into_iter().zip(batch);
+        let changes = replies.map(|(reply, entry)| match reply.wait() {
             Ok((acl, _)) => Ok(Some(self.acl_change(Some(&acl), &entry.node))),
             Err(failure) if failure.is_no_node() => Ok(None),
             Err(failure) if failure.exit == exit::NO_AUTH => {
@@ -290,7 +304,7 @@ impl<'a> Writer<'a> {
             }
             Err(failure) => Err(failure),
         });
-        found.collect()
+        changes.collect()
     }
 
     /// `current` is `None` if this session may not read the ACL.
@@ -305,23 +319,25 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes the batch in one multi. Returns whether that succeeded.
-    fn write_together(&mut self, batch: &[Entry]) -> Result<bool> {
-        let first_acls = batch.iter().map(|entry| self.first_acl(entry));
-        let first_acls = first_acls.collect::<Result<Vec<_>>>()?;
+    fn write_as_multi(&mut self, batch: &[BatchEntry]) -> Result<bool> {
+        let initial_acls = batch.iter().map(|entry| self.initial_acl(entry));
+        let initial_acls = initial_acls.collect::<Result<Vec<_>>>()?;
         let overwrites = self.existing == Existing::Overwrite;
-        let found = self.probe(batch)?;
-        if overwrites && found.contains(&Some(AclChange::BeforeData)) {
+        let changes = self.probe_existing(batch)?;
+        if overwrites && changes.contains(&Some(AclChange::BeforeData)) {
             return Ok(false);
         }
-        let all = batch.iter().zip(&found).zip(&first_acls);
-        let writes = all.filter_map(|((Entry { path, node, .. }, found), first_acl)| {
-            let (data, acl) = (node.data.as_deref(), first_acl.as_ref().unwrap_or(&node.acl));
-            match found {
-                None => Some(Write::Create { path, data, acl, mode: node.mode }),
-                Some(_) => overwrites.then_some(Write::Set(path, data, -1)),
+
+        let mut writes: Vec<Write<'_>> = Vec::new();
+        for (index, BatchEntry { path, node, .. }) in batch.iter().enumerate() {
+            let data = node.data.as_deref();
+            if changes[index].is_none() {
+                let acl = initial_acls[index].as_ref().unwrap_or(&node.acl);
+                writes.push(Write::Create { path, data, acl, mode: node.mode });
+            } else if overwrites {
+                writes.push(Write::Set(path, data, -1));
             }
-        });
-        let writes: Vec<Write<'_>> = writes.collect();
+        }
         let is_done = |outcome: &Outcome| !matches!(outcome, Outcome::Failed(_));
         if !writes.is_empty() {
             match self.conn.multi(&writes) {
@@ -332,35 +348,39 @@ impl<'a> Writer<'a> {
         }
         self.counts.written += writes.len() as u64;
         self.counts.skipped += (batch.len() - writes.len()) as u64;
-        let mut now = Vec::new();
-        for (entry, found) in batch.iter().zip(found) {
-            let is_due = found.map_or(self.has_first_acl(entry), |change| {
-                change != AclChange::Unchanged && overwrites
-            });
-            match (is_due, entry.blocks_children) {
-                (true, true) => self.acls_due.push((entry.path.clone(), entry.node.acl.clone())),
-                (true, false) => now.push((entry.path.as_str(), entry.node.acl.as_slice())),
-                (false, _) => {}
+
+        let mut immediate_acls = Vec::new();
+        for (entry, change) in batch.iter().zip(changes) {
+            let needs_acl = match change {
+                Some(change) => change != AclChange::Unchanged && overwrites,
+                None => self.has_initial_acl(entry),
+            };
+            if needs_acl && entry.blocks_children {
+                self.deferred_acls.push((entry.path.clone(), entry.node.acl.clone()));
+            } else if needs_acl {
+                immediate_acls.push((entry.path.as_str(), entry.node.acl.as_slice()));
             }
         }
-        self.set_acls(now.into_iter()).map(|()| true)
+        self.set_acls(immediate_acls.into_iter())?;
+        Ok(true)
     }
 
-    fn write_one(&mut self, entry: &Entry) -> Result<()> {
-        let Entry { path, node, .. } = entry;
-        let first_acl = self.first_acl(entry)?;
-        let acl = first_acl.as_ref().unwrap_or(&node.acl);
+    fn write_one(&mut self, entry: &BatchEntry) -> Result<()> {
+        let BatchEntry { path, node, .. } = entry;
+        let initial_acl = self.initial_acl(entry)?;
+        let acl = initial_acl.as_ref().unwrap_or(&node.acl);
         let created = match self.create(entry, acl) {
             Err(failure) if self.was_too_large(entry, &failure) => self.create_then_set(entry),
-            created => created.map(|()| first_acl.is_some()),
+            created => created.map(|()| initial_acl.is_some()),
         };
+
         let needs_acl = match created {
             Ok(needs_acl) => needs_acl,
             // The server checks the parent's ACL before it looks for the znode.
-            Err(failure) if !failure.is_exists() && !self.is_there(path, &failure) => {
+            Err(failure) if !failure.is_exists() && !self.may_exist_despite(path, &failure) => {
                 return Err(failure);
             }
-            Err(_) if self.existing == Existing::Refuse => return Err(exists(path)),
+            Err(_) if self.existing == Existing::Refuse => return Err(already_exists(path)),
             Err(_) if self.existing == Existing::Skip => {
                 self.counts.skipped += 1;
                 return Ok(());
@@ -372,22 +392,28 @@ impl<'a> Writer<'a> {
     }
 
     /// Creates a znode with its version and counter, or plainly where the server cannot do that.
-    fn create(&mut self, entry: &Entry, acl: &[Acl]) -> Result<()> {
-        let (Entry { path, node, .. }, data) = (entry, entry.node.data.as_deref());
+    fn create(&mut self, entry: &BatchEntry, acl: &[Acl]) -> Result<()> {
+        let BatchEntry { path, node, .. } = entry;
+        let data = node.data.as_deref();
         if self.can_restore != Some(false) && !entry.is_plain() {
             match self.conn.restore(path, data, acl, node.mode, (node.version, node.counter)) {
                 Err(failure) if failure.code == Some(Code::UNIMPLEMENTED) => {
                     self.can_restore = Some(false)
                 }
-                done => return done.inspect(|()| self.can_restore = Some(true)),
+                Err(failure) => return Err(failure),
+                Ok(()) => {
+                    self.can_restore = Some(true);
+                    return Ok(());
+                }
             }
             // Apache's server closes the connection now, and a request that is sent meanwhile is lost.
             self.conn.exists("/", false).or_else(|_| self.conn.exists("/", false)).ok();
         }
-        self.conn.create(path, data, acl, node.mode).map(drop)
+        self.conn.create(path, data, acl, node.mode)?;
+        Ok(())
     }
 
-    fn was_too_large(&self, entry: &Entry, failure: &Failure) -> bool {
+    fn was_too_large(&self, entry: &BatchEntry, failure: &Failure) -> bool {
         // ZooKeeper closes the connection instead of answering, and may lose the next request too.
         let is_large = entry.node.data.as_ref().is_some_and(|data| data.len() >= LARGE_BYTES_MIN);
         let reconnects = || self.conn.sync("/").or_else(|_| self.conn.sync("/")).is_ok();
@@ -402,11 +428,11 @@ impl<'a> Writer<'a> {
 
     /// Creates a znode whose data fits only into a set request, which is shorter than a create request.
     /// Returns whether the znode still needs its final ACL.
-    fn create_then_set(&mut self, entry: &Entry) -> Result<bool> {
-        let Entry { path, node, .. } = entry;
+    fn create_then_set(&mut self, entry: &BatchEntry) -> Result<bool> {
+        let BatchEntry { path, node, .. } = entry;
         let acl = self.with_own_entry(node.acl.clone(), AWAITS_DATA)?;
         let empty = Node { data: None, version: (node.version - 1).max(0), ..node.clone() };
-        self.create(&Entry { path: path.clone(), node: empty, blocks_children: false }, &acl)?;
+        self.create(&BatchEntry { path: path.clone(), node: empty, blocks_children: false }, &acl)?;
         self.conn.set(path, node.data.as_deref(), -1).inspect_err(|_| {
             // An empty znode must not pass for the copy. The first error is the one to report.
             let _ = self.conn.delete(path, -1).or_else(|_| self.conn.delete(path, -1));
@@ -414,7 +440,7 @@ impl<'a> Writer<'a> {
         Ok(acl != node.acl)
     }
 
-    fn is_there(&self, path: &str, failure: &Failure) -> bool {
+    fn may_exist_despite(&self, path: &str, failure: &Failure) -> bool {
         failure.exit == exit::NO_AUTH && !matches!(self.conn.exists(path, false), Ok(None))
     }
 
@@ -424,7 +450,7 @@ impl<'a> Writer<'a> {
         let current = self.conn.get_acl(path).ok().map(|(acl, _)| acl);
         let change = self.acl_change(current.as_deref(), node);
         if change == AclChange::BeforeData {
-            self.close_and_set(path, node, current)?;
+            self.restrict_and_set(path, node, current)?;
         } else if !self.has_data(path, node) {
             self.conn.set(path, node.data.as_deref(), -1)?;
         }
@@ -436,43 +462,52 @@ impl<'a> Writer<'a> {
     }
 
     /// Sets the data of a znode whose `current` ACL would reveal it to too many clients.
-    fn close_and_set(&mut self, path: &str, node: &Node, current: Option<Vec<Acl>>) -> Result<()> {
-        let closed = interim_acl::for_overwrite(current.as_deref().unwrap_or_default(), &node.acl);
-        let closed = self.with_own_entry(closed, perms::ALL)?;
+    fn restrict_and_set(
+        &mut self,
+        path: &str,
+        node: &Node,
+        current: Option<Vec<Acl>>,
+    ) -> Result<()> {
+        let restricted =
+            interim_acl::for_overwrite(current.as_deref().unwrap_or_default(), &node.acl);
+        let restricted = self.with_own_entry(restricted, perms::ALL)?;
         if self.has_login == Some(false) {
-            let what = format!(
+            let message = format!(
                 "{path} must be closed before it is overwritten; log in with --user or --cert"
             );
-            return Err(Failure::new(exit::NO_AUTH, what));
+            return Err(Failure::new(exit::NO_AUTH, message));
         }
-        self.conn.set_acl(path, &closed, -1)?;
+
+        self.conn.set_acl(path, &restricted, -1)?;
         if !self.has_data(path, node)
             && let Err(failure) = self.conn.set(path, node.data.as_deref(), -1)
         {
             // Without an answer from the server, the new data may be there.
             let is_refused = failure.code.is_some();
-            if !(is_refused && current.is_some_and(|acl| self.conn.set_acl(path, &acl, -1).is_ok()))
-            {
+            let is_restored =
+                is_refused && current.is_some_and(|acl| self.conn.set_acl(path, &acl, -1).is_ok());
+            if !is_restored {
                 remark(&format!("{path} keeps a temporary ACL until you repeat the command"));
             }
             return Err(failure);
         }
+
         let reopened = self.with_own_entry(node.acl.clone(), perms::ALL)?;
-        if reopened != closed {
+        if reopened != restricted {
             self.conn.set_acl(path, &reopened, -1)?;
         }
         Ok(())
     }
 
     /// The ACL that a znode has until its children exist, if its own would not do.
-    fn first_acl(&mut self, entry: &Entry) -> Result<Option<Vec<Acl>>> {
+    fn initial_acl(&mut self, entry: &BatchEntry) -> Result<Option<Vec<Acl>>> {
         if !entry.blocks_children || entry.node.mode == Mode::Ephemeral || !self.log_in()? {
             return Ok(None);
         }
         self.with_own_entry(entry.node.acl.clone(), AWAITS_CHILDREN).map(Some)
     }
 
-    fn has_first_acl(&self, entry: &Entry) -> bool {
+    fn has_initial_acl(&self, entry: &BatchEntry) -> bool {
         entry.blocks_children && self.has_login == Some(true)
     }
 
@@ -499,9 +534,13 @@ impl<'a> Writer<'a> {
 
     /// Sets ACLs by pipelined requests: a multi cannot hold them.
     fn set_acls<'b>(&self, acls: impl Iterator<Item = (&'b str, &'b [Acl])>) -> Result<()> {
-        let asked = acls.map(|(path, acl)| self.conn.start_set_acl(path, acl));
-        let answers: Vec<_> = asked.collect::<Result<Vec<_>>>()?;
-        answers.into_iter().try_for_each(|answer| answer.wait().map(|_| ()))
+        let replies = acls
+            .map(|(path, acl)| self.conn.start_set_acl(path, acl))
+            .collect::<Result<Vec<_>>>()?;
+        for reply in replies {
+            reply.wait()?;
+        }
+        Ok(())
     }
 }
 
@@ -510,8 +549,8 @@ fn is_too_large(failure: &Failure) -> bool {
     failure.code == Some(Code::CONNECTION_LOSS)
 }
 
-fn exists(path: &str) -> Failure {
-    let what =
+fn already_exists(path: &str) -> Failure {
+    let message =
         format!("{path} exists already; --skip keeps such znodes, --overwrite replaces them");
-    Failure::new(exit::EXISTS, what)
+    Failure::new(exit::EXISTS, message)
 }

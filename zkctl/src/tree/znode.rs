@@ -41,36 +41,38 @@ impl Data {
             (None, Some(file)) => read_file(file)?,
             (None, None) => return Ok(None),
         };
-        match self.base64 {
-            true => {
-                let text = String::from_utf8(bytes);
-                from_base64(&text.map_err(|_| Failure::usage("the data is no base64"))?).map(Some)
-            }
-            false => Ok(Some(bytes)),
+        if self.base64 {
+            let text = String::from_utf8(bytes);
+            from_base64(&text.map_err(|_| Failure::usage("the data is no base64"))?).map(Some)
+        } else {
+            Ok(Some(bytes))
         }
     }
 }
 
 /// All of a file, or of standard input for `-`.
 pub fn read_file(name: &str) -> Result<Vec<u8>> {
-    let failed = |error: std::io::Error| {
+    let to_failure = |error: std::io::Error| {
         Failure::new(exit::FAILED, format!("file {name}: {error}; give a readable file"))
     };
     let mut bytes = Vec::new();
     if name == "-" && std::io::stdin().is_terminal() {
         remark("reading standard input; Ctrl-D ends it");
     }
+
     let read = match name {
         "-" => std::io::stdin().take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes),
         _ => {
-            let file = std::fs::File::open(name).map_err(failed)?;
+            let file = std::fs::File::open(name).map_err(to_failure)?;
             file.take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes)
         }
     };
-    read.map_err(failed)?;
-    match bytes.len() as u64 > DATA_BYTES_MAX {
-        true => Err(Failure::usage(format!("file {name}: larger than {DATA_BYTES_MAX} bytes"))),
-        false => Ok(bytes),
+    read.map_err(to_failure)?;
+
+    if bytes.len() as u64 > DATA_BYTES_MAX {
+        Err(Failure::usage(format!("file {name}: larger than {DATA_BYTES_MAX} bytes")))
+    } else {
+        Ok(bytes)
     }
 }
 
@@ -85,13 +87,13 @@ pub fn print_stat(ctx: &mut Context<'_>, stat: &zk_wire::Stat) -> Result<()> {
 
 /// Creates the missing ancestors of a path.
 pub fn create_parents(conn: &crate::session::conn::Conn, path: &str) -> Result<()> {
-    for (at, _) in path.match_indices('/').skip(1) {
-        match conn.create(&path[..at], Some(b""), &Acl::open(), Mode::Persistent) {
+    for (end, _) in path.match_indices('/').skip(1) {
+        match conn.create(&path[..end], Some(b""), &Acl::open(), Mode::Persistent) {
             Ok(_) => {}
             Err(failure) if failure.is_exists() => {}
             // The parent may exist although this session may not create it.
             Err(failure) if failure.exit == exit::NO_AUTH => {
-                if conn.exists(&path[..at], false)?.is_none() {
+                if conn.exists(&path[..end], false)?.is_none() {
                     return Err(failure);
                 }
             }
@@ -112,7 +114,7 @@ mod tests {
         assert_eq!(data("YWJj", true).read(false).unwrap().unwrap(), b"abc");
         assert!(data("%", true).read(false).is_err());
         assert_eq!(Data::default().read(false).unwrap(), None);
-        let gone = Data { file: Some("/no/such/file".to_owned()), ..Data::default() };
-        assert!(gone.read(false).unwrap_err().what.contains("/no/such/file"));
+        let missing = Data { file: Some("/no/such/file".to_owned()), ..Data::default() };
+        assert!(missing.read(false).unwrap_err().what.contains("/no/such/file"));
     }
 }

@@ -15,41 +15,42 @@ use crate::tree::walk;
 /// The znode with the ensemble's configuration.
 const CONFIG: &str = "/zookeeper/config";
 
+/// Parses the quota limit in option `name`. Returns `too_low` if the limit is less than `min`.
 fn limit<T: std::str::FromStr + Into<i64> + Copy>(
     options: &Options,
     name: &str,
-    least: i64,
-    refusal: &str,
-) -> Result<Option<i64>, Option<String>> {
+    min: i64,
+    too_low: &'static str,
+) -> Result<Option<i64>, &'static str> {
     let Some(text) = options.value(name) else { return Ok(None) };
     match text.parse::<T>() {
-        Err(_) => Err(Some("NumberFormatException happens when parsing the option value".into())),
-        Ok(number) if number.into() < least => Err(Some(refusal.to_owned())),
+        Err(_) => Err("NumberFormatException happens when parsing the option value"),
+        Ok(number) if number.into() < min => Err(too_low),
         Ok(number) => Ok(Some(number.into())),
     }
 }
 
 /// The limits in the options. The error is the message that zkCli prints instead of acting.
-fn limits(options: &Options) -> Result<Quota, Option<String>> {
+fn limits(options: &Options) -> Result<Quota, &'static str> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
-    let mut track = Quota::none();
+    let mut quota = Quota::none();
     // zkCli always writes the hard limits, set or not.
-    track.set_count_hard(-1);
-    track.set_bytes_hard(-1);
+    quota.set_count_hard(-1);
+    quota.set_bytes_hard(-1);
     if let Some(number) = limit::<i32>(options, "n", 1, COUNT)? {
-        track.count = number;
+        quota.count = number;
     }
     if let Some(number) = limit::<i64>(options, "b", 0, BYTES)? {
-        track.bytes = number;
+        quota.bytes = number;
     }
     if let Some(number) = limit::<i32>(options, "N", 1, COUNT)? {
-        track.set_count_hard(number);
+        quota.set_count_hard(number);
     }
     if let Some(number) = limit::<i64>(options, "B", 0, BYTES)? {
-        track.set_bytes_hard(number);
+        quota.set_bytes_hard(number);
     }
-    Ok(track)
+    Ok(quota)
 }
 
 impl Zkcli<'_> {
@@ -72,50 +73,52 @@ impl Zkcli<'_> {
     }
 
     pub(super) fn get_ephemerals(&mut self, options: &Options) -> Done {
-        let given = path(options.words.get(1).map_or("/", String::as_str))?;
-        let list = self.conn().ephemerals(given).map_err(|failure| said(given, &failure))?;
+        let znode = path(options.words.get(1).map_or("/", String::as_str))?;
+        let list = self.conn().ephemerals(znode).map_err(|failure| said(znode, &failure))?;
         Ok(writeln!(self.out, "[{}]", list.join(", "))?)
     }
 
     pub(super) fn get_all_children_number(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
-        let count = self.conn().all_children_number(given);
-        let count = count.map_err(|failure| said(given, &failure))?;
+        let znode = path(&options.words[1])?;
+        let count = self.conn().all_children_number(znode);
+        let count = count.map_err(|failure| said(znode, &failure))?;
         Ok(writeln!(self.out, "{count}")?)
     }
 
     pub(super) fn set_quota(&mut self, options: &Options) -> Done {
-        let given = options.words[1].as_str();
-        if given.starts_with(ROOT) {
+        let znode = options.words[1].as_str();
+        if znode.starts_with(ROOT) {
             eprintln!("cannot set a quota under the path: {ROOT}");
             return Ok(());
         }
         let limits = match limits(options) {
             Ok(limits) => limits,
-            Err(told) => {
-                if let Some(told) = told {
-                    eprintln!("{told}");
-                }
+            Err(message) => {
+                eprintln!("{message}");
                 return Ok(());
             }
         };
-        let given = path(given)?;
+
+        let znode = path(znode)?;
         let conn = self.conn();
-        let failed = |failure: Failure| said(given, &failure);
-        if conn.exists(given, false).map_err(failed)?.is_none() {
-            return stop(format!("{given} does not exist."));
+        let to_error = |failure: Failure| said(znode, &failure);
+        if conn.exists(znode, false).map_err(to_error)?.is_none() {
+            return stop(format!("{znode} does not exist."));
         }
-        self.other_quotas(given)?;
+        self.check_no_nested_quota(znode)?;
+
         let conn = self.conn();
-        let base = quota_path(given);
-        for (at, _) in
+        let base = quota_path(znode);
+        for (end, _) in
             base.match_indices('/').skip(ROOT.matches('/').count()).chain([(base.len(), "")])
         {
-            let above = &base[..at];
-            let at_above = |failure: Failure| said(above, &failure);
-            if above.len() > ROOT.len() && conn.exists(above, false).map_err(at_above)?.is_none() {
-                match conn.create(above, None, &Acl::open(), Mode::Persistent) {
-                    Err(failure) if !failure.is_exists() => return Err(at_above(failure)),
+            let ancestor = &base[..end];
+            let ancestor_error = |failure: Failure| said(ancestor, &failure);
+            if ancestor.len() > ROOT.len()
+                && conn.exists(ancestor, false).map_err(ancestor_error)?.is_none()
+            {
+                match conn.create(ancestor, None, &Acl::open(), Mode::Persistent) {
+                    Err(failure) if !failure.is_exists() => return Err(ancestor_error(failure)),
                     _ => {}
                 }
             }
@@ -123,47 +126,56 @@ impl Zkcli<'_> {
         self.write_quota(&child(&base, LIMITS), &child(&base, SUMS), limits)
     }
 
-    fn write_quota(&mut self, limits_path: &str, sums_path: &str, limits: Quota) -> Done {
+    fn write_quota(&mut self, limits_path: &str, usage_path: &str, limits: Quota) -> Done {
         let conn = self.conn();
-        let failed = |failure: Failure| said(limits_path, &failure);
+        let to_error = |failure: Failure| said(limits_path, &failure);
         let read = |path: &str| {
-            let got = conn.get(path, false).map_err(|failure| said(path, &failure))?;
-            Ok::<Quota, Stop>(Quota::parse(&got.0.unwrap_or_default()))
+            let reply = conn.get(path, false).map_err(|failure| said(path, &failure))?;
+            Ok::<Quota, Stop>(Quota::parse(&reply.0.unwrap_or_default()))
         };
+
         let open = Acl::open();
-        let fresh = conn.exists(limits_path, false).map_err(failed)?.is_none();
-        let mut now = limits.clone();
-        if fresh {
+        let is_new = conn.exists(limits_path, false).map_err(to_error)?.is_none();
+        let mut merged = limits.clone();
+        if is_new {
             let text = limits.to_string();
             conn.create(limits_path, Some(text.as_bytes()), &open, Mode::Persistent)
-                .map_err(failed)?;
+                .map_err(to_error)?;
             let zero = Quota { count: 0, bytes: 0, ..Quota::none() }.to_string();
-            conn.create(sums_path, Some(zero.as_bytes()), &open, Mode::Persistent)
-                .map_err(|failure| said(sums_path, &failure))?;
+            conn.create(usage_path, Some(zero.as_bytes()), &open, Mode::Persistent)
+                .map_err(|failure| said(usage_path, &failure))?;
         } else {
-            now = read(limits_path)?;
-            now.count = if limits.count > -1 { limits.count } else { now.count };
-            now.bytes = if limits.bytes > -1 { limits.bytes } else { now.bytes };
+            merged = read(limits_path)?;
+            if limits.count > -1 {
+                merged.count = limits.count;
+            }
+            if limits.bytes > -1 {
+                merged.bytes = limits.bytes;
+            }
             if limits.count_hard() > -1 {
-                now.set_count_hard(limits.count_hard());
+                merged.set_count_hard(limits.count_hard());
             }
             if limits.bytes_hard() > -1 {
-                now.set_bytes_hard(limits.bytes_hard());
+                merged.set_bytes_hard(limits.bytes_hard());
             }
         }
-        let sums = read(sums_path)?;
-        let under = |limit: i64, is: i64| limit > -1 && limit < is;
-        let count = under(now.count, sums.count) || under(now.count_hard(), sums.count);
-        let bytes = under(now.bytes, sums.bytes) || under(now.bytes_hard(), sums.bytes);
-        if !fresh {
-            let text = now.to_string();
-            conn.set(limits_path, Some(text.as_bytes()), -1).map_err(failed)?;
+
+        let usage = read(usage_path)?;
+        let is_exceeded = |limit: i64, used: i64| limit > -1 && limit < used;
+        let count =
+            is_exceeded(merged.count, usage.count) || is_exceeded(merged.count_hard(), usage.count);
+        let bytes =
+            is_exceeded(merged.bytes, usage.bytes) || is_exceeded(merged.bytes_hard(), usage.bytes);
+        if !is_new {
+            let text = merged.to_string();
+            conn.set(limits_path, Some(text.as_bytes()), -1).map_err(to_error)?;
         }
-        for (is_over, what, is) in [(count, "count", sums.count), (bytes, "bytes", sums.bytes)] {
+        for (is_over, kind, used) in [(count, "count", usage.count), (bytes, "bytes", usage.bytes)]
+        {
             if is_over {
                 writeln!(
                     self.out,
-                    "[Warning]: the {what} quota you create is less than the existing {what}:{is}"
+                    "[Warning]: the {kind} quota you create is less than the existing {kind}:{used}"
                 )?;
             }
         }
@@ -171,14 +183,14 @@ impl Zkcli<'_> {
     }
 
     /// Refuses a quota if an ancestor or a descendant has one.
-    fn other_quotas(&mut self, given: &str) -> Done {
-        let own = quota_path(given);
+    fn check_no_nested_quota(&mut self, znode: &str) -> Done {
+        let own = quota_path(znode);
         let conn = self.conn();
-        let mut below = None;
+        let mut descendant = None;
         let walked = walk::visit(conn, &own, usize::MAX, |visit| {
-            let has = visit.children.iter().any(|name| name == LIMITS);
-            if has && visit.path != own && below.is_none() {
-                below = Some(visit.path[ROOT.len()..].to_owned());
+            let has_quota = visit.children.iter().any(|name| name == LIMITS);
+            if has_quota && visit.path != own && descendant.is_none() {
+                descendant = Some(visit.path[ROOT.len()..].to_owned());
             }
             Ok(())
         });
@@ -186,74 +198,76 @@ impl Zkcli<'_> {
             Err(failure) if !failure.is_no_node() => return Err(said(&own, &failure)),
             _ => {}
         }
-        if let Some(below) = below {
-            return stop(format!("{given} has a child {below} which has a quota"));
+        if let Some(descendant) = descendant {
+            return stop(format!("{znode} has a child {descendant} which has a quota"));
         }
-        for (at, _) in given.match_indices('/').filter(|(at, _)| *at > 0) {
-            let above = &given[..at];
-            match conn.children(&quota_path(above), false) {
+
+        for (end, _) in znode.match_indices('/').filter(|(end, _)| *end > 0) {
+            let ancestor = &znode[..end];
+            match conn.children(&quota_path(ancestor), false) {
                 Ok((names, _)) if names.iter().any(|name| name == LIMITS) => {
-                    return stop(format!("{given} has a parent {above} which has a quota"));
+                    return stop(format!("{znode} has a parent {ancestor} which has a quota"));
                 }
                 Ok((names, _)) if names.is_empty() => return Ok(()),
                 Ok(_) => {}
                 Err(failure) if failure.is_no_node() => return Ok(()),
-                Err(failure) => return Err(said(&quota_path(above), &failure)),
+                Err(failure) => return Err(said(&quota_path(ancestor), &failure)),
             }
         }
         Ok(())
     }
 
     pub(super) fn list_quota(&mut self, options: &Options) -> Done {
-        let given = options.words[1].as_str();
-        let limits_path = format!("{ROOT}{given}/{LIMITS}");
+        let znode = options.words[1].as_str();
+        let limits_path = format!("{ROOT}{znode}/{LIMITS}");
         self.out.flush()?;
         eprintln!("absolute path is {limits_path}");
-        let paths = [limits_path, format!("{ROOT}{given}/{SUMS}")];
-        for (path_of, what) in paths.iter().zip(["quota", "stat"]) {
-            match self.conn().get(path(path_of)?, false) {
+        let paths = [limits_path, format!("{ROOT}{znode}/{SUMS}")];
+        for (quota_znode, kind) in paths.iter().zip(["quota", "stat"]) {
+            match self.conn().get(path(quota_znode)?, false) {
                 Ok((data, _)) => {
-                    let track = Quota::parse(&data.unwrap_or_default());
-                    writeln!(self.out, "Output {what} for {given} {track}")?;
+                    let quota = Quota::parse(&data.unwrap_or_default());
+                    writeln!(self.out, "Output {kind} for {znode} {quota}")?;
                 }
                 Err(failure) if failure.is_no_node() => {
-                    eprintln!("quota for {given} does not exist.");
+                    eprintln!("quota for {znode} does not exist.");
                     return Ok(());
                 }
-                Err(failure) => return Err(said(path_of, &failure)),
+                Err(failure) => return Err(said(quota_znode, &failure)),
             }
         }
         Ok(())
     }
 
     pub(super) fn del_quota(&mut self, options: &Options) -> Done {
-        let given = options.words[1].as_str();
-        let limits_path = format!("{ROOT}{given}/{LIMITS}");
-        let there = self.conn().exists(path(&limits_path)?, false);
-        if there.map_err(|failure| said(&limits_path, &failure))?.is_none() {
-            return Ok(writeln!(self.out, "Quota does not exist for {given}")?);
+        let znode = options.words[1].as_str();
+        let limits_path = format!("{ROOT}{znode}/{LIMITS}");
+        let stat = self.conn().exists(path(&limits_path)?, false);
+        if stat.map_err(|failure| said(&limits_path, &failure))?.is_none() {
+            return Ok(writeln!(self.out, "Quota does not exist for {znode}")?);
         }
-        let which = ["n", "b", "N", "B"].map(|name| options.has(name));
-        match crate::commands::quota::remove(self.conn(), given, which) {
+        let selected = ["n", "b", "N", "B"].map(|name| options.has(name));
+        match crate::commands::quota::remove(self.conn(), znode, selected) {
             Err(failure) if failure.is_no_node() => {
-                eprintln!("quota for {given} does not exist.");
+                eprintln!("quota for {znode} does not exist.");
                 Ok(())
             }
-            done => done.map_err(|failure| said(&limits_path, &failure)),
+            result => result.map_err(|failure| said(&limits_path, &failure)),
         }
     }
 
     pub(super) fn config(&mut self, options: &Options) -> Done {
-        let got = self.conn().get(CONFIG, options.has("w"));
-        let (data, stat) = got.map_err(|failure| said(CONFIG, &failure))?;
+        let reply = self.conn().get(CONFIG, options.has("w"));
+        let (data, stat) = reply.map_err(|failure| said(CONFIG, &failure))?;
         if options.has("w") {
             self.watches.data.insert(CONFIG.to_owned());
         }
         let data = data.unwrap_or_else(|| b"null".to_vec());
-        let shown = String::from_utf8_lossy(&data);
-        match options.has("c") {
-            false => writeln!(self.out, "{shown}")?,
-            true => writeln!(self.out, "{}", for_clients(&shown))?,
+        let config = String::from_utf8_lossy(&data);
+        if options.has("c") {
+            writeln!(self.out, "{}", format_client_config(&config))?;
+        } else {
+            writeln!(self.out, "{config}")?;
         }
         if options.has("s") {
             write!(self.out, "{}", text::stat(&stat))?;
@@ -263,8 +277,8 @@ impl Zkcli<'_> {
 
     pub(super) fn reconfig(&mut self, options: &Options, usage: &str) -> Done {
         let has = |name| options.has(name);
-        let whole = has("file") || has("members");
-        if !whole && !has("add") && !has("remove") {
+        let replaces_all = has("file") || has("members");
+        if !replaces_all && !has("add") && !has("remove") {
             return stop(usage);
         }
         let config_id = match options.value("v").map(|text| i64::from_str_radix(text, 16)) {
@@ -274,7 +288,7 @@ impl Zkcli<'_> {
                 return stop("-v must be followed by a long (configuration version)");
             }
         };
-        if whole && (has("add") || has("remove")) {
+        if replaces_all && (has("add") || has("remove")) {
             return stop(
                 "Can't use -file or -members together with -add or -remove (mixing incremental and \
                  non-incremental modes is not allowed)",
@@ -285,18 +299,21 @@ impl Zkcli<'_> {
                 "Can't use -file and -members together (conflicting non-incremental modes)",
             );
         }
+
         let value = |name: &str| options.value(name).map(str::to_lowercase);
         let members = match options.value("file") {
-            Some(file) => Some(members_of(file)?),
+            Some(file) => Some(read_members(file)?),
             None => value("members"),
         };
-        let (joining, leaving) = (value("add"), value("remove"));
+        let joining = value("add");
+        let leaving = value("remove");
         let request = ReconfigRequest {
             joining: joining.as_deref().map(Into::into),
             leaving: leaving.as_deref().map(Into::into),
             members: members.as_deref().map(Into::into),
             config_id,
         };
+
         let (data, stat) = self.conn().reconfig(&request).map_err(|failure| said("", &failure))?;
         writeln!(self.out, "Committed new configuration:\n{}", String::from_utf8_lossy(&data))?;
         if has("s") {
@@ -307,16 +324,17 @@ impl Zkcli<'_> {
 }
 
 /// The members that a dynamic configuration file names.
-fn members_of(file: &str) -> Result<String, Stop> {
-    let wrong = |error: String| Stop { said: format!("Error processing {file}{error}"), code: 1 };
-    let text = crate::tree::znode::read_file(file).map_err(|failure| wrong(failure.what))?;
+fn read_members(file: &str) -> Result<String, Stop> {
+    let to_error =
+        |error: String| Stop { said: format!("Error processing {file}{error}"), code: 1 };
+    let text = crate::tree::znode::read_file(file).map_err(|failure| to_error(failure.what))?;
     let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
     let ensemble = Ensemble::parse(&String::from_utf8_lossy(&text), &rules);
-    Ok(ensemble.map_err(|error| wrong(error.to_string()))?.to_string())
+    Ok(ensemble.map_err(|error| to_error(error.to_string()))?.to_string())
 }
 
 /// The version and the addresses for clients, as `config -c` prints them.
-fn for_clients(config: &str) -> String {
+fn format_client_config(config: &str) -> String {
     let mut version = "";
     let mut clients = Vec::new();
     for line in config.lines() {
@@ -324,9 +342,10 @@ fn for_clients(config: &str) -> String {
             Some(("version", value)) => version = value.trim(),
             Some((key, value)) if key.starts_with("server.") => {
                 let client = value.split(';').nth(1).unwrap_or("").trim();
-                clients.push(match client.contains(':') || client.is_empty() {
-                    true => client.to_owned(),
-                    false => format!("0.0.0.0:{client}"),
+                clients.push(if client.contains(':') || client.is_empty() {
+                    client.to_owned()
+                } else {
+                    format!("0.0.0.0:{client}")
                 });
             }
             _ => {}
@@ -342,7 +361,7 @@ mod tests {
     #[test]
     fn addresses_for_clients() {
         let config = "server.1=a:1:2:participant;0.0.0.0:2181\nserver.2=b:1:2;99\nversion=1f";
-        assert_eq!(for_clients(config), "1f 0.0.0.0:2181,0.0.0.0:99");
-        assert_eq!(for_clients(""), " ");
+        assert_eq!(format_client_config(config), "1f 0.0.0.0:2181,0.0.0.0:99");
+        assert_eq!(format_client_config(""), " ");
     }
 }

@@ -18,9 +18,9 @@ use crate::tree::walk;
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 
 /// Parses an ACL as zkCli does: invalid parts are reported and skipped.
-fn parse_acl(given: &str) -> Vec<Acl> {
+fn parse_acl(text: &str) -> Vec<Acl> {
     let mut list = Vec::new();
-    for entry in given.split(',') {
+    for entry in text.split(',') {
         let Some((scheme, id, letters)) = acl_text::split(entry) else {
             eprintln!("{entry} does not have the form scheme:id:perm");
             continue;
@@ -44,9 +44,9 @@ fn parse_acl(given: &str) -> Vec<Acl> {
     list
 }
 
-fn number<T: std::str::FromStr>(options: &Options, name: &str, none: T) -> Result<T, Stop> {
+fn number<T: std::str::FromStr>(options: &Options, name: &str, default: T) -> Result<T, Stop> {
     match options.value(name) {
-        None => Ok(none),
+        None => Ok(default),
         Some(text) => match text.parse() {
             Ok(number) => Ok(number),
             Err(_) => stop(format!("For input string: \"{text}\"")),
@@ -74,6 +74,7 @@ fn mode(options: &Options) -> Result<Mode, Stop> {
     if ttl.is_some_and(|ms| !(1..=TTL_MS_MAX).contains(&ms)) {
         return stop(format!("ttl must be positive and cannot be larger than: {TTL_MS_MAX}"));
     }
+
     Ok(match (has("e"), has("s"), ttl) {
         (true, true, _) => Mode::EphemeralSequential,
         (true, false, _) => Mode::Ephemeral,
@@ -88,23 +89,26 @@ fn mode(options: &Options) -> Result<Mode, Stop> {
 impl Zkcli<'_> {
     pub(super) fn create(&mut self, options: &Options) -> Done {
         let mode = mode(options)?;
-        let given = &options.words[1];
-        match options.has("s") {
-            // The server appends a number, so the given path may end with a slash.
-            true => drop(path(&format!("{given}1"))?),
-            false => drop(path(given)?),
+        let znode = &options.words[1];
+        if options.has("s") {
+            // The server appends a number to a sequential path, so it may end with a slash.
+            path(&format!("{znode}1"))?;
+        } else {
+            path(znode)?;
         }
+
         let data = options.words.get(2).map(|text| text.as_bytes());
         let acl = options.words.get(3).map_or_else(Acl::open, |text| parse_acl(text));
         if acl.is_empty() {
             eprintln!("{}", text::exception(Code::INVALID_ACL, ""));
             return stop(text::wrapped(Code::INVALID_ACL, "null"));
         }
-        match self.conn().create(given, data, &acl, mode) {
-            Ok(made) => {
+
+        match self.conn().create(znode, data, &acl, mode) {
+            Ok(created) => {
                 self.out.flush()?;
                 let is_terminal = std::io::stderr().is_terminal();
-                eprintln!("Created {}", if is_terminal { printable(&made) } else { made });
+                eprintln!("Created {}", if is_terminal { printable(&created) } else { created });
                 Ok(())
             }
             Err(failure) => {
@@ -113,11 +117,11 @@ impl Zkcli<'_> {
                         eprintln!("Unable to create ephemeral node on a local session");
                     }
                     Some(Code::INVALID_ACL) => {
-                        eprintln!("{}", text::exception(Code::INVALID_ACL, given));
+                        eprintln!("{}", text::exception(Code::INVALID_ACL, znode));
                     }
                     _ => {}
                 }
-                Err(said(given, &failure))
+                Err(said(znode, &failure))
             }
         }
     }
@@ -129,17 +133,17 @@ impl Zkcli<'_> {
                  path' instead."
             );
         }
-        let given = path(&options.words[1])?;
+        let znode = path(&options.words[1])?;
         let version = number(options, "v", -1)?;
-        self.conn().delete(given, version).map_err(|failure| said(given, &failure))
+        self.conn().delete(znode, version).map_err(|failure| said(znode, &failure))
     }
 
     pub(super) fn delete_all(&mut self, options: &Options) -> Done {
         if options.value("b").is_some_and(|text| text.parse::<i32>().is_err()) {
             return stop("-b argument must be an int value");
         }
-        let given = path(&options.words[1])?;
-        let paths = walk::paths(self.conn(), given).map_err(|failure| said(given, &failure))?;
+        let znode = path(&options.words[1])?;
+        let paths = walk::paths(self.conn(), znode).map_err(|failure| said(znode, &failure))?;
         let deleted = walk::delete(self.conn(), &paths, &Progress::start(false, "", 0), &|| Ok(()));
         if deleted.is_err() {
             self.out.flush()?;
@@ -149,14 +153,15 @@ impl Zkcli<'_> {
     }
 
     pub(super) fn set(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
-        let data = match options.has("b") {
-            true => from_base64(&options.words[2]).or_else(|failure| stop(failure.what))?,
-            false => options.words[2].clone().into_bytes(),
+        let znode = path(&options.words[1])?;
+        let data = if options.has("b") {
+            from_base64(&options.words[2]).or_else(|failure| stop(failure.what))?
+        } else {
+            options.words[2].clone().into_bytes()
         };
         let version = number(options, "v", -1)?;
-        let stat = self.conn().set(given, Some(&data), version);
-        let stat = stat.map_err(|failure| said(given, &failure))?;
+        let stat = self.conn().set(znode, Some(&data), version);
+        let stat = stat.map_err(|failure| said(znode, &failure))?;
         if options.has("s") {
             write!(self.out, "{}", text::stat(&stat))?;
         }
@@ -164,19 +169,22 @@ impl Zkcli<'_> {
     }
 
     pub(super) fn get(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
-        let got = self.conn().get(given, options.has("w"));
-        let (data, stat) = got.map_err(|failure| said(given, &failure))?;
+        let znode = path(&options.words[1])?;
+        let reply = self.conn().get(znode, options.has("w"));
+        let (data, stat) = reply.map_err(|failure| said(znode, &failure))?;
         if options.has("w") {
-            self.watches.data.insert(given.to_owned());
+            self.watches.data.insert(znode.to_owned());
         }
+
         let data = data.unwrap_or_else(|| b"null".to_vec());
-        let shown = match (options.has("x"), options.has("b")) {
-            (true, _) => text::hex_dump(&data),
-            (_, true) => to_base64(&data),
-            _ => String::from_utf8_lossy(&data).into_owned(),
+        let formatted = if options.has("x") {
+            text::hex_dump(&data)
+        } else if options.has("b") {
+            to_base64(&data)
+        } else {
+            String::from_utf8_lossy(&data).into_owned()
         };
-        writeln!(self.out, "{shown}")?;
+        writeln!(self.out, "{formatted}")?;
         if options.has("s") {
             write!(self.out, "{}", text::stat(&stat))?;
         }
@@ -184,15 +192,15 @@ impl Zkcli<'_> {
     }
 
     pub(super) fn ls(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
+        let znode = path(&options.words[1])?;
         let watch = options.has("w");
         if options.has("R") {
-            return self.visit(given, watch, &mut |cli, path| Ok(writeln!(cli.out, "{path}")?));
+            return self.visit(znode, watch, &mut |cli, path| Ok(writeln!(cli.out, "{path}")?));
         }
-        let got = self.conn().children(given, watch);
-        let (names, stat) = got.map_err(|failure| said(given, &failure))?;
+        let reply = self.conn().children(znode, watch);
+        let (names, stat) = reply.map_err(|failure| said(znode, &failure))?;
         if watch {
-            self.watches.children.insert(given.to_owned());
+            self.watches.children.insert(znode.to_owned());
         }
         writeln!(self.out, "[{}]", names.join(", "))?;
         if options.has("s") {
@@ -206,15 +214,16 @@ impl Zkcli<'_> {
         &mut self,
         root: &str,
         watch: bool,
-        each: &mut dyn FnMut(&mut Self, &str) -> Done,
+        visitor: &mut dyn FnMut(&mut Self, &str) -> Done,
     ) -> Done {
         self.conn().get(root, watch).map_err(|failure| said(root, &failure))?;
         if watch {
             self.watches.data.insert(root.to_owned());
         }
-        each(self, root)?;
-        let mut open = vec![root.to_owned()];
-        while let Some(parent) = open.pop() {
+        visitor(self, root)?;
+
+        let mut stack = vec![root.to_owned()];
+        while let Some(parent) = stack.pop() {
             let names = match self.conn().children(&parent, watch) {
                 Ok((names, _)) => names,
                 Err(failure) if failure.is_no_node() => continue,
@@ -224,31 +233,32 @@ impl Zkcli<'_> {
                 self.watches.children.insert(parent.clone());
             }
             for name in &names {
-                each(self, &child(&parent, name))?;
+                visitor(self, &child(&parent, name))?;
             }
-            open.extend(names.iter().rev().map(|name| child(&parent, name)));
+            stack.extend(names.iter().rev().map(|name| child(&parent, name)));
         }
         Ok(())
     }
 
     pub(super) fn stat(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
+        let znode = path(&options.words[1])?;
         let watch = options.has("w");
-        let got = self.conn().exists(given, watch).map_err(|failure| said(given, &failure))?;
-        let kept = if got.is_some() { &mut self.watches.data } else { &mut self.watches.exist };
+        let reply = self.conn().exists(znode, watch).map_err(|failure| said(znode, &failure))?;
+        let watched_paths =
+            if reply.is_some() { &mut self.watches.data } else { &mut self.watches.exist };
         if watch {
-            kept.insert(given.to_owned());
+            watched_paths.insert(znode.to_owned());
         }
-        match got {
+        match reply {
             Some(stat) => Ok(write!(self.out, "{}", text::stat(&stat))?),
-            None => stop(text::wrapped(Code::NO_NODE, given)),
+            None => stop(text::wrapped(Code::NO_NODE, znode)),
         }
     }
 
     pub(super) fn get_acl(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
-        let got = self.conn().get_acl(given);
-        let (list, stat) = got.map_err(|failure| said(given, &failure))?;
+        let znode = path(&options.words[1])?;
+        let reply = self.conn().get_acl(znode);
+        let (list, stat) = reply.map_err(|failure| said(znode, &failure))?;
         for acl in &list {
             write!(self.out, "{}", text::acl(acl))?;
         }
@@ -261,9 +271,9 @@ impl Zkcli<'_> {
     pub(super) fn set_acl(&mut self, options: &Options) -> Done {
         let acl = parse_acl(&options.words[2]);
         let version = number(options, "v", -1)?;
-        let given = path(&options.words[1])?;
+        let znode = path(&options.words[1])?;
         if options.has("R") {
-            return self.visit(given, false, &mut |cli, path| {
+            return self.visit(znode, false, &mut |cli, path| {
                 if acl.is_empty() {
                     write!(cli.out, "{}", text::exception(Code::INVALID_ACL, ""))?;
                 } else if let Err(failure) = cli.conn().set_acl(path, &acl, version) {
@@ -273,11 +283,12 @@ impl Zkcli<'_> {
                 Ok(())
             });
         }
+
         if acl.is_empty() {
             return stop(text::wrapped(Code::INVALID_ACL, "null"));
         }
-        let stat = self.conn().set_acl(given, &acl, version);
-        let stat = stat.map_err(|failure| said(given, &failure))?;
+        let stat = self.conn().set_acl(znode, &acl, version);
+        let stat = stat.map_err(|failure| said(znode, &failure))?;
         if options.has("s") {
             write!(self.out, "{}", text::stat(&stat))?;
         }
@@ -285,8 +296,8 @@ impl Zkcli<'_> {
     }
 
     pub(super) fn sync(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?;
-        match self.conn().sync(given) {
+        let znode = path(&options.words[1])?;
+        match self.conn().sync(znode) {
             Ok(()) => Ok(writeln!(self.out, "Sync is OK")?),
             Err(failure) => {
                 let code = failure.code.unwrap_or(Code::CONNECTION_LOSS);
@@ -304,38 +315,46 @@ impl Zkcli<'_> {
         if options.words.len() != 2 {
             return stop(usage);
         }
-        let given = path(&options.words[1])?;
-        self.conn().add_watch(given, mode).map_err(|failure| said(given, &failure))?;
-        let kept = match mode {
+        let znode = path(&options.words[1])?;
+        self.conn().add_watch(znode, mode).map_err(|failure| said(znode, &failure))?;
+        let watched_paths = match mode {
             AddWatchMode::Persistent => &mut self.watches.persistent,
             AddWatchMode::PersistentRecursive => &mut self.watches.recursive,
         };
-        kept.insert(given.to_owned());
+        watched_paths.insert(znode.to_owned());
         Ok(())
     }
 
     pub(super) fn remove_watches(&mut self, options: &Options) -> Done {
-        let given = path(&options.words[1])?.to_owned();
+        let znode = path(&options.words[1])?.to_owned();
         let has = |name| options.has(name);
-        let kind = match (has("c"), has("d"), has("p"), has("r")) {
-            (true, ..) => WatcherType::Children,
-            (_, true, ..) => WatcherType::Data,
-            (_, _, true, _) => WatcherType::Persistent,
-            (_, _, _, true) => WatcherType::PersistentRecursive,
-            _ => WatcherType::Any,
+        let kind = if has("c") {
+            WatcherType::Children
+        } else if has("d") {
+            WatcherType::Data
+        } else if has("p") {
+            WatcherType::Persistent
+        } else if has("r") {
+            WatcherType::PersistentRecursive
+        } else {
+            WatcherType::Any
         };
-        let meant = |of: WatcherType| kind == of || kind == WatcherType::Any;
+
+        let is_selected = |candidate: WatcherType| kind == candidate || kind == WatcherType::Any;
         let watches = &self.watches;
-        let data = meant(WatcherType::Data)
-            && (watches.data.contains(&given) || watches.exist.contains(&given));
-        let children = meant(WatcherType::Children) && watches.children.contains(&given);
-        let persistent = (meant(WatcherType::Persistent) && watches.persistent.contains(&given))
-            || (meant(WatcherType::PersistentRecursive) && watches.recursive.contains(&given));
+        let data = is_selected(WatcherType::Data)
+            && (watches.data.contains(&znode) || watches.exist.contains(&znode));
+        let children = is_selected(WatcherType::Children) && watches.children.contains(&znode);
+        let persistent = (is_selected(WatcherType::Persistent)
+            && watches.persistent.contains(&znode))
+            || (is_selected(WatcherType::PersistentRecursive)
+                && watches.recursive.contains(&znode));
         if !data && !children && !persistent {
-            return stop(text::exception(Code::NO_WATCHER, &given));
+            return stop(text::exception(Code::NO_WATCHER, &znode));
         }
-        match self.conn().remove_watches(&given, kind) {
-            Err(failure) if !has("l") => return Err(said(&given, &failure)),
+
+        match self.conn().remove_watches(&znode, kind) {
+            Err(failure) if !has("l") => return Err(said(&znode, &failure)),
             _ => {}
         }
         for (removed, name) in [
@@ -344,22 +363,23 @@ impl Zkcli<'_> {
             (persistent, "PersistentWatchRemoved"),
         ] {
             if removed {
-                let event = text::watched("SyncConnected", name, Some(&given), -1);
+                let event = text::watched("SyncConnected", name, Some(&znode), -1);
                 self.tell(&event).or_else(|failure| stop(failure.what))?;
             }
         }
+
         if data {
-            self.watches.data.remove(&given);
-            self.watches.exist.remove(&given);
+            self.watches.data.remove(&znode);
+            self.watches.exist.remove(&znode);
         }
         if children {
-            self.watches.children.remove(&given);
+            self.watches.children.remove(&znode);
         }
-        if persistent && meant(WatcherType::Persistent) {
-            self.watches.persistent.remove(&given);
+        if persistent && is_selected(WatcherType::Persistent) {
+            self.watches.persistent.remove(&znode);
         }
-        if persistent && meant(WatcherType::PersistentRecursive) {
-            self.watches.recursive.remove(&given);
+        if persistent && is_selected(WatcherType::PersistentRecursive) {
+            self.watches.recursive.remove(&znode);
         }
         Ok(())
     }

@@ -29,7 +29,7 @@ pub use java::security;
 use options::{Options, Spec};
 
 /// How long to wait for events after the reply to a command.
-const SETTLE: Duration = Duration::from_millis(30);
+const EVENT_WAIT: Duration = Duration::from_millis(30);
 
 /// Each command with its usage line and its options.
 const COMMANDS: &[(&str, &str, Spec)] = &[
@@ -98,8 +98,8 @@ pub struct Stop {
 /// The result of a command.
 pub type Done = std::result::Result<(), Stop>;
 
-fn stop<T>(said: impl Into<String>) -> std::result::Result<T, Stop> {
-    Err(Stop { said: said.into(), code: 1 })
+fn stop<T>(message: impl Into<String>) -> std::result::Result<T, Stop> {
+    Err(Stop { said: message.into(), code: 1 })
 }
 
 impl From<std::io::Error> for Stop {
@@ -120,18 +120,18 @@ struct Watches {
 
 impl Watches {
     /// Removes the one-shot watches that an event has triggered.
-    fn fired(&mut self, event: &Event) {
-        let (of_data, of_children) = match event.kind {
+    fn remove_triggered(&mut self, event: &Event) {
+        let (triggers_data, triggers_children) = match event.kind {
             event::CREATED | event::DATA_CHANGED => (true, false),
             event::CHILDREN_CHANGED => (false, true),
             event::DELETED => (true, true),
             _ => (false, false),
         };
-        if of_data {
+        if triggers_data {
             self.data.remove(&event.path);
             self.exist.remove(&event.path);
         }
-        if of_children {
+        if triggers_children {
             self.children.remove(&event.path);
         }
     }
@@ -170,9 +170,10 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
         code: 0,
         out,
     };
+
     writeln!(cli.out, "Connecting to {}", cli.target.servers)?;
     if words.is_empty() && is_terminal && is_interactive() {
-        cli.converse()?;
+        cli.run_interactive()?;
     } else if words.is_empty() {
         writeln!(cli.out, "Welcome to ZooKeeper!\nJLine support is disabled")?;
         cli.connect()?;
@@ -186,6 +187,7 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
         cli.connect()?;
         cli.process(&words)?;
     }
+
     if let Some(conn) = cli.conn.take() {
         // If this fails, the session expires.
         let _ = conn.close();
@@ -198,7 +200,7 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
 
 impl Zkcli<'_> {
     /// Reads commands from a terminal.
-    fn converse(&mut self) -> Result<()> {
+    fn run_interactive(&mut self) -> Result<()> {
         writeln!(self.out, "Welcome to ZooKeeper!\nJLine support is enabled")?;
         self.out.flush()?;
         self.connect()?;
@@ -253,8 +255,8 @@ impl Zkcli<'_> {
     fn events(&mut self) -> Result<()> {
         loop {
             let Some(conn) = &self.conn else { return Ok(()) };
-            let Ok(Some(event)) = conn.next_event(SETTLE) else { return Ok(()) };
-            self.watches.fired(&event);
+            let Ok(Some(event)) = conn.next_event(EVENT_WAIT) else { return Ok(()) };
+            self.watches.remove_triggered(&event);
             let kind = text::event_type(event.kind);
             self.tell(&text::watched("SyncConnected", kind, Some(&event.path), event.zxid))?;
         }
@@ -269,7 +271,7 @@ impl Zkcli<'_> {
 
     /// Runs a command. Returns false after `quit`.
     fn process(&mut self, words: &[String]) -> Result<bool> {
-        let done = match words.first().map(String::as_str) {
+        let result = match words.first().map(String::as_str) {
             Some("quit") => {
                 self.close()?;
                 return Ok(false);
@@ -277,7 +279,7 @@ impl Zkcli<'_> {
             Some("redo") if words.len() >= 2 => self.redo(&words[1]),
             _ => self.command(words),
         };
-        self.code = match done {
+        self.code = match result {
             Ok(()) => 0,
             Err(stop) if stop.code == exit::PIPE => return Err(Failure::new(exit::PIPE, "")),
             Err(stop) => {
@@ -294,8 +296,8 @@ impl Zkcli<'_> {
     fn redo(&mut self, number: &str) -> Done {
         // The last entry is this redo.
         let last = self.history.len().saturating_sub(1);
-        let found = number.parse::<usize>().ok().filter(|number| *number < last);
-        let Some(number) = found else { return stop("Command index out of range") };
+        let parsed = number.parse::<usize>().ok().filter(|number| *number < last);
+        let Some(number) = parsed else { return stop("Command index out of range") };
         let line = self.history[number].clone();
         let words = options::split(&line);
         if words.first().is_some_and(|word| word == "redo") {
@@ -310,21 +312,24 @@ impl Zkcli<'_> {
         let Some((_, usage, spec)) = COMMANDS.iter().find(|(known, ..)| *known == name) else {
             self.out.flush()?;
             eprintln!("ZooKeeper -server host:port -client-configuration properties-file cmd args");
-            COMMANDS.iter().for_each(|(name, usage, _)| eprintln!("\t{name} {usage}"));
-            let said = format!("Command not found: Command not found {name}");
-            return Err(Stop { said, code: 127 });
+            for (name, usage, _) in COMMANDS {
+                eprintln!("\t{name} {usage}");
+            }
+            let message = format!("Command not found: Command not found {name}");
+            return Err(Stop { said: message, code: 127 });
         };
+
         match name {
             "history" => {
-                let from = self.history.len().saturating_sub(11);
-                for (at, line) in self.history.iter().enumerate().skip(from) {
-                    writeln!(self.out, "{at} - {line}")?;
+                let first = self.history.len().saturating_sub(11);
+                for (number, line) in self.history.iter().enumerate().skip(first) {
+                    writeln!(self.out, "{number} - {line}")?;
                 }
             }
             "printwatches" => match words.get(1) {
                 None => {
-                    let is = if self.print_watches { "on" } else { "off" };
-                    writeln!(self.out, "printwatches is {is}")?;
+                    let setting = if self.print_watches { "on" } else { "off" };
+                    writeln!(self.out, "printwatches is {setting}")?;
                 }
                 Some(word) => self.print_watches = word == "on",
             },
@@ -332,11 +337,12 @@ impl Zkcli<'_> {
                 if let Some(servers) = words.get(1) {
                     self.target.servers = servers.clone();
                 }
-                let again = self.close().and_then(|()| self.connect());
-                return again.or_else(|failure| stop(failure.what));
+                let reconnected = self.close().and_then(|()| self.connect());
+                return reconnected.or_else(|failure| stop(failure.what));
             }
             _ => {}
         }
+
         if self.conn.is_none() {
             writeln!(self.out, "Not connected")?;
             return Ok(());
@@ -354,6 +360,7 @@ impl Zkcli<'_> {
             name => format!("{name} {usage}"),
         };
         let usage = usage.as_str();
+
         match name {
             // These commands take no options.
             "close" => self.close().or_else(|failure| stop(failure.what)),
@@ -361,7 +368,7 @@ impl Zkcli<'_> {
             "history" | "printwatches" | "redo" => Ok(()),
             name => match options::parse(spec, words) {
                 Ok(options) => self.dispatch(name, usage, spec, words, options),
-                Err(said) => stop(said),
+                Err(message) => stop(message),
             },
         }
     }
@@ -374,7 +381,7 @@ impl Zkcli<'_> {
         words: &[String],
         options: Options,
     ) -> Done {
-        let least = match name {
+        let words_min = match name {
             "set" | "setAcl" => 3,
             "config" | "version" | "getEphemerals" => 1,
             "addauth" => 2,
@@ -382,7 +389,7 @@ impl Zkcli<'_> {
             _ => 2,
         };
         let options = match name {
-            "ls" | "get" | "stat" => self.old_watch(name, spec, words, options)?,
+            "ls" | "get" | "stat" => self.parse_legacy_watch(name, spec, words, options)?,
             _ => options,
         };
         // setquota wants one of its options before anything else.
@@ -392,9 +399,10 @@ impl Zkcli<'_> {
                  soft quota, -b bytes soft quota, -N num hard quota, -B bytes hard quota]",
             );
         }
-        if options.words.len() < least {
+        if options.words.len() < words_min {
             return stop(usage);
         }
+
         match name {
             "create" => self.create(&options),
             "delete" => self.delete(&options),
@@ -426,7 +434,7 @@ impl Zkcli<'_> {
     }
 
     /// The forms of old versions: a third word meant a watch.
-    fn old_watch(
+    fn parse_legacy_watch(
         &mut self,
         name: &str,
         spec: Spec,
@@ -442,13 +450,14 @@ impl Zkcli<'_> {
         if options.words.len() <= 2 {
             return Ok(options);
         }
-        let now = match name {
+
+        let replacement = match name {
             "ls" => "ls [-w] path",
             "get" => "get [-s] [-w] path",
             _ => "stat [-w] path",
         };
         self.out.flush()?;
-        eprintln!("'{name} path [watch]' has been deprecated. Please use '{now}' instead.");
+        eprintln!("'{name} path [watch]' has been deprecated. Please use '{replacement}' instead.");
         let mut words = words.to_vec();
         words[2] = "-w".to_owned();
         options::parse(spec, &words).or_else(stop)
@@ -476,6 +485,6 @@ fn said(path: &str, failure: &Failure) -> Stop {
 fn path(path: &str) -> std::result::Result<&str, Stop> {
     match text::path_error(path) {
         None => Ok(path),
-        Some(said) => stop(said),
+        Some(message) => stop(message),
     }
 }

@@ -10,18 +10,21 @@ pub type Spec = &'static [(&'static str, bool)];
 pub struct Options {
     /// The positional arguments, starting with the command's name.
     pub words: Vec<String>,
-    found: Vec<(&'static str, Option<String>)>,
+    present: Vec<(&'static str, Option<String>)>,
 }
 
 impl Options {
     /// Whether an option was there.
     pub fn has(&self, name: &str) -> bool {
-        self.found.iter().any(|(found, _)| *found == name)
+        self.present.iter().any(|(present, _)| *present == name)
     }
 
     /// The value of an option, the first if there are several.
     pub fn value(&self, name: &str) -> Option<&str> {
-        self.found.iter().find(|(found, _)| *found == name).and_then(|(_, value)| value.as_deref())
+        self.present
+            .iter()
+            .find(|(present, _)| *present == name)
+            .and_then(|(_, value)| value.as_deref())
     }
 }
 
@@ -29,14 +32,14 @@ fn unrecognized(word: &str) -> String {
     format!("org.apache.commons.cli.UnrecognizedOptionException: Unrecognized option: {word}")
 }
 
-struct Parser {
+struct OptionParser {
     spec: Spec,
     options: Options,
     /// The option that still needs its value.
-    open: Option<&'static str>,
+    awaiting_value: Option<&'static str>,
 }
 
-impl Parser {
+impl OptionParser {
     fn find(&self, name: &str) -> Option<(&'static str, bool)> {
         self.spec.iter().copied().find(|(known, _)| *known == name)
     }
@@ -50,63 +53,66 @@ impl Parser {
         self.find(name).is_some() || self.find(&first).is_some()
     }
 
-    fn close(&mut self) -> Result<(), String> {
-        match self.open.take() {
+    fn check_no_missing_value(&mut self) -> Result<(), String> {
+        match self.awaiting_value.take() {
             Some(name) => Err(format!(
-                "org.apache.commons.cli.MissingArgumentException: Missing argument for option: {name}"
+                "org.apache.commons.cli.MissingArgumentException: Missing argument for option: \
+                 {name}"
             )),
             None => Ok(()),
         }
     }
 
-    fn option(&mut self, name: &'static str, has_value: bool) -> Result<(), String> {
-        self.close()?;
-        self.options.found.push((name, None));
+    fn push_option(&mut self, name: &'static str, has_value: bool) -> Result<(), String> {
+        self.check_no_missing_value()?;
+        self.options.present.push((name, None));
         if has_value {
-            self.open = Some(name);
+            self.awaiting_value = Some(name);
         }
         Ok(())
     }
 
-    fn give(&mut self, value: &str) {
-        if let Some(last) = self.options.found.last_mut() {
+    fn set_value(&mut self, value: &str) {
+        if let Some(last) = self.options.present.last_mut() {
             last.1 = Some(value.to_owned());
         }
-        self.open = None;
+        self.awaiting_value = None;
     }
 
     fn word(&mut self, word: &str) -> Result<(), String> {
-        let number = word.parse::<f64>().is_ok();
-        if self.open.is_some() && (!self.is_option(word) || number) {
-            self.give(word);
+        let is_number = word.parse::<f64>().is_ok();
+        if self.awaiting_value.is_some() && (!self.is_option(word) || is_number) {
+            self.set_value(word);
             return Ok(());
         }
         let Some(text) = word.strip_prefix('-').filter(|text| !text.is_empty()) else {
-            self.close()?;
+            self.check_no_missing_value()?;
             self.options.words.push(word.to_owned());
             return Ok(());
         };
+
         if let Some((name, has_value)) = self.find(text) {
-            return self.option(name, has_value);
+            return self.push_option(name, has_value);
         }
         if let Some((name, value)) = text.split_once('=') {
             return match self.find(name) {
                 Some((name, true)) => {
-                    self.option(name, true)?;
-                    self.give(value);
+                    self.push_option(name, true)?;
+                    self.set_value(value);
                     Ok(())
                 }
                 _ => Err(unrecognized(word)),
             };
         }
+
         // Combined letters; the rest after a letter that takes a value is that value.
-        for (at, c) in text.char_indices() {
+        for (offset, c) in text.char_indices() {
             match self.find(&c.to_string()) {
                 Some((name, has_value)) => {
-                    self.option(name, has_value)?;
-                    let rest = &text[at + c.len_utf8()..];
+                    self.push_option(name, has_value)?;
+                    let rest = &text[offset + c.len_utf8()..];
                     if has_value && !rest.is_empty() {
-                        self.give(rest);
+                        self.set_value(rest);
                         return Ok(());
                     }
                 }
@@ -119,7 +125,7 @@ impl Parser {
 
 /// Reads the words of a command; the error is the text of the exception.
 pub fn parse(spec: Spec, words: &[String]) -> Result<Options, String> {
-    let mut parser = Parser { spec, options: Options::default(), open: None };
+    let mut parser = OptionParser { spec, options: Options::default(), awaiting_value: None };
     let mut words = words.iter();
     for word in words.by_ref() {
         if word == "--" {
@@ -127,7 +133,7 @@ pub fn parse(spec: Spec, words: &[String]) -> Result<Options, String> {
         }
         parser.word(word)?;
     }
-    parser.close()?;
+    parser.check_no_missing_value()?;
     parser.options.words.extend(words.cloned());
     Ok(parser.options)
 }

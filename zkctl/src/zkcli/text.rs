@@ -40,9 +40,9 @@ pub fn hex_dump(bytes: &[u8]) -> String {
     );
     for (row, chunk) in bytes.chunks(16).enumerate() {
         let hex: String = chunk.iter().map(|byte| format!(" {byte:02x}")).collect();
-        let shown =
+        let to_ascii =
             |byte: &u8| if *byte <= 0x1f || *byte >= 0x7f { '.' } else { char::from(*byte) };
-        let text: String = chunk.iter().map(shown).collect();
+        let text: String = chunk.iter().map(to_ascii).collect();
         out.push_str(&format!("\n|{:08x}|{hex:48} |{text:16}|", row * 16));
     }
     out.push_str(&format!("\n+--------{EDGE}----------------+"));
@@ -68,7 +68,8 @@ pub fn event_type(kind: i32) -> &'static str {
 
 /// An ACL as getAcl prints it: an id in quotes, and the letters below.
 pub fn acl(acl: &Acl) -> String {
-    let (scheme, id) = (acl.id.scheme(), acl.id.id());
+    let scheme = acl.id.scheme();
+    let id = acl.id.id();
     format!("'{scheme},'{id}\n: {}\n", zk_wire::perms::letters(acl.perms))
 }
 
@@ -103,15 +104,16 @@ pub fn exception(code: Code, path: &str) -> String {
         Code::THROTTLED_OP => "Op throttled due to high load",
         other => return format!("KeeperErrorCode = Unknown error {other}"),
     };
-    match path.is_empty() {
-        true => format!("KeeperErrorCode = {name}"),
-        false => format!("KeeperErrorCode = {name} for {path}"),
+    if path.is_empty() {
+        format!("KeeperErrorCode = {name}")
+    } else {
+        format!("KeeperErrorCode = {name} for {path}")
     }
 }
 
 /// zkCli's message for an error code.
 pub fn wrapped(code: Code, path: &str) -> String {
-    let said = match code {
+    let prefix = match code {
         Code::NO_NODE => "Node does not exist: ",
         Code::NO_CHILDREN_FOR_EPHEMERALS => "Ephemerals cannot have children: ",
         Code::NODE_EXISTS => "Node already exists: ",
@@ -135,7 +137,7 @@ pub fn wrapped(code: Code, path: &str) -> String {
         }
         code => return exception(code, path),
     };
-    format!("{said}{path}")
+    format!("{prefix}{path}")
 }
 
 /// The message of Java's client for an invalid path. Positions count UTF-16 units.
@@ -155,20 +157,28 @@ pub fn path_error(path: &str) -> Option<String> {
     if units.last() == Some(&slash) {
         return Some("Path must not end with / character".to_owned());
     }
-    let ends = |at: usize| units.get(at + 1).is_none_or(|next| *next == slash);
-    for at in 1..units.len() {
-        let (c, last) = (units[at], units[at - 1]);
-        let reason = match c {
+
+    let ends_segment = |index: usize| units.get(index + 1).is_none_or(|next| *next == slash);
+    for index in 1..units.len() {
+        let previous = units[index - 1];
+        let reason = match units[index] {
             0 => "null character not allowed",
-            c if c == slash && last == slash => "empty node name specified",
-            c if c == dot && last == dot && at >= 2 && units[at - 2] == slash && ends(at) => {
+            c if c == slash && previous == slash => "empty node name specified",
+            c if c == dot
+                && previous == dot
+                && index >= 2
+                && units[index - 2] == slash
+                && ends_segment(index) =>
+            {
                 "relative paths not allowed"
             }
-            c if c == dot && last == slash && ends(at) => "relative paths not allowed",
+            c if c == dot && previous == slash && ends_segment(index) => {
+                "relative paths not allowed"
+            }
             0x01..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..=0xffff => "invalid character",
             _ => continue,
         };
-        return Some(format!("Invalid path string \"{path}\" caused by {reason} @{at}"));
+        return Some(format!("Invalid path string \"{path}\" caused by {reason} @{index}"));
     }
     None
 }

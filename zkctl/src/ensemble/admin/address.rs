@@ -7,7 +7,7 @@ use crate::ensemble::client_addresses::joined;
 use crate::session::four_letter::host;
 
 /// The default of `admin.serverPort`.
-const PORT: &str = "8080";
+const DEFAULT_PORT: &str = "8080";
 
 /// The socket of `zk-agent.service`, and the client port that this service has by default.
 pub const SERVICE_SOCKET: &str = "/run/zk-agent/admin.sock";
@@ -32,45 +32,47 @@ pub enum Address {
 impl Address {
     /// Parses a list that is separated by commas. `tls` applies to addresses without a scheme.
     pub fn list(text: &str, tls: bool) -> Result<Vec<Address>> {
-        text.split(',').map(|one| Address::parse(one.trim(), tls)).collect()
+        text.split(',').map(|item| Address::parse(item.trim(), tls)).collect()
     }
 
     fn parse(text: &str, has_tls: bool) -> Result<Address> {
-        let wrong = |why: &str| {
+        let invalid = |reason: &str| {
             Failure::usage(format!(
-                "admin port {text:?}: {why}; give host:port, http(s)://host:port, or the path of \
+                "admin port {text:?}: {reason}; give host:port, http(s)://host:port, or the path of \
                  the socket"
             ))
         };
-        let (rest, tls, usual_port) = match text.split_once("://") {
+        let (rest, tls, default_port) = match text.split_once("://") {
             Some(("http", rest)) => (rest, false, "80"),
             Some(("https", rest)) => (rest, true, "443"),
-            Some(_) => return Err(wrong("unknown scheme")),
+            Some(_) => return Err(invalid("unknown scheme")),
             None if text.contains('/') || text.ends_with(".sock") => {
                 return Ok(Address::Socket(text.into()));
             }
-            None => (text, has_tls, PORT),
+            None => (text, has_tls, DEFAULT_PORT),
         };
+
         if rest.contains('@') {
             // The text is not repeated: it holds a password.
             return Err(Failure::usage("admin port: give the user by --auth, not in the address"));
         }
         if !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
-            return Err(wrong("it has a character that no address has"));
+            return Err(invalid("it has a character that no address has"));
         }
         if tls && !has_tls {
             return Err(Failure::usage(format!("admin port {text}: https needs --ca or --tls")));
         }
+
         let (server, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let (name, port) = match server.rsplit_once(':') {
             Some((name, port)) if !server.ends_with(']') => (name, port),
-            _ => (server, usual_port),
+            _ => (server, default_port),
         };
         if name.is_empty() || name.contains(':') && !name.starts_with('[') {
-            return Err(wrong("no host, or an IPv6 address without brackets"));
+            return Err(invalid("no host, or an IPv6 address without brackets"));
         }
         if !port.parse::<u16>().is_ok_and(|port| port > 0) {
-            return Err(wrong("the port is not a number from 1 to 65535"));
+            return Err(invalid("the port is not a number from 1 to 65535"));
         }
         let prefix = prefix.trim_end_matches('/').to_owned();
         Ok(Address::Port { server: format!("{name}:{port}"), tls, prefix })
@@ -86,15 +88,16 @@ impl Address {
         {
             return vec![Address::Socket(socket.to_owned())];
         }
-        let mut found = Vec::new();
+
+        let mut addresses = Vec::new();
         for server in servers {
-            let server = joined(host(server), PORT);
+            let server = joined(host(server), DEFAULT_PORT);
             let address = Address::Port { server, tls, prefix: String::new() };
-            if !found.contains(&address) {
-                found.push(address);
+            if !addresses.contains(&address) {
+                addresses.push(address);
             }
         }
-        found
+        addresses
     }
 }
 
@@ -117,7 +120,7 @@ mod tests {
 
     #[test]
     fn each_form_is_understood() {
-        for (text, wanted) in [
+        for (text, expected) in [
             ("a:1", port("a:1", true, "")),
             ("a", port("a:8080", true, "")),
             ("[::1]", port("[::1]:8080", true, "")),
@@ -126,7 +129,7 @@ mod tests {
             ("./x", Address::Socket("./x".into())),
             ("admin.sock", Address::Socket("admin.sock".into())),
         ] {
-            assert_eq!(Address::list(text, true), Ok(vec![wanted]), "{text}");
+            assert_eq!(Address::list(text, true), Ok(vec![expected]), "{text}");
         }
         let two = vec![port("a:1", false, ""), port("b:2", false, "")];
         assert_eq!(Address::list("a:1, b:2", false), Ok(two));
@@ -143,16 +146,16 @@ mod tests {
 
     #[test]
     fn the_socket_is_the_default_only_for_its_own_server() {
-        let there = std::env::temp_dir();
+        let existing = std::env::temp_dir();
         let usual = |servers: &[&str], socket: &Path| {
             let servers: Vec<String> = servers.iter().map(|text| (*text).to_owned()).collect();
             Address::usual(&servers, socket, false)
         };
         let local = [port("localhost:8080", false, "")];
-        assert_eq!(usual(&["localhost:2181"], &there), [Address::Socket(there.clone())]);
-        assert_eq!(usual(&["localhost:2181"], &there.join("no/such.sock")), local);
-        assert_eq!(usual(&["localhost:2182"], &there), local);
-        assert_eq!(usual(&["localhost:2181", "localhost:2182"], &there), local);
-        assert_eq!(usual(&["192.0.2.1:2181"], &there), [port("192.0.2.1:8080", false, "")]);
+        assert_eq!(usual(&["localhost:2181"], &existing), [Address::Socket(existing.clone())]);
+        assert_eq!(usual(&["localhost:2181"], &existing.join("no/such.sock")), local);
+        assert_eq!(usual(&["localhost:2182"], &existing), local);
+        assert_eq!(usual(&["localhost:2181", "localhost:2182"], &existing), local);
+        assert_eq!(usual(&["192.0.2.1:2181"], &existing), [port("192.0.2.1:8080", false, "")]);
     }
 }

@@ -24,7 +24,7 @@ use crate::session::context::Context;
 use crate::session::{four_letter, secure};
 
 /// The variable with the default of `--admin`.
-const VARIABLE: &str = "ZKCTL_ADMIN";
+const ADMIN_ENV_VAR: &str = "ZKCTL_ADMIN";
 
 /// Most characters of a server's error that are shown.
 const ERROR_CHARS_MAX: usize = 500;
@@ -44,40 +44,42 @@ pub struct Client {
 
 /// The head of a request.
 #[derive(Clone)]
-struct Request {
+struct RequestHead {
     method: &'static str,
     path: String,
-    logs_in: bool,
+    authenticates: bool,
     body_bytes: u64,
 }
 
 /// A connection of any kind.
-trait Link: Read + Write {}
+trait HttpStream: Read + Write {}
 
-impl<T: Read + Write> Link for T {}
+impl<T: Read + Write> HttpStream for T {}
 
 impl Client {
     /// A client for each admin port of the command; `all` as in [`servers`].
     pub fn each(ctx: &mut Context<'_>, all: bool) -> Result<Vec<Client>> {
         let tls = secure::security().has_tls();
-        let variable = || ctx.usual_admin.clone().filter(|text| !text.trim().is_empty());
-        let named = ctx.admin.clone().or_else(variable);
+        let default_admin = || ctx.usual_admin.clone().filter(|text| !text.trim().is_empty());
+        let named = ctx.admin.clone().or_else(default_admin);
         let is_named = named.is_some();
         let addresses = match named {
             Some(_) if all => {
-                let what = format!(
-                    "--all: name each member in --admin, the context or {VARIABLE} instead"
+                let message = format!(
+                    "--all: name each member in --admin, the context or {ADMIN_ENV_VAR} instead"
                 );
-                return Err(Failure::usage(what));
+                return Err(Failure::usage(message));
             }
             Some(text) => Address::list(&text, tls)?,
             None => Address::usual(&servers(ctx, all)?, Path::new(SERVICE_SOCKET), tls),
         };
+
         let digest = ctx.target.auth.iter().find(|(scheme, _)| scheme == "digest");
         let digest = digest.map(|(_, credential)| credential.clone());
         if digest.iter().flatten().any(u8::is_ascii_control) {
             return Err(Failure::usage("--auth: HTTP cannot carry control characters"));
         }
+
         let limit = limit(ctx).max(Duration::from_millis(1));
         let client = |address: Address| {
             let user = sasl_login(ctx.target.sasl.as_ref(), &address, is_named);
@@ -95,17 +97,28 @@ impl Client {
 
     /// The response to a GET, whatever its status.
     pub fn get(&self, path: &str) -> Result<Response> {
-        self.send(Request { method: "GET", path: path.to_owned(), logs_in: true, body_bytes: 0 })
+        self.send(RequestHead {
+            method: "GET",
+            path: path.to_owned(),
+            authenticates: true,
+            body_bytes: 0,
+        })
     }
 
     /// The response to a GET without a login, whatever its status.
     pub fn probe(&self, path: &str) -> Result<Response> {
-        self.send(Request { method: "GET", path: path.to_owned(), logs_in: false, body_bytes: 0 })
+        self.send(RequestHead {
+            method: "GET",
+            path: path.to_owned(),
+            authenticates: false,
+            body_bytes: 0,
+        })
     }
 
     /// The body of a successful response.
     pub fn text(&self, method: &'static str, path: &str) -> Result<String> {
-        let request = Request { method, path: path.to_owned(), logs_in: true, body_bytes: 0 };
+        let request =
+            RequestHead { method, path: path.to_owned(), authenticates: true, body_bytes: 0 };
         let response = self.send(request)?;
         match response.status {
             200 => Ok(response.body),
@@ -134,14 +147,17 @@ impl Client {
     }
 
     /// Copies the body of a successful response to `to`. Returns its header `last_zxid`.
-    pub fn download(&self, path: &str, to: &mut dyn Write) -> Result<Option<String>> {
-        let request = Request { method: "GET", path: path.into(), logs_in: true, body_bytes: 0 };
-        let done =
-            self.open(&request, |link| link).and_then(|(head, mut from)| match head.status {
-                200 => head.copy_body(&mut from, to, u64::MAX).map(|()| Ok(head.last_zxid)),
-                _ => head.response(&mut from).map(|refusal| Err(self.refused(path, &refusal))),
-            });
-        done.map_err(|error| self.unreached(&error))?
+    pub fn download(&self, path: &str, writer: &mut dyn Write) -> Result<Option<String>> {
+        let request =
+            RequestHead { method: "GET", path: path.into(), authenticates: true, body_bytes: 0 };
+        let to_failure = |error: io::Error| self.connection_failure(&error);
+        let (head, mut reader) = self.open(&request, |stream| stream).map_err(to_failure)?;
+        if head.status != 200 {
+            let response = head.response(&mut reader).map_err(to_failure)?;
+            return Err(self.refused(path, &response));
+        }
+        head.copy_body(&mut reader, writer, u64::MAX).map_err(to_failure)?;
+        Ok(head.last_zxid)
     }
 
     /// Posts `body_bytes` of `body`, unless the server refuses them first. Returns its JSON object.
@@ -154,29 +170,31 @@ impl Client {
 
     /// Like [`Self::upload`], but returns the response, whatever its status.
     pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Response> {
-        let request = Request { method: "POST", path: path.into(), logs_in: true, body_bytes };
-        let response = self.open(&request, |link| link).and_then(|(head, mut from)| {
+        let request =
+            RequestHead { method: "POST", path: path.into(), authenticates: true, body_bytes };
+        let response = self.open(&request, |stream| stream).and_then(|(head, mut reader)| {
             if head.status != 100 {
-                return head.response(&mut from);
+                return head.response(&mut reader);
             }
-            io::copy(&mut body.take(body_bytes), from.get_mut())?;
-            from.get_mut().flush()?;
-            http::read(&mut from)
+            io::copy(&mut body.take(body_bytes), reader.get_mut())?;
+            reader.get_mut().flush()?;
+            http::read(&mut reader)
         });
-        response.map_err(|error| self.unreached(&error))
+        response.map_err(|error| self.connection_failure(&error))
     }
 
     /// The failure for an answer that zk-agent does not give.
     pub fn unexpected(&self, path: &str) -> Failure {
-        let why = format!("the answer to {path} is not zk-agent's; check the address of --admin");
-        self.failure(exit::FAILED, &why)
+        let reason =
+            format!("the answer to {path} is not zk-agent's; check the address of --admin");
+        self.failure(exit::FAILED, &reason)
     }
 
     /// The failure for a status other than 200.
     pub fn refused(&self, path: &str, response: &Response) -> Failure {
         let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
         let status = response.status;
-        let why = match body["error"].as_str() {
+        let reason = match body["error"].as_str() {
             Some(error) => error.chars().take(ERROR_CHARS_MAX).collect(),
             None => format!("status {status}"),
         };
@@ -185,41 +203,45 @@ impl Client {
                 exit::NO_AUTH,
                 "; use --user with --admin, or --auth, --cert, or the server's unix socket",
             ),
-            404 if is_no_session(&why) => (exit::FAILED, ""),
+            404 if is_no_session(&reason) => (exit::FAILED, ""),
             404 => (exit::FAILED, "; only zk-agent has this, on its admin port"),
             _ => (exit::FAILED, ""),
         };
         let path = path.split('?').next().unwrap_or(path);
-        self.failure(code, &format!("{path}: {why}{remedy}"))
+        self.failure(code, &format!("{path}: {reason}{remedy}"))
     }
 
-    fn failure(&self, code: u8, why: &str) -> Failure {
+    fn failure(&self, code: u8, reason: &str) -> Failure {
         if self.names_address_in_errors {
-            Failure::new(code, printable(&format!("admin port {}: {why}", self.address)))
+            Failure::new(code, printable(&format!("admin port {}: {reason}", self.address)))
         } else {
-            Failure::new(code, printable(why))
+            Failure::new(code, printable(reason))
         }
     }
 
     /// A thread does the work, because sockets have no time limit for resolving a name, for
     /// connecting to a unix socket, or for a whole handshake.
-    fn send(&self, request: Request) -> Result<Response> {
-        let (done, result) = std::sync::mpsc::channel();
+    fn send(&self, request: RequestHead) -> Result<Response> {
+        let (sender, receiver) = std::sync::mpsc::channel();
         let client = self.clone();
-        // The receiver is gone after the time limit.
-        let work = move || drop(done.send(client.exchange(&request)));
+        let work = move || {
+            // Sending fails if the caller has timed out and dropped the receiver.
+            let _ = sender.send(client.exchange(&request));
+        };
+
         let limit = self.limit;
         let response = crate::base::interrupt::aside(move || {
             std::thread::Builder::new().spawn(work)?;
-            result.recv_timeout(limit).unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+            receiver.recv_timeout(limit).unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
         })?;
-        response.map_err(|error| self.unreached(&error))
+        response.map_err(|error| self.connection_failure(&error))
     }
 
-    fn exchange(&self, request: &Request) -> io::Result<Response> {
+    fn exchange(&self, request: &RequestHead) -> io::Result<Response> {
         let deadline = Instant::now() + self.limit;
-        let (head, mut from) = self.open(request, |link| Until(link, deadline))?;
-        head.response(&mut from)
+        let (head, mut reader) =
+            self.open(request, |stream| DeadlineReader { stream, deadline })?;
+        head.response(&mut reader)
     }
 
     /// Sends the head of a request, and reads the head of the response through `wrap`.
@@ -229,25 +251,29 @@ impl Client {
     /// repeated with the second choice, because an ACL may name that identity instead.
     fn open<R: Read>(
         &self,
-        request: &Request,
-        wrap: impl Fn(Box<dyn Link>) -> R,
+        request: &RequestHead,
+        wrap: impl Fn(Box<dyn HttpStream>) -> R,
     ) -> io::Result<(Head, BufReader<R>)> {
         let attempt = |login: Option<&[u8]>| -> io::Result<(Head, BufReader<R>)> {
-            let mut from = BufReader::new(wrap(self.start(request, login)?));
-            Ok((http::head(&mut from)?, from))
+            let mut reader = BufReader::new(wrap(self.start(request, login)?));
+            Ok((http::head(&mut reader)?, reader))
         };
         let mut logins = self.digest.as_deref().into_iter().chain(self.user.as_deref());
-        let (head, from) = attempt(logins.next())?;
-        if matches!(head.status, 401 | 403) && request.logs_in && self.user.is_some() {
-            drop(from);
+        let (head, reader) = attempt(logins.next())?;
+        if matches!(head.status, 401 | 403) && request.authenticates && self.user.is_some() {
+            drop(reader);
             return attempt(logins.next());
         }
-        Ok((head, from))
+        Ok((head, reader))
     }
 
     /// Connects, and sends the head of a request.
-    fn start(&self, request: &Request, login: Option<&[u8]>) -> io::Result<Box<dyn Link>> {
-        let (head, mut link): (_, Box<dyn Link>) = match &self.address {
+    fn start(
+        &self,
+        request: &RequestHead,
+        login: Option<&[u8]>,
+    ) -> io::Result<Box<dyn HttpStream>> {
+        let (head, mut stream): (_, Box<dyn HttpStream>) = match &self.address {
             Address::Socket(path) => {
                 let stream = UnixStream::connect(path)?;
                 stream.set_read_timeout(Some(self.limit))?;
@@ -261,15 +287,18 @@ impl Client {
                 (request.encode(login, server, prefix, *tls || is_local), Box::new(stream))
             }
         };
-        link.write_all(&head).and_then(|()| link.flush()).map(|()| link)
+        stream.write_all(&head)?;
+        stream.flush()?;
+        Ok(stream)
     }
 
-    fn unreached(&self, error: &io::Error) -> Failure {
+    fn connection_failure(&self, error: &io::Error) -> Failure {
         let (code, remedy) = match (error.kind(), &self.address) {
             (ErrorKind::WouldBlock | ErrorKind::TimedOut, _) => {
                 let ms = self.limit.as_millis();
-                let why = format!("no answer within {ms} ms; check the server, or raise --timeout");
-                return self.failure(exit::TIMEOUT, &why);
+                let reason =
+                    format!("no answer within {ms} ms; check the server, or raise --timeout");
+                return self.failure(exit::TIMEOUT, &reason);
             }
             (ErrorKind::PermissionDenied, Address::Socket(_)) => {
                 (exit::NO_AUTH, "run zkctl as root or as the server's user")
@@ -298,10 +327,10 @@ impl Client {
     }
 }
 
-impl Request {
+impl RequestHead {
     fn encode(&self, login: Option<&[u8]>, host: &str, prefix: &str, is_private: bool) -> Vec<u8> {
         static REMARK: Once = Once::new();
-        let Request { method, path, logs_in, body_bytes } = self;
+        let RequestHead { method, path, authenticates, body_bytes } = self;
         let mut head = format!(
             "{method} {prefix}{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\
              X-Requested-With: zkctl\r\n"
@@ -313,8 +342,9 @@ impl Request {
         if *body_bytes > 0 {
             head.extend(b"Content-Type: application/octet-stream\r\nExpect: 100-continue\r\n");
         }
+
         match login {
-            _ if !logs_in => {}
+            _ if !authenticates => {}
             Some(digest) if is_private => {
                 head.extend([b"Authorization: digest ", digest, b"\r\n"].concat());
             }
@@ -345,11 +375,17 @@ fn sasl_login(sasl: Option<&Sasl>, address: &Address, is_named: bool) -> Option<
 }
 
 /// A stream that fails after a deadline, so that a slow sender keeps no thread alive.
-struct Until<S>(S, Instant);
+struct DeadlineReader<S> {
+    stream: S,
+    deadline: Instant,
+}
 
-impl<S: Read> Read for Until<S> {
-    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        if Instant::now() < self.1 { self.0.read(to) } else { Err(ErrorKind::TimedOut.into()) }
+impl<S: Read> Read for DeadlineReader<S> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if Instant::now() >= self.deadline {
+            return Err(ErrorKind::TimedOut.into());
+        }
+        self.stream.read(buffer)
     }
 }
 
@@ -365,41 +401,53 @@ pub struct Rows {
 
 impl Rows {
     /// Asks all servers.
-    pub fn of(clients: &[Client], ask: impl Fn(&Client) -> Result<Vec<Vec<Value>>> + Sync) -> Rows {
-        let mut all = Rows { rows: Vec::new(), failures: Vec::new(), remarks: Vec::new() };
-        for (client, answer) in clients.iter().zip(in_parallel(clients, ask)) {
+    pub fn of(
+        clients: &[Client],
+        query: impl Fn(&Client) -> Result<Vec<Vec<Value>>> + Sync,
+    ) -> Rows {
+        let mut collected = Rows { rows: Vec::new(), failures: Vec::new(), remarks: Vec::new() };
+        for (client, result) in clients.iter().zip(in_parallel(clients, query)) {
             let server = Value::from(client.address.to_string());
-            let whole = |row: Vec<Value>| [server.clone()].into_iter().chain(row).map(cleaned);
-            match answer {
-                Ok(rows) => all.rows.extend(rows.into_iter().map(|row| whole(row).collect())),
-                Err(failure) => all.failures.push(failure),
+            let with_server =
+                |row: Vec<Value>| [server.clone()].into_iter().chain(row).map(escape_strings);
+            match result {
+                Ok(rows) => {
+                    collected.rows.extend(rows.into_iter().map(|row| with_server(row).collect()))
+                }
+                Err(failure) => collected.failures.push(failure),
             }
         }
-        all
+        collected
     }
 
     /// Prints the rows, unless all of the servers failed. Returns the last failure, and prints the
     /// others.
     pub fn print(mut self, ctx: &mut Context<'_>, columns: &[&str]) -> Result<()> {
-        self.remarks.iter().for_each(|text| crate::output::printer::remark(text));
+        for text in &self.remarks {
+            crate::output::printer::remark(text);
+        }
         if !self.rows.is_empty() || self.failures.is_empty() {
             ctx.printer.rows(columns, self.rows)?;
             ctx.printer.flush()?;
         }
-        let last = self.failures.pop();
-        self.failures.iter().for_each(|failure| crate::output::printer::complain(&failure.what));
-        last.map_or(Ok(()), Err)
+
+        let Some(last) = self.failures.pop() else { return Ok(()) };
+        for failure in &self.failures {
+            crate::output::printer::complain(&failure.what);
+        }
+        Err(last)
     }
 }
 
 /// The depth is bounded by the parser of JSON.
-fn cleaned(value: Value) -> Value {
+fn escape_strings(value: Value) -> Value {
     match value {
         Value::String(text) => printable(&text).into(),
-        Value::Array(list) => list.into_iter().map(cleaned).collect(),
-        Value::Object(fields) => {
-            fields.into_iter().map(|(name, value)| (printable(&name), cleaned(value))).collect()
-        }
+        Value::Array(list) => list.into_iter().map(escape_strings).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(name, value)| (printable(&name), escape_strings(value)))
+            .collect(),
         other => other,
     }
 }
@@ -410,8 +458,9 @@ mod tests {
 
     #[test]
     fn a_password_goes_only_over_a_private_connection() {
-        let head = |logs_in, is_private| {
-            let request = Request { method: "GET", path: "/x".to_owned(), logs_in, body_bytes: 0 };
+        let head = |authenticates, is_private| {
+            let request =
+                RequestHead { method: "GET", path: "/x".to_owned(), authenticates, body_bytes: 0 };
             String::from_utf8(request.encode(Some(b"a:pw"), "h:1", "/zk", is_private)).unwrap()
         };
         assert!(head(true, true).starts_with("GET /zk/x HTTP/1.1\r\nHost: h:1\r\n"));

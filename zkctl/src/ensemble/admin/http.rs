@@ -16,11 +16,11 @@ pub struct Response {
     pub body: String,
 }
 
-fn invalid(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
+fn invalid(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
-fn cut_off() -> io::Error {
+fn truncated() -> io::Error {
     invalid("the answer is incomplete")
 }
 
@@ -35,13 +35,13 @@ pub struct Head {
 }
 
 /// Reads a response to its end. An answer that is not valid is an error of the kind `InvalidData`.
-pub fn read(from: &mut impl BufRead) -> io::Result<Response> {
-    head(from)?.response(from)
+pub fn read(reader: &mut impl BufRead) -> io::Result<Response> {
+    head(reader)?.response(reader)
 }
 
 /// Reads a head.
-pub fn head(from: &mut impl BufRead) -> io::Result<Head> {
-    let mut head = from.take(HEAD_BYTES_MAX);
+pub fn head(reader: &mut impl BufRead) -> io::Result<Head> {
+    let mut head = reader.take(HEAD_BYTES_MAX);
     if head.fill_buf()?.is_empty() {
         return Err(invalid("it closed the connection without an answer"));
     }
@@ -53,7 +53,10 @@ pub fn head(from: &mut impl BufRead) -> io::Result<Head> {
         _ => None,
     };
     let status = status.ok_or_else(|| invalid("the answer is not HTTP"))?;
-    let (mut length, mut is_chunked, mut last_zxid) = (None, false, None);
+
+    let mut length = None;
+    let mut is_chunked = false;
+    let mut last_zxid = None;
     while let Some((name, value)) = line(&mut head)?.split_once(':') {
         if name.eq_ignore_ascii_case("content-length") {
             length = Some(value.trim().parse().map_err(|_| invalid("its length is no number"))?);
@@ -68,35 +71,35 @@ pub fn head(from: &mut impl BufRead) -> io::Result<Head> {
 
 impl Head {
     /// Reads the body into memory.
-    pub fn response(&self, from: &mut impl BufRead) -> io::Result<Response> {
+    pub fn response(&self, reader: &mut impl BufRead) -> io::Result<Response> {
         let mut body = Vec::new();
-        self.copy_body(from, &mut body, BODY_BYTES_MAX)?;
+        self.copy_body(reader, &mut body, BODY_BYTES_MAX)?;
         Ok(Response { status: self.status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 
     /// Copies the body, which may have `bytes_max`.
     pub fn copy_body(
         &self,
-        from: &mut impl BufRead,
-        to: &mut dyn Write,
+        reader: &mut impl BufRead,
+        writer: &mut dyn Write,
         bytes_max: u64,
     ) -> io::Result<()> {
-        let mut body = Body { to, bytes: 0, bytes_max };
-        match (self.is_chunked, self.length) {
-            (true, _) => chunks(from, &mut body),
-            (false, Some(length)) => body.append(from, length),
-            (false, None) => {
-                let bytes = io::copy(&mut from.take(bytes_max.saturating_add(1)), body.to)?;
-                body.count(bytes)
-            }
+        let mut body = BodySink { writer, bytes: 0, bytes_max };
+        if self.is_chunked {
+            copy_chunks(reader, &mut body)
+        } else if let Some(length) = self.length {
+            body.append(reader, length)
+        } else {
+            let bytes = io::copy(&mut reader.take(bytes_max.saturating_add(1)), body.writer)?;
+            body.count(bytes)
         }
     }
 }
 
 /// A line without its end. The caller limits `from`.
-fn line(from: &mut impl BufRead) -> io::Result<String> {
+fn line(reader: &mut impl BufRead) -> io::Result<String> {
     let mut bytes = Vec::new();
-    from.read_until(b'\n', &mut bytes)?;
+    reader.read_until(b'\n', &mut bytes)?;
     match bytes.last() {
         Some(b'\n') => Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned()),
         _ => Err(invalid("the answer is incomplete, or its head is too long")),
@@ -104,37 +107,42 @@ fn line(from: &mut impl BufRead) -> io::Result<String> {
 }
 
 /// Where a body goes, and how much of it has come.
-struct Body<'a> {
-    to: &'a mut dyn Write,
+struct BodySink<'a> {
+    writer: &'a mut dyn Write,
     bytes: u64,
     bytes_max: u64,
 }
 
-impl Body<'_> {
+impl BodySink<'_> {
     fn count(&mut self, more_bytes: u64) -> io::Result<()> {
         self.bytes = self.bytes.saturating_add(more_bytes);
-        match self.bytes > self.bytes_max {
-            true => Err(invalid(&format!("the answer has more than {} MiB", self.bytes_max >> 20))),
-            false => Ok(()),
+        if self.bytes > self.bytes_max {
+            Err(invalid(&format!("the answer has more than {} MiB", self.bytes_max >> 20)))
+        } else {
+            Ok(())
         }
     }
 
-    fn append(&mut self, from: &mut impl BufRead, bytes: u64) -> io::Result<()> {
+    fn append(&mut self, reader: &mut impl BufRead, bytes: u64) -> io::Result<()> {
         self.count(bytes)?;
-        if io::copy(&mut from.take(bytes), self.to)? == bytes { Ok(()) } else { Err(cut_off()) }
+        if io::copy(&mut reader.take(bytes), self.writer)? == bytes {
+            Ok(())
+        } else {
+            Err(truncated())
+        }
     }
 }
 
 /// Apache's server and proxies send long answers in chunks.
-fn chunks(from: &mut impl BufRead, body: &mut Body<'_>) -> io::Result<()> {
+fn copy_chunks(reader: &mut impl BufRead, body: &mut BodySink<'_>) -> io::Result<()> {
     loop {
-        let size = line(&mut from.take(HEAD_BYTES_MAX))?;
+        let size = line(&mut reader.take(HEAD_BYTES_MAX))?;
         let size = size.split(';').next().unwrap_or_default();
         match u64::from_str_radix(size, 16).map_err(|_| invalid("a chunk has no size"))? {
             0 => return Ok(()),
-            bytes => body.append(from, bytes)?,
+            bytes => body.append(reader, bytes)?,
         }
-        if !line(&mut from.take(2))?.is_empty() {
+        if !line(&mut reader.take(2))?.is_empty() {
             return Err(invalid("a chunk is longer than its size"));
         }
     }
@@ -152,19 +160,19 @@ mod tests {
     #[test]
     fn a_body_ends_in_three_ways() {
         for text in [ANSWERS[0], ANSWERS[1], "HTTP/1.0 503\r\n\r\nhello"] {
-            let wanted = Response { status: 503, body: "hello".to_owned() };
-            assert_eq!(read(&mut text.as_bytes()).unwrap(), wanted, "{text}");
+            let expected = Response { status: 503, body: "hello".to_owned() };
+            assert_eq!(read(&mut text.as_bytes()).unwrap(), expected, "{text}");
         }
     }
 
     #[test]
     fn a_part_of_an_answer_is_an_error_and_no_changed_byte_panics() {
         for text in ANSWERS.map(str::as_bytes) {
-            for at in 0..text.len() {
-                assert!(read(&mut &text[..at]).is_err(), "{at}");
+            for index in 0..text.len() {
+                assert!(read(&mut &text[..index]).is_err(), "{index}");
                 for byte in 0..=u8::MAX {
                     let mut changed = text.to_vec();
-                    changed[at] = byte;
+                    changed[index] = byte;
                     drop(read(&mut &changed[..]));
                 }
             }
@@ -173,7 +181,7 @@ mod tests {
 
     #[test]
     fn an_endless_answer_is_refused() {
-        for (start, why) in [
+        for (start, reason) in [
             ("", "not HTTP"),
             ("HTTP/1.1 200 OK\r\n", "too long"),
             ("HTTP/1.1 200 OK\r\n\r\n", "more than 16 MiB"),
@@ -182,7 +190,7 @@ mod tests {
         ] {
             let mut endless = io::BufReader::new(start.as_bytes().chain(io::repeat(b'a')));
             let error = read(&mut endless).unwrap_err().to_string();
-            assert!(error.contains(why), "{start}: {error}");
+            assert!(error.contains(reason), "{start}: {error}");
         }
     }
 }

@@ -25,10 +25,10 @@ use crate::session::four_letter::{fields, hex};
 const PATH: &str = "/api/ensemble";
 
 /// Pause before an order is repeated.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// An order that takes longer than an election says why.
-const QUIET: Duration = Duration::from_secs(3);
+const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
 /// A server's view of its ensemble.
 #[derive(Clone, Debug)]
@@ -53,30 +53,30 @@ pub struct Report {
 
 impl Report {
     fn parse(body: &str) -> Option<Report> {
-        let said: Value = serde_json::from_str(body).ok()?;
-        let items = |name: &str| said[name].as_array().into_iter().flatten();
+        let json: Value = serde_json::from_str(body).ok()?;
+        let items = |name: &str| json[name].as_array().into_iter().flatten();
         let lines = items("members").map(|member| &member["line"]).chain(items("groups"));
         let lines: Vec<&str> = lines.filter_map(Value::as_str).collect();
-        let list = match said["standalone"].as_bool()? {
-            true => None,
-            false => {
-                let version = hex(said["version"].as_str()?)?;
-                Some(Ensemble { version, ..zoo_cfg::parse_members(&lines.join("\n")).ok()?? })
-            }
+        let list = if json["standalone"].as_bool()? {
+            None
+        } else {
+            let version = hex(json["version"].as_str()?)?;
+            Some(Ensemble { version, ..zoo_cfg::parse_members(&lines.join("\n")).ok()?? })
         };
+
         Some(Report {
-            id: said["id"].as_i64()?,
-            serves: said["serving"].as_bool()?,
-            leader: said["leader"].as_i64(),
-            zxid: hex(said["zxid"].as_str()?)?,
+            id: json["id"].as_i64()?,
+            serves: json["serving"].as_bool()?,
+            leader: json["leader"].as_i64(),
+            zxid: hex(json["zxid"].as_str()?)?,
             list,
-            is_changing: said["changing"] == true,
-            synced: said["synced"]
+            is_changing: json["changing"] == true,
+            synced: json["synced"]
                 .as_array()
                 .map(|ids| ids.iter().filter_map(Value::as_i64).collect()),
-            trouble: said["trouble"].as_str().map(printable),
+            trouble: json["trouble"].as_str().map(printable),
             unreachable: items("unreachable")
-                .filter_map(|it| Some((it["id"].as_i64()?, printable(it["cause"].as_str()?))))
+                .filter_map(|peer| Some((peer["id"].as_i64()?, printable(peer["cause"].as_str()?))))
                 .collect(),
             warnings: items("warnings").filter_map(Value::as_str).map(printable).collect(),
         })
@@ -87,7 +87,7 @@ impl Report {
         match &self.list {
             None => ServerMode::Standalone,
             Some(_) if self.leader == Some(id) => ServerMode::Leader,
-            Some(list) if list.servers.get(&id).is_some_and(|it| it.observer) => {
+            Some(list) if list.servers.get(&id).is_some_and(|server| server.observer) => {
                 ServerMode::Observer
             }
             Some(_) => ServerMode::Follower,
@@ -100,7 +100,8 @@ impl Client {
     /// local socket if it answers.
     pub fn local(ctx: &mut Context<'_>) -> Result<Option<Client>> {
         if ctx.admin.is_some() {
-            return Ok(<[Client; 1]>::try_from(Client::each(ctx, false)?).ok().map(|[it]| it));
+            let mut clients = Client::each(ctx, false)?;
+            return Ok(if clients.len() == 1 { clients.pop() } else { None });
         }
         let named = addresses(&ctx.target.servers)?;
         let [server] = &named[..] else { return Ok(None) };
@@ -158,37 +159,44 @@ impl Client {
     /// The highest id in the server's file and in its report.
     pub fn id_max(&self, report: &Report) -> Result<i64> {
         let keys = fields(&self.settings()?).into_keys();
-        let of_file = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
+        let configured = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
         let listed = report.list.iter().flat_map(|list| list.servers.keys());
-        Ok(listed.chain(report.synced.iter().flatten()).copied().chain(of_file).max().unwrap_or(0))
+        Ok(listed
+            .chain(report.synced.iter().flatten())
+            .copied()
+            .chain(configured)
+            .max()
+            .unwrap_or(0))
     }
 
     /// Puts a list in force, unless another has replaced the one with its version.
     pub fn set_members(&self, list: &Ensemble, limit: Duration) -> Result<Report> {
         let text = list.to_string();
         let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
-        self.order(&format!("{PATH}/members?version={:#x}", list.version), lines, limit)
+        self.request_change(&format!("{PATH}/members?version={:#x}", list.version), lines, limit)
     }
 
     /// Has the leader hand over to a member.
     pub fn set_leader(&self, id: i64, limit: Duration) -> Result<Report> {
-        self.order(&format!("{PATH}/leader?id={id}"), "", limit)
+        self.request_change(&format!("{PATH}/leader?id={id}"), "", limit)
     }
 
     /// Repeats an order while its outcome is unknown, as during an election.
-    fn order(&self, path: &str, body: &str, limit: Duration) -> Result<Report> {
-        let (began, client) = (Instant::now(), self.clone().with_limit(limit));
-        let mut is_told = false;
+    fn request_change(&self, path: &str, body: &str, limit: Duration) -> Result<Report> {
+        let started = Instant::now();
+        let client = self.clone().with_limit(limit);
+        let mut has_notified = false;
         loop {
             let response = client.post(path, body.as_bytes(), body.len() as u64)?;
             let failure = self.refused(path, &response);
             match response.status {
                 200 => return Report::parse(&response.body).ok_or_else(|| self.unexpected(path)),
-                503 if began.elapsed() < limit => {
-                    if began.elapsed() > QUIET && !std::mem::replace(&mut is_told, true) {
+                503 if started.elapsed() < limit => {
+                    if started.elapsed() > NOTICE_DELAY && !has_notified {
+                        has_notified = true;
                         remark(&format!("trying for {} s: {failure}", limit.as_secs()));
                     }
-                    std::thread::sleep(PAUSE);
+                    std::thread::sleep(RETRY_DELAY);
                 }
                 503 => return Err(Failure { exit: exit::TIMEOUT, ..failure }),
                 409 => return Err(Failure { exit: exit::NO, ..failure }),
@@ -207,13 +215,13 @@ pub fn local_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
 /// Whether `server` is a client port of this host's server with these effective settings.
 fn listens_at(settings: &str, server: &str) -> bool {
     let Some((_, endpoints)) = zoo_cfg::reported(settings) else { return false };
-    let resolved = |place: &str| place.to_socket_addrs().into_iter().flatten();
+    let resolved = |endpoint: &str| endpoint.to_socket_addrs().into_iter().flatten();
     let is_here = |ip: IpAddr| ip.is_loopback() || host::is_here(&ip.to_string());
-    resolved(server).any(|asked| {
-        endpoints.iter().any(|place| {
-            resolved(&place.to_string()).any(|own| {
-                let is_any = own.ip().is_unspecified() && is_here(asked.ip());
-                own.port() == asked.port() && (is_any || own.ip() == asked.ip())
+    resolved(server).any(|requested| {
+        endpoints.iter().any(|endpoint| {
+            resolved(&endpoint.to_string()).any(|bound| {
+                let is_any = bound.ip().is_unspecified() && is_here(requested.ip());
+                bound.port() == requested.port() && (is_any || bound.ip() == requested.ip())
             })
         })
     })

@@ -24,12 +24,12 @@ pub struct Found {
     pub is_unreached: bool,
 }
 
-struct Source {
+struct PolledServer {
     server: String,
     poller: Poller<Found>,
-    found: Found,
+    latest: Found,
     /// The rows to show while the server is silent.
-    silent_rows: Vec<Vec<Value>>,
+    placeholder_rows: Vec<Vec<Value>>,
     silent_s: Option<u64>,
 }
 
@@ -37,30 +37,35 @@ struct Source {
 pub struct Board {
     /// The rows of all servers.
     pub grid: Grid,
-    pause: Duration,
-    sources: Vec<Source>,
+    interval: Duration,
+    sources: Vec<PolledServer>,
 }
 
 impl Board {
     /// A board without servers, which are asked again after each `pause`.
-    pub fn new(grid: Grid, pause: Duration) -> Board {
-        Board { grid, pause, sources: Vec::new() }
+    pub fn new(grid: Grid, interval: Duration) -> Board {
+        Board { grid, interval, sources: Vec::new() }
     }
 
     /// Starts asking a server.
     pub fn add(
         &mut self,
         server: &str,
-        silent_rows: Vec<Vec<Value>>,
-        mut ask: impl FnMut() -> Found + Send + 'static,
+        placeholder_rows: Vec<Vec<Value>>,
+        mut poll: impl FnMut() -> Found + Send + 'static,
     ) -> Result<()> {
-        let poller = Poller::start(self.pause, move || {
-            let found = ask();
-            let has_answered = !found.is_unreached;
-            (found, has_answered)
+        let poller = Poller::start(self.interval, move || {
+            let latest = poll();
+            let has_answered = !latest.is_unreached;
+            (latest, has_answered)
         })?;
-        let (server, found) = (server.to_owned(), Found::default());
-        self.sources.push(Source { server, poller, found, silent_rows, silent_s: None });
+        self.sources.push(PolledServer {
+            server: server.to_owned(),
+            poller,
+            latest: Found::default(),
+            placeholder_rows,
+            silent_s: None,
+        });
         Ok(())
     }
 
@@ -75,14 +80,15 @@ impl Board {
             let silent_s = source.poller.silent_s();
             is_changed |= silent_s.is_some() != source.silent_s.is_some();
             source.silent_s = silent_s;
-            if let Some(found) = source.poller.take_result() {
-                (source.found, is_changed) = (found, true);
+            if let Some(latest) = source.poller.take_result() {
+                source.latest = latest;
+                is_changed = true;
             }
         }
         if is_changed {
-            let rows = self.sources.iter().flat_map(|source| match source.hangs_s() {
-                Some(_) => &source.silent_rows,
-                None => &source.found.rows,
+            let rows = self.sources.iter().flat_map(|source| match source.hung_seconds() {
+                Some(_) => &source.placeholder_rows,
+                None => &source.latest.rows,
             });
             self.grid.fill(rows.cloned().collect());
         }
@@ -91,12 +97,12 @@ impl Board {
     /// The table with the newest answers, and the remarks below it.
     pub fn lines(&mut self, size: Size) -> Vec<Line> {
         self.refresh();
-        let remarks = self.sources.iter().filter_map(|source| match source.hangs_s() {
+        let remarks = self.sources.iter().filter_map(|source| match source.hung_seconds() {
             Some(seconds) => {
                 let text = format!("{} has not answered for {seconds} s", source.server);
                 Some(Line::of(Tone::Bad, &text))
             }
-            None => source.found.remark.as_ref().map(|text| Line::of(Tone::Notice, text)),
+            None => source.latest.remark.as_ref().map(|text| Line::of(Tone::Notice, text)),
         });
         let remarks: Vec<Line> = remarks.take(size.rows / 3).collect();
         let mut lines = self.grid.lines(Size { rows: size.rows - remarks.len(), ..size });
@@ -105,9 +111,9 @@ impl Board {
     }
 }
 
-impl Source {
+impl PolledServer {
     /// The seconds of silence, unless the last result already has the reason for it.
-    fn hangs_s(&self) -> Option<u64> {
-        self.silent_s.filter(|_| !self.found.is_unreached)
+    fn hung_seconds(&self) -> Option<u64> {
+        if self.latest.is_unreached { None } else { self.silent_s }
     }
 }

@@ -32,7 +32,7 @@ pub struct Grid {
     first_row: usize,
 }
 
-fn shown(value: &Value) -> String {
+fn format_cell(value: &Value) -> String {
     match (value.as_u64(), value.as_f64()) {
         (Some(number), _) => grouped(number),
         (None, Some(number)) if value.is_f64() => format!("{number:.1}"),
@@ -41,17 +41,17 @@ fn shown(value: &Value) -> String {
 }
 
 /// Large numbers and early letters come first, absent values last.
-fn order(one: &Value, other: &Value, is_reversed: bool) -> Ordering {
-    let usual = match (one, other) {
-        (Value::Null, _) | (_, Value::Null) => return one.is_null().cmp(&other.is_null()),
-        (Value::String(one), Value::String(other)) => one.cmp(other),
-        _ => match (one.as_f64(), other.as_f64()) {
-            (Some(one), Some(other)) => other.total_cmp(&one),
-            (None, None) => cell(one).cmp(&cell(other)),
-            (one, other) => one.is_none().cmp(&other.is_none()),
+fn compare_cells(left: &Value, right: &Value, is_reversed: bool) -> Ordering {
+    let ordering = match (left, right) {
+        (Value::Null, _) | (_, Value::Null) => return left.is_null().cmp(&right.is_null()),
+        (Value::String(left), Value::String(right)) => left.cmp(right),
+        _ => match (left.as_f64(), right.as_f64()) {
+            (Some(left), Some(right)) => right.total_cmp(&left),
+            (None, None) => cell(left).cmp(&cell(right)),
+            (left, right) => left.is_none().cmp(&right.is_none()),
         },
     };
-    if is_reversed { usual.reverse() } else { usual }
+    if is_reversed { ordering.reverse() } else { ordering }
 }
 
 impl Grid {
@@ -69,13 +69,16 @@ impl Grid {
     /// Replaces the rows. Short ones are filled with absent values.
     pub fn fill(&mut self, rows: Vec<Vec<Value>>) {
         self.rows = rows;
-        self.rows.iter_mut().for_each(|row| row.resize(self.columns.len(), Value::Null));
+        for row in &mut self.rows {
+            row.resize(self.columns.len(), Value::Null);
+        }
         self.sort();
     }
 
     fn sort(&mut self) {
-        let (by, is_reversed) = (self.sorted_by, self.is_reversed);
-        self.rows.sort_by(|one, other| order(&one[by], &other[by], is_reversed));
+        let column = self.sorted_by;
+        let is_reversed = self.is_reversed;
+        self.rows.sort_by(|left, right| compare_cells(&left[column], &right[column], is_reversed));
     }
 
     /// The number of rows.
@@ -86,35 +89,49 @@ impl Grid {
     /// Sorts or scrolls; `page` rows are visible.
     pub fn on_key(&mut self, key: Key, page: usize) {
         let count = self.columns.len();
-        (self.sorted_by, self.is_reversed) = match key {
-            Key::Left | Key::Char('<' | 'h') => ((self.sorted_by + count - 1) % count, false),
-            Key::Right | Key::Char('>' | 'l') => ((self.sorted_by + 1) % count, false),
-            Key::Char('r') => (self.sorted_by, !self.is_reversed),
-            key => return self.first_row = key.moved(self.first_row, self.rows.len(), page),
-        };
+        match key {
+            Key::Left | Key::Char('<' | 'h') => {
+                self.sorted_by = (self.sorted_by + count - 1) % count;
+                self.is_reversed = false;
+            }
+            Key::Right | Key::Char('>' | 'l') => {
+                self.sorted_by = (self.sorted_by + 1) % count;
+                self.is_reversed = false;
+            }
+            Key::Char('r') => self.is_reversed = !self.is_reversed,
+            key => {
+                self.first_row = key.moved(self.first_row, self.rows.len(), page);
+                return;
+            }
+        }
         self.first_row = 0;
         self.sort();
     }
 
     /// The columns that fit, each with its width.
-    fn layout(&self, columns: usize) -> Vec<(usize, usize)> {
-        let least = |at: usize| self.widths[at].min(TEXT_COLUMNS_MIN);
+    fn layout(&self, screen_width: usize) -> Vec<(usize, usize)> {
+        let min_width = |index: usize| self.widths[index].min(TEXT_COLUMNS_MIN);
         let mut by_rank: Vec<usize> = (0..self.columns.len()).collect();
-        by_rank.sort_by_key(|at| (*at != self.sorted_by, self.columns[*at].1));
-        let (mut kept, mut left) = (Vec::new(), columns + GAP);
-        for at in by_rank {
-            if least(at) + GAP > left && !kept.is_empty() {
+        by_rank.sort_by_key(|index| (*index != self.sorted_by, self.columns[*index].1));
+
+        let mut visible = Vec::new();
+        let mut remaining = screen_width + GAP;
+        for index in by_rank {
+            if min_width(index) + GAP > remaining && !visible.is_empty() {
                 break;
             }
-            left = left.saturating_sub(least(at) + GAP);
-            kept.push((at, least(at)));
+            remaining = remaining.saturating_sub(min_width(index) + GAP);
+            visible.push((index, min_width(index)));
         }
-        for (at, columns) in &mut kept {
-            let more = (self.widths[*at] - *columns).min(left);
-            (*columns, left) = (*columns + more, left - more);
+
+        // Give the remaining space to columns that were truncated.
+        for (index, column_width) in &mut visible {
+            let extra = (self.widths[*index] - *column_width).min(remaining);
+            *column_width += extra;
+            remaining -= extra;
         }
-        kept.sort_unstable();
-        kept
+        visible.sort_unstable();
+        visible
     }
 
     /// The heading and the visible rows.
@@ -123,23 +140,25 @@ impl Grid {
         self.first_row = self.first_row.min(self.rows.len().saturating_sub(page));
         let rows = &self.rows[self.first_row..self.rows.len().min(self.first_row + page)];
         let cells: Vec<Vec<String>> =
-            rows.iter().map(|row| row.iter().map(shown).collect()).collect();
-        for (at, text) in cells.iter().flat_map(|row| row.iter().enumerate()) {
-            self.widths[at] = self.widths[at].max(width(text));
+            rows.iter().map(|row| row.iter().map(format_cell).collect()).collect();
+        for (index, text) in cells.iter().flat_map(|row| row.iter().enumerate()) {
+            self.widths[index] = self.widths[index].max(width(text));
         }
+
         let mut lines = vec![Line::default(); cells.len() + 1];
-        for (number, (at, columns)) in self.layout(size.columns).into_iter().enumerate() {
-            let name = self.columns[at].0;
-            let is_text = rows.iter().any(|row| !row[at].is_number() && !row[at].is_null());
-            let head = match (at == self.sorted_by, is_text != self.is_reversed) {
+        for (position, (index, column_width)) in self.layout(size.columns).into_iter().enumerate() {
+            let name = self.columns[index].0;
+            let is_text = rows.iter().any(|row| !row[index].is_number() && !row[index].is_null());
+            let heading = match (index == self.sorted_by, is_text != self.is_reversed) {
                 (false, _) => (Tone::Head, name.to_uppercase()),
                 (true, true) => (Tone::Selected, name.to_uppercase() + "▲"),
                 (true, false) => (Tone::Selected, name.to_uppercase() + "▼"),
             };
-            let below = cells.iter().map(|row| (Tone::of_cell(name, &row[at]), row[at].clone()));
-            let gap = " ".repeat(if number == 0 { 0 } else { GAP });
-            for (line, (tone, text)) in lines.iter_mut().zip(std::iter::once(head).chain(below)) {
-                let text = padded(&clipped(&text, columns), columns, !is_text);
+            let body =
+                cells.iter().map(|row| (Tone::of_cell(name, &row[index]), row[index].clone()));
+            let gap = " ".repeat(if position == 0 { 0 } else { GAP });
+            for (line, (tone, text)) in lines.iter_mut().zip(std::iter::once(heading).chain(body)) {
+                let text = padded(&clipped(&text, column_width), column_width, !is_text);
                 *line = std::mem::take(line).and(Tone::Plain, &gap).and(tone, &text);
             }
         }

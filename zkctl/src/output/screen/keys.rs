@@ -28,31 +28,34 @@ pub enum Key {
 
 impl Key {
     /// The position after this key, in a list of `count` entries of which `page` are visible.
-    pub fn moved(self, at: usize, count: usize, page: usize) -> usize {
-        let to = match self {
-            Key::Up | Key::Char('k') => at.saturating_sub(1),
-            Key::Down | Key::Char('j') => at + 1,
-            Key::PageUp => at.saturating_sub(page),
-            Key::PageDown => at + page,
+    pub fn moved(self, position: usize, count: usize, page: usize) -> usize {
+        let target = match self {
+            Key::Up | Key::Char('k') => position.saturating_sub(1),
+            Key::Down | Key::Char('j') => position + 1,
+            Key::PageUp => position.saturating_sub(page),
+            Key::PageDown => position + page,
             Key::Home | Key::Char('g') => 0,
             Key::End | Key::Char('G') => count,
-            _ => at,
+            _ => position,
         };
-        to.min(count.saturating_sub(1))
+        target.min(count.saturating_sub(1))
     }
 }
 
 /// Removes the complete keys from `bytes`. `is_idle` means that nothing has followed in time: only
 /// that distinguishes the Escape key from the start of a sequence.
 pub fn take(bytes: &mut Vec<u8>, is_idle: bool) -> Vec<Key> {
-    let (mut keys, mut at) = (Vec::new(), 0);
-    while let Some((key, length)) = decode(&bytes[at..]) {
+    let mut keys = Vec::new();
+    let mut consumed = 0;
+    while let Some((key, length)) = decode(&bytes[consumed..]) {
         keys.extend(key);
-        at += length;
+        consumed += length;
     }
-    bytes.drain(..at);
+    bytes.drain(..consumed);
     if is_idle || bytes.len() > SEQUENCE_BYTES_MAX {
-        keys.extend((bytes[..] == [ESCAPE]).then_some(Key::Escape));
+        if bytes[..] == [ESCAPE] {
+            keys.push(Key::Escape);
+        }
         bytes.clear();
     }
     keys
@@ -64,7 +67,7 @@ fn decode(bytes: &[u8]) -> Option<(Option<Key>, usize)> {
         [] | [ESCAPE] => return None,
         [ESCAPE, b'[' | b'O', ref rest @ ..] => {
             let last = rest.iter().position(|byte| (0x40..=0x7e).contains(byte))?;
-            return Some((of_sequence(&rest[..=last]), last + 3));
+            return Some((decode_escape_sequence(&rest[..=last]), last + 3));
         }
         [ESCAPE, ..] => Key::Escape,
         [b'\r' | b'\n', ..] => Key::Enter,
@@ -82,7 +85,7 @@ fn decode(bytes: &[u8]) -> Option<(Option<Key>, usize)> {
     Some((Some(key), 1))
 }
 
-fn of_sequence(sequence: &[u8]) -> Option<Key> {
+fn decode_escape_sequence(sequence: &[u8]) -> Option<Key> {
     Some(match sequence {
         [.., b'A'] => Key::Up,
         [.., b'B'] => Key::Down,
@@ -104,7 +107,7 @@ mod tests {
     #[test]
     fn keys_are_the_same_however_the_bytes_arrive() {
         let typed = "q\x1b[A\x1bOB\x1b[6~\x1b[15~日\r\x03".as_bytes();
-        let wanted = [
+        let expected = [
             Key::Char('q'),
             Key::Up,
             Key::Down,
@@ -114,12 +117,13 @@ mod tests {
             Key::Control('c'),
         ];
         for size in 1..=typed.len() {
-            let (mut bytes, mut keys) = (Vec::new(), Vec::new());
+            let mut bytes = Vec::new();
+            let mut keys = Vec::new();
             for chunk in typed.chunks(size) {
                 bytes.extend(chunk);
                 keys.extend(take(&mut bytes, false));
             }
-            assert_eq!(keys, wanted, "{size}");
+            assert_eq!(keys, expected, "{size}");
         }
     }
 

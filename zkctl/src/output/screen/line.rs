@@ -32,20 +32,23 @@ impl Line {
 
     /// The line in at most `columns`.
     pub fn clipped(&self, columns: usize) -> Line {
-        let (mut pieces, mut left) = (Vec::new(), columns);
+        let mut spans = Vec::new();
+        let mut remaining = columns;
         for (tone, text) in &self.0 {
-            let shown = clipped(text, left);
-            left = if shown == *text { left.saturating_sub(width(text)) } else { 0 };
-            pieces.extend((!shown.is_empty()).then_some((*tone, shown)));
+            let visible = clipped(text, remaining);
+            remaining = if visible == *text { remaining.saturating_sub(width(text)) } else { 0 };
+            if !visible.is_empty() {
+                spans.push((*tone, visible));
+            }
         }
-        Line(pieces)
+        Line(spans)
     }
 
     /// The line in exactly `columns`.
     pub fn fitted(&self, columns: usize) -> Line {
         let line = self.clipped(columns);
-        let blanks = " ".repeat(columns.saturating_sub(line.width()));
-        line.and(Tone::Plain, &blanks)
+        let padding = " ".repeat(columns.saturating_sub(line.width()));
+        line.and(Tone::Plain, &padding)
     }
 
     /// The text without tones.
@@ -54,8 +57,8 @@ impl Line {
     }
 
     /// The text with control sequences for its tones.
-    pub fn painted(&self, colours: bool) -> String {
-        self.0.iter().map(|(tone, text)| tone.paint(text, colours)).collect()
+    pub fn painted(&self, colors: bool) -> String {
+        self.0.iter().map(|(tone, text)| tone.paint(text, colors)).collect()
     }
 
     /// Keys with their meanings. The last ones are left out if they do not fit into `columns`.

@@ -7,49 +7,54 @@ use std::time::{Duration, Instant};
 use crate::base::failure::{Failure, Result, exit};
 
 /// A server that takes longer counts as silent.
-const PATIENCE: Duration = Duration::from_secs(2);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
-struct Shared<T> {
+struct PollState<T> {
     /// Only the newest result is kept.
     result: Option<T>,
     /// When the first question since the last answer was asked.
-    unanswered: Option<Instant>,
+    waiting_since: Option<Instant>,
     rounds: u64,
 }
 
 /// The thread ends after this is dropped, once its current question has returned.
 pub struct Poller<T> {
-    shared: Arc<Mutex<Shared<T>>>,
+    shared: Arc<Mutex<PollState<T>>>,
     wake: SyncSender<()>,
 }
 
-fn locked<T>(shared: &Mutex<Shared<T>>) -> MutexGuard<'_, Shared<T>> {
+fn locked<T>(shared: &Mutex<PollState<T>>) -> MutexGuard<'_, PollState<T>> {
     shared.lock().expect("nothing panics while it holds the lock")
 }
 
 impl<T: Send + 'static> Poller<T> {
     /// Calls `ask` now and after each `pause`. It returns a result, and whether the server answered.
     pub fn start(
-        pause: Duration,
-        mut ask: impl FnMut() -> (T, bool) + Send + 'static,
+        interval: Duration,
+        mut poll: impl FnMut() -> (T, bool) + Send + 'static,
     ) -> Result<Poller<T>> {
-        let shared = Arc::new(Mutex::new(Shared { result: None, unanswered: None, rounds: 0 }));
+        let shared =
+            Arc::new(Mutex::new(PollState { result: None, waiting_since: None, rounds: 0 }));
         let (wake, woken) = sync_channel(1);
-        let theirs = Arc::clone(&shared);
+        let thread_state = Arc::clone(&shared);
+
         let work = move || {
             loop {
-                locked(&theirs).unanswered.get_or_insert_with(Instant::now);
-                let (result, has_answered) = ask();
-                let mut shared = locked(&theirs);
+                locked(&thread_state).waiting_since.get_or_insert_with(Instant::now);
+                let (result, has_answered) = poll();
+                let mut shared = locked(&thread_state);
                 shared.result = Some(result);
-                shared.unanswered.take_if(|_| has_answered);
+                if has_answered {
+                    shared.waiting_since = None;
+                }
                 shared.rounds += 1;
                 drop(shared);
-                if woken.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
+                if woken.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected) {
                     return;
                 }
             }
         };
+
         let started = std::thread::Builder::new().spawn(work);
         started.map_err(|error| {
             Failure::new(exit::FAILED, format!("cannot start a thread: {error}"))
@@ -75,7 +80,7 @@ impl<T: Send + 'static> Poller<T> {
 
     /// For how many seconds the server has not answered, if that is unusually long.
     pub fn silent_s(&self) -> Option<u64> {
-        let waited = locked(&self.shared).unanswered?.elapsed();
-        (waited >= PATIENCE).then_some(waited.as_secs())
+        let waited = locked(&self.shared).waiting_since?.elapsed();
+        (waited >= UNRESPONSIVE_AFTER).then_some(waited.as_secs())
     }
 }

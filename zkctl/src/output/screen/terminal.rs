@@ -23,27 +23,28 @@ const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 /// The size of a terminal that reports none.
-const USUAL: Size = Size { columns: 80, rows: 24 };
+const DEFAULT_SIZE: Size = Size { columns: 80, rows: 24 };
 
 /// Signals whose default action waits until the terminal is restored. SIGINT and SIGTERM set the
 /// flag of [`interrupt`] instead.
-struct Deferred {
+struct DeferredSignals {
     /// True while no screen is open: the signals then act at once.
-    acts: Arc<AtomicBool>,
+    act_immediately: Arc<AtomicBool>,
     /// The last signal, or 0.
     pending: Arc<AtomicUsize>,
 }
 
-static DEFERRED: LazyLock<Deferred> = LazyLock::new(|| {
-    let (acts, pending) = (Arc::new(AtomicBool::new(true)), Arc::default());
+static DEFERRED: LazyLock<DeferredSignals> = LazyLock::new(|| {
+    let act_immediately = Arc::new(AtomicBool::new(true));
+    let pending = Arc::default();
     for signal in [SIGHUP, SIGQUIT, SIGTSTP] {
-        signal_hook::flag::register_conditional_default(signal, Arc::clone(&acts))
+        signal_hook::flag::register_conditional_default(signal, Arc::clone(&act_immediately))
             .and_then(|_| {
                 signal_hook::flag::register_usize(signal, Arc::clone(&pending), signal as usize)
             })
             .expect("these signals can be caught");
     }
-    Deferred { acts, pending }
+    DeferredSignals { act_immediately, pending }
 });
 
 /// The size of a screen or of a part of it.
@@ -59,14 +60,16 @@ pub struct Size {
 pub struct Screen {
     /// The modes to restore; `None` if keys are not read.
     modes: Option<Termios>,
-    colours: bool,
+    colors: bool,
     /// The start of a key whose other bytes have not arrived.
-    typed: Vec<u8>,
-    /// What the terminal shows, and its size at that time.
-    shown: (Vec<String>, Size),
+    partial_input: Vec<u8>,
+    /// The lines that are currently on the screen.
+    drawn_lines: Vec<String>,
+    /// The terminal size at the time of the last draw.
+    drawn_size: Size,
 }
 
-fn trouble(error: Errno) -> Failure {
+fn terminal_failure(error: Errno) -> Failure {
     Failure::new(exit::FAILED, format!("terminal: {}", error.desc()))
 }
 
@@ -86,27 +89,33 @@ impl Screen {
 
     /// Takes over the terminal.
     pub fn open() -> Result<Screen> {
-        let colours = has_colours(&std::io::stdout());
-        let shown = (Vec::new(), USUAL);
-        let mut screen = Screen { modes: None, colours, typed: Vec::new(), shown };
+        let colors = has_colours(&std::io::stdout());
+        let mut screen = Screen {
+            modes: None,
+            colors,
+            partial_input: Vec::new(),
+            drawn_lines: Vec::new(),
+            drawn_size: DEFAULT_SIZE,
+        };
         screen.enter()?;
         Ok(screen)
     }
 
     fn enter(&mut self) -> Result<()> {
         DEFERRED.pending.store(0, Ordering::SeqCst);
-        DEFERRED.acts.store(false, Ordering::SeqCst);
+        DEFERRED.act_immediately.store(false, Ordering::SeqCst);
         if Screen::has_keys() {
-            let mut modes = termios::tcgetattr(std::io::stdin()).map_err(trouble)?;
+            let mut modes = termios::tcgetattr(std::io::stdin()).map_err(terminal_failure)?;
             self.modes = Some(modes.clone());
             let cooked = LocalFlags::ICANON | LocalFlags::ECHO | LocalFlags::IEXTEN;
             modes.local_flags.remove(cooked | LocalFlags::ISIG);
             modes.input_flags.remove(InputFlags::IXON);
             modes.control_chars[SpecialCharacterIndices::VMIN as usize] = 1;
             modes.control_chars[SpecialCharacterIndices::VTIME as usize] = 0;
-            termios::tcsetattr(std::io::stdin(), SetArg::TCSANOW, &modes).map_err(trouble)?;
+            termios::tcsetattr(std::io::stdin(), SetArg::TCSANOW, &modes)
+                .map_err(terminal_failure)?;
         }
-        self.shown.0.clear();
+        self.drawn_lines.clear();
         send(ENTER)
     }
 
@@ -117,7 +126,7 @@ impl Screen {
         if let Some(modes) = self.modes.take() {
             let _ = termios::tcsetattr(std::io::stdin(), SetArg::TCSANOW, &modes);
         }
-        DEFERRED.acts.store(true, Ordering::SeqCst);
+        DEFERRED.act_immediately.store(true, Ordering::SeqCst);
         if let signal @ 1.. = DEFERRED.pending.swap(0, Ordering::SeqCst) {
             emulate_default_handler(signal as i32).expect("the signal is a known one");
         }
@@ -125,11 +134,10 @@ impl Screen {
 
     /// The current size.
     pub fn size(&self) -> Size {
-        let size = terminal_size::terminal_size_of(std::io::stdout());
-        size.map_or(USUAL, |(columns, rows)| Size {
-            columns: columns.0.into(),
-            rows: rows.0.into(),
-        })
+        match terminal_size::terminal_size_of(std::io::stdout()) {
+            Some((columns, rows)) => Size { columns: columns.0.into(), rows: rows.0.into() },
+            None => DEFAULT_SIZE,
+        }
     }
 
     /// Waits briefly for keys. Ctrl-Z is handled here; the end of the input is Ctrl-C.
@@ -143,16 +151,17 @@ impl Screen {
             count = match nix::unistd::read(std::io::stdin(), &mut bytes) {
                 Ok(0) | Err(Errno::EIO) => return Ok(vec![Key::Control('c')]),
                 Err(Errno::EINTR | Errno::EAGAIN) => 0,
-                read => read.map_err(trouble)?,
+                read => read.map_err(terminal_failure)?,
             };
         }
-        self.typed.extend(&bytes[..count]);
-        let keys = keys::take(&mut self.typed, count == 0);
+
+        self.partial_input.extend(&bytes[..count]);
+        let keys = keys::take(&mut self.partial_input, count == 0);
         if keys.contains(&Key::Control('z')) {
             DEFERRED.pending.store(SIGTSTP as usize, Ordering::SeqCst);
         }
         if keys.contains(&Key::Control('l')) {
-            self.shown.0.clear();
+            self.drawn_lines.clear();
         }
         if DEFERRED.pending.load(Ordering::SeqCst) != 0 {
             self.leave();
@@ -164,18 +173,19 @@ impl Screen {
     /// Shows `lines`, which were laid out for `size`. Only changed lines are sent.
     pub fn draw(&mut self, lines: &[Line], size: Size) -> Result<()> {
         let painted = |row: usize| match lines.get(row) {
-            Some(line) => line.clipped(size.columns).painted(self.colours),
+            Some(line) => line.clipped(size.columns).painted(self.colors),
             None => String::new(),
         };
-        let fresh: Vec<String> = (0..size.rows).map(painted).collect();
-        let (old, old_size) = &self.shown;
+        let new_lines: Vec<String> = (0..size.rows).map(painted).collect();
         let mut text = String::new();
-        for (row, line) in fresh.iter().enumerate() {
-            if size != *old_size || old.get(row) != Some(line) {
+        for (row, line) in new_lines.iter().enumerate() {
+            if size != self.drawn_size || self.drawn_lines.get(row) != Some(line) {
                 text.push_str(&format!("\x1b[{};1H\x1b[2K{line}", row + 1));
             }
         }
-        self.shown = (fresh, size);
+
+        self.drawn_lines = new_lines;
+        self.drawn_size = size;
         send(&text)
     }
 }
