@@ -1,8 +1,8 @@
-//! The command line for ZooKeeper-compatible servers.
+//! A command-line client for ZooKeeper-compatible servers.
 //!
-//! Prints a table for people, or plain lines or JSON for programs, and ends with an exit code. Uses
-//! the client library for sessions, and four-letter words for a server's state. Writes only where
-//! it is asked to, and deletes large subtrees only after confirmation.
+//! zkctl prints tables for human readers, and plain text or JSON for scripts. It uses the client
+//! library for sessions, and four-letter words to query a server's state. It writes only where it
+//! is told to, and asks for confirmation before it deletes a large subtree.
 #![forbid(unsafe_code)]
 
 mod base;
@@ -72,7 +72,7 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         if std::io::stdout().is_terminal() { Output::Table } else { Output::Plain };
     let mut printer = Printer::of_stdout(cli.globals.output.unwrap_or(default_output), out);
     let limit = limit(cli.globals.timeout)?;
-    // These open no session, so the files that the options name need not exist.
+    // These commands need no credentials, so the credential files do not have to exist.
     let target = match command {
         Command::Context(_) | Command::Demo(_) | Command::User(_) | Command::Digest(_) => {
             cli.globals.anonymous_target()

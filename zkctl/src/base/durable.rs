@@ -1,7 +1,7 @@
-//! Writes files so that each is either complete and durable, or absent.
+//! Atomic and durable file writes.
 //!
-//! The content goes to a temporary file in the same directory, which has its final owner and mode from
-//! the start. The file is synced and renamed, and then the directory is synced.
+//! The contents go to a temporary file in the same directory, which gets its final owner and mode
+//! before any data is written. The file is then synced and renamed, and the directory is synced.
 
 use std::fs::{DirBuilder, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};
@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-/// Who may access a new file.
+/// The ownership and permissions of a new file.
 #[derive(Clone, Copy, Debug)]
 pub enum FileAccess<'a> {
-    /// This mode, less the umask.
+    /// The given mode, restricted by the umask.
     Mode(u32),
-    /// The owner may read and write it, and this group may read it.
+    /// Read and write access for the owner, and read access for the group with the given ID.
     Group(u32),
     /// The owner, group and mode of another file.
     Like(&'a Metadata),
@@ -26,7 +26,7 @@ impl FileAccess<'_> {
     pub const UMASK: FileAccess<'static> = FileAccess::Mode(0o666);
 }
 
-/// What happens if the path is taken.
+/// The action to take if the destination already exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfExists {
     Replace,
@@ -74,7 +74,7 @@ impl PendingFile {
         self.temporary.as_file()
     }
 
-    /// Durably gives the file its final name.
+    /// Syncs the file, renames it to its final path, and syncs the directory.
     pub fn commit(self) -> io::Result<()> {
         self.file().sync_all()?;
         let renamed = match self.if_exists {
@@ -97,7 +97,7 @@ impl PendingFile {
     }
 }
 
-/// Writes a file whose content is in memory.
+/// Writes `bytes` to `path` atomically and durably.
 pub fn write_file(
     path: &Path,
     bytes: &[u8],
@@ -109,7 +109,7 @@ pub fn write_file(
     pending.commit()
 }
 
-/// Durably creates a directory and its missing parents with `mode`, less the umask.
+/// Durably creates a directory and its missing parents. The umask applies to `mode`.
 pub fn create_dirs(dir: &Path, mode: u32) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let missing: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
@@ -120,7 +120,8 @@ pub fn create_dirs(dir: &Path, mode: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Syncs a directory that another program has filled, together with its files and its own name.
+/// Syncs a directory that another program has written, including its files and its entry in the
+/// parent directory.
 pub fn sync_directory(dir: &Path) -> io::Result<()> {
     for entry in dir.read_dir()? {
         let entry = entry?;
@@ -132,7 +133,8 @@ pub fn sync_directory(dir: &Path) -> io::Result<()> {
     sync(&File::open(parent(dir))?)
 }
 
-/// Syncs a file if it supports that. Pipes do not, and neither do the directories of some file systems.
+/// Syncs a file, ignoring the error if it cannot be synced. Pipes cannot be synced, and neither can
+/// directories on some file systems.
 pub fn sync(file: &File) -> io::Result<()> {
     match file.sync_all() {
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
@@ -142,7 +144,7 @@ pub fn sync(file: &File) -> io::Result<()> {
     }
 }
 
-/// The directory that holds a file.
+/// Returns the directory that contains `path`, or `.` for a bare file name.
 pub fn parent(path: &Path) -> &Path {
     path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new("."))
 }

@@ -1,22 +1,22 @@
-//! Durations in options: `500ms`, `5s`, `2m`, `1h30m`, `7d`.
+//! Parses durations in command-line options, such as `500ms`, `5s`, `1h30m` or `7d`.
 //!
-//! A bare number has the unit of its option. The functions are value parsers for clap, which puts
-//! the option and the value before their errors.
+//! The unit of a bare number depends on the option. These functions are clap value parsers, so clap
+//! adds the option name and the value to their error messages.
 
 use zk_wire::duration::with_units;
 
-/// Longest duration, in milliseconds. Up to here a float holds every whole number.
+/// The maximum duration. An `f64` represents every integer up to this value exactly.
 const MS_MAX: f64 = 9e15;
 
-/// A duration in seconds; a bare number means seconds.
+/// Parses a duration into seconds. A bare number means seconds.
 pub fn seconds(text: &str) -> Result<f64, String> {
     parse(text, 1000.0, "seconds").map(|ms| ms / 1000.0)
 }
 
-/// A duration in whole milliseconds; a bare number means milliseconds.
+/// Parses a duration into whole milliseconds. A bare number means milliseconds.
 pub fn millis(text: &str) -> Result<i64, String> {
     let ms = parse(text, 1.0, "milliseconds")?;
-    // The tolerance is for products such as 1.1 * 1000.
+    // Allow for floating-point error in products such as 1.1 * 1000.
     if (ms - ms.round()).abs() < 1e-3 {
         Ok(ms.round() as i64)
     } else {
@@ -24,12 +24,12 @@ pub fn millis(text: &str) -> Result<i64, String> {
     }
 }
 
-/// A duration in whole seconds, rounded up; a bare number means seconds.
+/// Parses a duration into whole seconds, rounding up. A bare number means seconds.
 pub fn whole_seconds(text: &str) -> Result<u32, String> {
     u32::try_from(seconds(text)?.ceil() as u64).map_err(|_| "the duration is too long".to_owned())
 }
 
-/// Returns milliseconds.
+/// Parses a duration into milliseconds. A bare number is multiplied by `bare_ms`.
 fn parse(text: &str, bare_ms: f64, bare_unit: &str) -> Result<f64, String> {
     let text = text.trim();
     let ms = text.parse::<f64>().ok().map(|number| number * bare_ms).or_else(|| with_units(text));

@@ -1,7 +1,8 @@
-//! Errors: one line for people, and an exit code for programs.
+//! zkctl's error type and exit codes.
 //!
-//! The line names the operation, the value and the remedy. Scripts rely on the exit codes: a number
-//! never changes its meaning. The words for servers' errors are in [`reasons`].
+//! An error message is one line that names the operation and the value, and suggests a fix. Scripts
+//! rely on the exit codes, so the meaning of a code must never change. The messages for server
+//! errors are defined in [`reasons`].
 
 use zk_wire::Code;
 use zk_wire::path::PathError;
@@ -10,41 +11,41 @@ use zkclient::Error;
 
 use crate::base::reasons;
 
-/// The exit codes.
+/// Process exit codes.
 pub mod exit {
     /// A failure without a more specific code.
     pub const FAILED: u8 = 1;
     /// Invalid arguments.
     pub const USAGE: u8 = 2;
-    /// There is no such znode.
+    /// The znode does not exist.
     pub const NO_NODE: u8 = 3;
-    /// The znode exists already.
+    /// The znode already exists.
     pub const EXISTS: u8 = 4;
-    /// The version differs.
+    /// The znode does not have the expected version.
     pub const VERSION: u8 = 5;
-    /// Not permitted.
+    /// Permission was denied, or authentication is required.
     pub const NO_AUTH: u8 = 6;
-    /// No server was reached, or the connection was lost.
+    /// No server could be reached, or the connection was lost.
     pub const NOT_REACHED: u8 = 7;
-    /// Timed out.
+    /// The command timed out.
     pub const TIMEOUT: u8 = 8;
-    /// Not done, because it was not confirmed.
+    /// Nothing was changed, because the user did not confirm the action.
     pub const UNCONFIRMED: u8 = 9;
-    /// A check failed: trees differ, a server is unhealthy.
+    /// A check failed, for example because two subtrees differ or a server is unhealthy.
     pub const NO: u8 = 10;
     /// The znode has children.
     pub const NOT_EMPTY: u8 = 11;
-    /// The server runs, and has no quorum.
+    /// The server is running but has no quorum.
     pub const NO_QUORUM: u8 = 12;
-    /// The server serves, but lags behind the leader.
+    /// The server is serving but lags behind the leader.
     pub const BEHIND: u8 = 13;
-    /// Ended by an interrupt.
+    /// The command was interrupted by a signal.
     pub const INTERRUPTED: u8 = 130;
-    /// Broken pipe on standard output.
+    /// The reader of standard output closed the pipe.
     pub const PIPE: u8 = 141;
 }
 
-/// The table of exit codes, as `--help` and the man page show it.
+/// The table of exit codes for `--help` and the man page.
 pub const EXIT_CODES: &str = "\
 Exit codes:
   0    success
@@ -68,29 +69,27 @@ The lock and elect commands return the exit code of the command that they run.";
 /// The result of a command or of one of its steps.
 pub type Result<T> = std::result::Result<T, Failure>;
 
-/// Why a command failed.
+/// An error that ends a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// One line; empty if nothing should be printed.
+    /// A one-line message, or an empty string if nothing should be printed.
     pub what: String,
-    /// The exit code.
     pub exit: u8,
-    /// The server's error number, when that is the reason.
+    /// The ZooKeeper error code, if the server rejected the request.
     pub code: Option<Code>,
 }
 
 impl Failure {
-    /// A failure with an exit code.
     pub fn new(exit: u8, message: impl Into<String>) -> Failure {
         Failure { what: without_errno(&message.into()).into_owned(), exit, code: None }
     }
 
-    /// Invalid arguments.
+    /// Creates a failure for invalid arguments.
     pub fn usage(message: impl Into<String>) -> Failure {
         Failure::new(exit::USAGE, message)
     }
 
-    /// An error of the client library during `verb` on `path`.
+    /// Converts a client library error from an operation on `path`.
     pub fn of(operation: &str, path: &str, error: &Error) -> Failure {
         let exit = match error {
             Error::Server(code) => return Failure::server(operation, path, *code),
@@ -105,7 +104,7 @@ impl Failure {
         Failure::new(exit, "").because(operation, path, &reasons::of_client_error(error))
     }
 
-    /// An error code that the server returned for `verb` on `path`.
+    /// Converts an error code that the server returned for an operation on `path`.
     pub fn server(operation: &str, path: &str, code: Code) -> Failure {
         let exit = match code {
             Code::NO_NODE => exit::NO_NODE,
@@ -120,18 +119,18 @@ impl Failure {
         failure.because(operation, path, &reasons::of_code(operation, path, code))
     }
 
-    /// The same failure with another reason.
+    /// Replaces the message, keeping the exit code and the server's error code.
     pub fn because(self, operation: &str, path: &str, reason: &str) -> Failure {
         let request = format!("{operation} {path}");
         Failure { what: format!("{}: {}", request.trim_end(), without_errno(reason)), ..self }
     }
 
-    /// The same failure, after the name of the larger step that it belongs to.
+    /// Prefixes the message with the name of the step that failed.
     pub fn within(self, step: impl std::fmt::Display) -> Failure {
         Failure { what: format!("{step}: {}", self.what), ..self }
     }
 
-    /// An invalid path.
+    /// Creates a usage error for an invalid znode path.
     pub fn path(path: &str, error: PathError) -> Failure {
         Failure::usage(match error {
             PathError::Relative => format!("{path:?} does not start with /; write /{path}"),
@@ -139,12 +138,12 @@ impl Failure {
         })
     }
 
-    /// True if the server returned NONODE.
+    /// Returns whether the server reported that the znode does not exist.
     pub fn is_no_node(&self) -> bool {
         self.code == Some(Code::NO_NODE)
     }
 
-    /// True if the server returned NODEEXISTS.
+    /// Returns whether the server reported that the znode already exists.
     pub fn is_exists(&self) -> bool {
         self.code == Some(Code::NODE_EXISTS)
     }

@@ -1,7 +1,6 @@
-//! This machine, for the commands that set servers up on it: programs, processes, names, files.
+//! Access to the local host's files, programs and processes, for commands that set up servers.
 //!
-//! The commands run other programs through this module. It signals a process only by an id that
-//! zkctl has recorded, and only if that id still belongs to the same process.
+//! A process is signaled only if zkctl recorded its ID, and the ID has not been reused since.
 
 use std::io::Write;
 use std::net::{IpAddr, TcpListener};
@@ -19,13 +18,12 @@ pub use crate::base::durable::parent;
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{Failure, Result, exit};
 
-/// The user of the packages and their units.
+/// The system user that the packaged systemd units run as.
 pub const USER: &str = "zk-agent";
 
-/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// An error of a file.
+/// Converts an I/O error on `path` into a failure with a suitable exit code.
 pub fn of_file(path: &Path, error: &std::io::Error) -> Failure {
     let (code, remedy) = match error.kind() {
         std::io::ErrorKind::PermissionDenied => (exit::NO_AUTH, "; run it as root"),
@@ -34,22 +32,21 @@ pub fn of_file(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(code, format!("{}: {error}{remedy}", path.display()))
 }
 
-/// Reads a text.
 pub fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).map_err(|error| of_file(path, &error))
 }
 
-/// Replaces a file, or the target of a link, atomically and durably. Owner and mode stay.
+/// Atomically and durably replaces a file or the target of a symlink, keeping its owner and mode.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     write_like(path, text.as_bytes(), path)
 }
 
-/// The same for any bytes, with the owner and mode of the file `model` if that exists.
+/// Replaces a file atomically and durably, using the owner and mode of `model` if that file exists.
 pub fn write_like(path: &Path, bytes: &[u8], model: &Path) -> Result<()> {
     let model = std::fs::metadata(model).ok();
 
-    // A link counts only if its owner owns the target too, or is root: the server's user may own
-    // the folder, and must not have root write elsewhere.
+    // Follow a symlink only if it belongs to root or to the owner of its target. The server's user
+    // may own the directory, and must not be able to trick root into writing elsewhere.
     let owner = |meta: std::io::Result<std::fs::Metadata>| meta.ok().map(|meta| meta.uid());
     let link_owner = owner(path.symlink_metadata());
     let is_trusted = link_owner == Some(0) || link_owner == owner(path.metadata());
@@ -70,7 +67,7 @@ pub fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// The path of a file beside this one.
+/// Appends `suffix` to the file name in `path`.
 pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
@@ -82,7 +79,8 @@ pub fn folder(path: &Path) -> Result<()> {
     create_dirs(path, 0o777).map_err(|error| of_file(path, &error))
 }
 
-/// Gives paths to the packages' user and its group. Does nothing on a host without that user.
+/// Changes the owner and group of `paths` to the service user. Does nothing if that user does not
+/// exist.
 pub fn give_to_server(paths: &[&Path]) -> Result<()> {
     let Ok(Some(user)) = nix::unistd::User::from_name(USER) else { return Ok(()) };
     for path in paths {
@@ -92,7 +90,7 @@ pub fn give_to_server(paths: &[&Path]) -> Result<()> {
     Ok(())
 }
 
-/// The server's program: beside this one, or in the PATH.
+/// Finds the `zk-agent` executable, first next to zkctl and then in `PATH`.
 pub fn agent() -> Result<PathBuf> {
     let sibling = std::env::current_exe().ok().map(|path| path.with_file_name("zk-agent"));
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -105,18 +103,17 @@ pub fn agent() -> Result<PathBuf> {
     })
 }
 
-/// What a program printed, and with which code it ended.
+/// The output and exit code of a finished process.
 #[derive(Clone, Debug)]
 pub struct Ran {
-    /// The exit code; 128 plus the signal if it was killed.
+    /// The exit code, or 128 plus the signal number if the process was killed.
     pub code: i32,
-    /// Standard output.
     pub out: String,
-    /// Standard error, without blanks around it.
+    /// Standard error, with surrounding whitespace removed.
     pub error: String,
 }
 
-/// Runs a program to its end.
+/// Runs a program to completion and captures its output.
 pub fn run(command: &mut Command) -> Result<Ran> {
     use std::os::unix::process::ExitStatusExt;
     let name = command.get_program().to_string_lossy().into_owned();
@@ -142,14 +139,14 @@ pub fn must(command: &mut Command) -> Result<String> {
     }
 }
 
-/// A command as it would be typed.
+/// Formats a command and its arguments for an error message.
 fn command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let words: Vec<String> = words.map(|word| word.to_string_lossy().into_owned()).collect();
     words.join(" ")
 }
 
-/// Polls until `holds` is true. Returns false after `limit`.
+/// Polls until `condition` is true. Returns false if `limit` elapses first.
 pub fn wait_for(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + limit;
     while !condition() {
@@ -161,7 +158,7 @@ pub fn wait_for(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     true
 }
 
-/// A process that zkctl has started, identified by its id and its start time.
+/// A process started by zkctl. Its start time guards against reuse of the process ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
     pid: i32,
@@ -169,7 +166,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program that outlives this one, with its output in a file.
+    /// Starts a program that outlives zkctl, and appends its output to `log`.
     pub fn start(command: &mut Command, log: &Path) -> Result<Process> {
         let stdout = std::fs::OpenOptions::new()
             .create(true)
@@ -188,7 +185,7 @@ impl Process {
         Ok(Process { pid, start_time: start_time(pid).unwrap_or_default() })
     }
 
-    /// Reads what [`Process::line`] wrote.
+    /// Parses the contents of a PID file.
     pub fn parse(line: &str) -> Option<Process> {
         let (pid, start_time) = line.trim().split_once(' ')?;
         Some(Process {
@@ -197,17 +194,17 @@ impl Process {
         })
     }
 
-    /// The line for the pid file.
+    /// Formats the process ID and start time for a PID file.
     pub fn line(&self) -> String {
         format!("{} {}\n", self.pid, self.start_time)
     }
 
-    /// Whether the process runs, and its id has not been reused.
+    /// Returns whether the process is still running. A reused process ID does not count.
     pub fn runs(&self) -> bool {
         start_time(self.pid).is_some_and(|start_time| start_time == self.start_time)
     }
 
-    /// Sends SIGTERM, and SIGKILL after `limit`.
+    /// Sends SIGTERM, followed by SIGKILL if the process is still running after `limit`.
     pub fn end(&self, limit: Duration) {
         self.signal(Signal::SIGTERM, limit);
         self.kill();
@@ -218,20 +215,21 @@ impl Process {
         self.signal(Signal::SIGKILL, Duration::from_secs(5));
     }
 
-    /// Sends a signal if the process runs, and waits for its end.
+    /// Sends a signal if the process is running, and waits up to `limit` for it to exit.
     fn signal(&self, signal: Signal, limit: Duration) {
         if self.runs() {
-            // It may have ended meanwhile.
+            // The process may have exited since the check.
             let _ = kill(Pid::from_raw(self.pid), signal);
             wait_for(limit, || !self.runs());
         }
     }
 }
 
-/// The start time of a process, in ticks since boot; `None` if it does not exist or is a zombie.
+/// Returns the start time of a process in clock ticks since boot, or `None` if the process does not
+/// exist or is a zombie.
 fn start_time(pid: i32) -> Option<String> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name is in parentheses and may contain any character.
+    // The process name is in parentheses and may contain any character.
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     if fields.next()? == "Z" {
@@ -240,7 +238,10 @@ fn start_time(pid: i32) -> Option<String> {
     fields.nth(18).map(str::to_owned)
 }
 
-/// Free loopback ports: the `wished` ones, each replaced if it is taken, and `more` others.
+/// Finds distinct free loopback ports.
+///
+/// The first list contains the `preferred` ports, with a substitute for each port that is in use.
+/// The second list contains `extra_count` more ports.
 pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Vec<u16>)> {
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
     let mut listeners = Vec::new();
@@ -258,7 +259,7 @@ pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Ve
     Ok((chosen, extra))
 }
 
-/// Whether a name or address in a list of servers is this machine.
+/// Returns whether a host name or IP address refers to the local host.
 pub fn is_here(host: &str) -> bool {
     if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return own_addresses().contains(&ip);
@@ -269,12 +270,12 @@ pub fn is_here(host: &str) -> bool {
     !name.is_empty() && (host == name || first_label(&host) == first_label(&name))
 }
 
-/// Asks on the terminal; without one the answer is no.
+/// Asks a yes-or-no question. Returns false if standard input is not a terminal.
 pub fn confirmed(question: &str) -> Result<bool> {
     Ok(matches!(answer(&format!("{question} [y/N]"))?.as_deref(), Some("y" | "Y" | "yes")))
 }
 
-/// The line that is typed after a prompt; `None` without a terminal.
+/// Prompts for a line of input. Returns `None` if standard input is not a terminal.
 pub fn answer(prompt: &str) -> Result<Option<String>> {
     use std::io::IsTerminal;
     if !std::io::stdin().is_terminal() {
@@ -291,7 +292,6 @@ pub fn answer(prompt: &str) -> Result<Option<String>> {
     Ok(Some(line.trim().to_owned()))
 }
 
-/// The name of this machine.
 pub fn name() -> String {
     nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
@@ -308,7 +308,7 @@ mod tests {
         let again = Process::parse(&process.line()).unwrap();
         assert_eq!(again, process);
         assert!(again.runs());
-        // Another process that reuses the id.
+        // Simulate a process ID that has been reused.
         let other = Process { start_time: "1".to_owned(), ..process.clone() };
         assert!(!other.runs());
         other.end(Duration::ZERO);

@@ -1,7 +1,8 @@
-//! Ctrl-C and SIGTERM as a flag, and waits that end when it is set.
+//! Turns Ctrl-C and SIGTERM into an interrupt flag, and provides waits that the flag can cancel.
 //!
-//! Waits end early only while [`cut_waits`] allows it. A command that cleans up after an interrupt,
-//! or that acts on a server's silence, must not mistake an abandoned wait for an answer.
+//! A wait is canceled only if [`set_waits_cancelable`] allows it. Some commands clean up after an
+//! interrupt or take action when a server does not respond, and they must not mistake a canceled
+//! wait for a real result.
 
 use std::io::IsTerminal;
 use std::os::fd::AsFd;
@@ -16,23 +17,23 @@ use signal_hook::flag::{register, register_conditional_shutdown};
 
 use crate::base::failure::{Failure, Result, exit};
 
-/// Longest wait between two checks of the flag.
+/// The maximum time between two checks of the interrupt flag.
 pub const SLICE: Duration = Duration::from_millis(50);
 
 static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 static HANDLERS_INSTALLED: AtomicBool = AtomicBool::new(false);
 static WAITS_CANCELABLE: AtomicBool = AtomicBool::new(false);
 
-/// What a Ctrl-C does when the flag is set already.
+/// The effect of Ctrl-C when the interrupt flag is already set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Second {
-    /// It ends the process at once.
+    /// The process exits immediately.
     Exits,
-    /// Nothing more.
+    /// The signal has no further effect.
     IsIgnored,
 }
 
-/// From now on SIGINT and SIGTERM set the flag. A second SIGTERM always ends the process.
+/// Makes SIGINT and SIGTERM set the interrupt flag. A second SIGTERM always ends the process.
 pub fn listen(on_second_interrupt: Second) -> Result<()> {
     for signal in [SIGINT, SIGTERM] {
         if signal == SIGTERM || on_second_interrupt == Second::Exits {
@@ -45,8 +46,8 @@ pub fn listen(on_second_interrupt: Second) -> Result<()> {
     Ok(())
 }
 
-/// From now on the other signals that would end this process set the flag too, so that it leaves no command
-/// running. Those that are ignored, as under nohup, stay so.
+/// Makes other terminating signals set the interrupt flag too, so that zkctl can stop its child
+/// processes before it exits. Signals that are ignored, for example under `nohup`, stay ignored.
 pub fn listen_to_all() -> Result<()> {
     static IS_DONE: AtomicBool = AtomicBool::new(false);
     if IS_DONE.swap(true, Ordering::Relaxed) {
@@ -72,32 +73,33 @@ pub fn flag() -> Arc<AtomicBool> {
     Arc::clone(&INTERRUPTED)
 }
 
-/// Clears the flag, for the next command.
+/// Clears the interrupt flag before the shell's next command.
 pub fn forget() {
     INTERRUPTED.store(false, Ordering::Relaxed);
 }
 
-/// Sets whether an interrupt ends waits.
+/// Sets whether an interrupt cancels waits.
 pub fn cut_waits(allowed: bool) {
     WAITS_CANCELABLE.store(allowed, Ordering::Relaxed);
 }
 
-/// Whether an interrupt would end a wait. Without [`listen`] it ends the process instead.
+/// Returns whether an interrupt would cancel a wait. If no handlers are installed, the signal
+/// terminates the process instead.
 pub fn is_armed() -> bool {
     HANDLERS_INSTALLED.load(Ordering::Relaxed) && WAITS_CANCELABLE.load(Ordering::Relaxed)
 }
 
-/// The failure of an interrupted command.
+/// Returns the failure that an interrupted command reports.
 pub fn failure() -> Failure {
     Failure::new(exit::INTERRUPTED, "interrupted")
 }
 
-/// Fails if waits are to end.
+/// Fails if an interrupt has arrived and waits can be canceled.
 pub fn check() -> Result<()> {
     if is_armed() && INTERRUPTED.load(Ordering::Relaxed) { Err(failure()) } else { Ok(()) }
 }
 
-/// Waits for a message; `None` if the sender is gone.
+/// Waits for a message or an interrupt. Returns `None` if the sender has been dropped.
 pub fn receive<T>(receiver: &Receiver<T>) -> Result<Option<T>> {
     loop {
         match receiver.recv_timeout(SLICE) {
@@ -108,8 +110,9 @@ pub fn receive<T>(receiver: &Receiver<T>) -> Result<Option<T>> {
     }
 }
 
-/// Runs blocking work and returns its result. After an interrupt the work continues on a thread of
-/// its own until its time limit, and its result is dropped.
+/// Runs blocking work while remaining responsive to interrupts.
+///
+/// After an interrupt, the work continues on a background thread and its result is discarded.
 pub fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     if !is_armed() {
         return Ok(work());
@@ -125,18 +128,19 @@ pub fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Re
     Ok(receive(&receiver)?.expect("the work does not panic"))
 }
 
-/// Whether a read of standard input would return at once, after waiting for at most [`SLICE`].
+/// Waits up to [`POLL_INTERVAL`] for standard input to become readable, and returns whether it did.
 pub fn has_input() -> bool {
     let stdin = std::io::stdin();
     let limit = PollTimeout::try_from(SLICE).expect("the slice is short");
     match poll(&mut [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)], limit) {
         Ok(ready) => ready > 0,
-        // The read reports any other error.
+        // Let the caller's read report any error other than `EINTR`.
         Err(error) => error != nix::errno::Errno::EINTR,
     }
 }
 
-/// If standard input is a terminal, waits until a line is typed. A read would ignore an interrupt.
+/// Waits until the user has typed a line, if standard input is a terminal. Unlike a blocking read,
+/// this wait can be interrupted.
 pub fn await_line() -> Result<()> {
     while std::io::stdin().is_terminal() && !has_input() {
         if INTERRUPTED.load(Ordering::Relaxed) {

@@ -1,7 +1,7 @@
-//! A command with all processes that it starts.
+//! Runs a child command and tracks all of its descendant processes.
 //!
-//! A process group of its own would take the terminal from it. Instead zkctl adopts its orphans, so that
-//! all of them stay its descendants.
+//! A separate process group would cut the command off from the terminal. Instead, zkctl becomes a
+//! subreaper, so that orphaned processes remain its descendants.
 
 use std::collections::BTreeMap;
 use std::process::{Child, Command, ExitStatus};
@@ -14,20 +14,20 @@ use nix::unistd::Pid;
 
 use crate::base::failure::{Failure, Result};
 
-/// How long a command may take at most to end after SIGTERM before it gets SIGKILL.
+/// The time that a command has to exit after SIGTERM before it is sent SIGKILL.
 pub const GRACE: Duration = Duration::from_secs(5);
-/// Pause between two looks at a command that is to end.
+/// The interval at which to check whether a terminated command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A running command.
+/// A running child command, together with the processes that it has started.
 pub struct Job {
     child: Child,
-    /// What earlier commands of zkctl's shell have left running.
+    /// Processes left over from earlier commands in zkctl's shell, which must not be signaled.
     unrelated: Vec<Pid>,
 }
 
 impl Job {
-    /// Starts it, with these further variables.
+    /// Starts `command` with the additional environment variables in `envs`.
     pub fn start(command: &[String], envs: &[(&str, String)]) -> Result<Job> {
         crate::base::interrupt::listen_to_all()?;
         set_child_subreaper(true).map_err(std::io::Error::from)?;
@@ -42,7 +42,8 @@ impl Job {
         Ok(Job { child, unrelated })
     }
 
-    /// Its status, if the command itself has ended. Also collects adopted processes that have.
+    /// Returns the exit status if the command has exited. Also reaps adopted orphans that have
+    /// exited.
     pub fn status(&mut self) -> Result<Option<ExitStatus>> {
         let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
         while let Some(pid) = waitid(Id::All, peek).ok().and_then(|status| status.pid())
@@ -52,9 +53,9 @@ impl Job {
         Ok(self.child.try_wait()?)
     }
 
-    /// Sends SIGTERM to all of its processes, and SIGKILL after `grace`.
+    /// Sends SIGTERM to the command and its descendants, followed by SIGKILL after `grace`.
     pub fn end(&mut self, grace: Duration) -> Result<ExitStatus> {
-        // A process may have ended just now, or belong to another user.
+        // Signaling fails if a process has just exited or belongs to another user.
         let signal_all = |signal: Option<Signal>| {
             let pids = descendants(&self.unrelated);
             pids.into_iter().filter(|pid| kill(*pid, signal).is_ok()).count()
@@ -71,20 +72,21 @@ impl Job {
             std::thread::sleep(POLL_INTERVAL);
         }
 
-        // Without /proc nothing else is found.
+        // If `/proc` is unavailable, no descendants were found, so kill the child directly.
         let _ = self.child.kill();
         Ok(self.child.wait()?)
     }
 }
 
-/// The living processes below this one, parents first, without those below `but`.
+/// Returns the live descendants of this process, parents first. The `excluded` processes and their
+/// descendants are left out.
 fn descendants(excluded: &[Pid]) -> Vec<Pid> {
     let mut children: BTreeMap<Pid, Vec<Pid>> = BTreeMap::new();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
         let parent_and_pid = || {
             let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?);
             let stat = std::fs::read(entry.path().join("stat")).ok()?;
-            // The state and the parent follow the name, which may hold anything.
+            // The state and the parent ID follow the process name, which may contain any byte.
             let rest = String::from_utf8_lossy(stat.rsplit(|byte| *byte == b')').next()?);
             let mut fields = rest.split_whitespace();
             if fields.next()? == "Z" || excluded.contains(&pid) {

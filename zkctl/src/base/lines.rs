@@ -1,7 +1,7 @@
-//! Reads the files of `import`, `multi` and `reconfig` line by line, as people save them.
+//! Reads line-based input files for commands such as `import`, `multi` and `reconfig`.
 //!
-//! A byte order mark and all three kinds of line ends are accepted. Other encodings and unknown
-//! JSON fields are refused, with the number of the line.
+//! The files are often edited by hand, so a byte order mark and LF, CRLF or CR line endings are all
+//! accepted. Invalid UTF-8 and unknown JSON fields are reported with their line number.
 
 use std::io::{BufRead, Read};
 
@@ -10,16 +10,16 @@ use serde_json::{Map, Value};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::suggest;
 
-/// Longest line, in bytes: the largest data as base64, and its path and ACL.
+/// The maximum line length, which fits the largest znode data in base64 plus its path and ACL.
 const LINE_BYTES_MAX: u64 = 400 << 20;
 
-/// How a file is named in messages.
+/// Returns the name to use for an input file in messages.
 pub fn file_name(argument: &str) -> &str {
     if argument == "-" { "standard input" } else { argument }
 }
 
-/// Passes each line to `each`, trimmed, except empty lines and comments (`#`). A usage error of
-/// `each` gets the number of its line.
+/// Calls `on_line` with each trimmed line, skipping blank lines and `#` comments. If `on_line`
+/// returns a usage error, the line number is added to its message.
 pub fn each_line(
     mut input: impl BufRead,
     mut on_line: impl FnMut(&str) -> Result<()>,
@@ -64,7 +64,7 @@ pub fn each_line(
     }
 }
 
-/// Parses a line as a JSON object that has no other fields than `known`.
+/// Parses a line as a JSON object, rejecting fields that are not in `known`.
 pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
     if line.starts_with('[') {
         return Err(Failure::usage("a JSON array; write one object per line (jq -c '.[]')"));
@@ -78,7 +78,7 @@ pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
         if error.is_eof() {
             return Failure::usage("the object does not end; write it on one line (jq -c .)");
         }
-        // The parser counts lines too, but sees only one.
+        // Drop the parser's line number, which is always 1.
         let text = error.to_string();
         let reason = text.split(" at line ").next().unwrap_or(&text);
         Failure::usage(format!("invalid JSON at column {}: {reason}", error.column()))
@@ -93,6 +93,7 @@ pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
     }
 }
 
+/// Suggests a known field for a misspelled name or a common synonym.
 fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let name = match name.trim().to_lowercase().as_str() {
         "value" | "content" | "text" => "data",
@@ -102,7 +103,7 @@ fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     suggest::nearest(name, known.iter().copied())
 }
 
-/// The text of a field; `None` if it is missing.
+/// Returns the value of a string field, or `None` if the field is missing.
 pub fn text<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>> {
     match object.get(name) {
         None => Ok(None),
@@ -111,7 +112,7 @@ pub fn text<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a
     }
 }
 
-/// The integer of a field; `None` if it is missing.
+/// Returns the value of an integer field, or `None` if the field is missing.
 pub fn integer(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
     let not_an_integer =
         || Failure::usage(format!("the field {name} is no integer; write only digits"));

@@ -1,4 +1,4 @@
-//! What every part uses: errors, interrupts, this host, and the parsing of small texts.
+//! Shared utilities for errors, interrupts, access to the local host and simple parsing.
 
 pub mod reasons;
 pub mod failure;

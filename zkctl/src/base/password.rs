@@ -1,4 +1,4 @@
-//! A new password: from a file, from standard input, or typed twice without an echo.
+//! Reads a new password from a file, from standard input, or from a hidden terminal prompt.
 
 use std::io::{IsTerminal, stdin};
 
@@ -8,7 +8,7 @@ use zk_config::password::{PasswordExtent, PasswordFile};
 use super::failure::{Failure, Result};
 use super::{host, interrupt};
 
-/// Where the password comes from.
+/// The option that selects the source of a new password.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Password {
     /// Read the password from the first line of this file (default: prompt for it, or read standard
@@ -18,7 +18,7 @@ pub struct Password {
 }
 
 impl Password {
-    /// Errors never repeat it.
+    /// Reads and validates the password. Error messages never include the password.
     pub fn read(&self) -> Result<String> {
         let first_line = |contents: PasswordFile| contents.text(PasswordExtent::FirstLine);
         let password = match &self.password_file {
@@ -60,7 +60,7 @@ fn prompt_twice() -> Result<String> {
     }
 }
 
-/// Parses the name of a user, which stands before a colon and in `zoo.cfg`.
+/// Validates a user name. The allowed characters are safe in `user:password` and in `zoo.cfg`.
 pub fn user_name(text: &str) -> std::result::Result<String, String> {
     if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
         Ok(text.to_owned())

@@ -1,11 +1,13 @@
-//! Splits lines into words and quotes words, as a shell does.
+//! Shell-style word splitting and quoting.
 
 use std::path::Path;
 
 use crate::base::failure::{Failure, Result};
 
-/// Splits a line into words: blanks separate, quotes of both kinds keep together, a backslash takes
-/// the next character as it is, except in single quotes.
+/// Splits a line into words at unquoted whitespace.
+///
+/// Both single and double quotes are supported. A backslash escapes the next character, except
+/// inside single quotes.
 pub fn split(line: &str) -> Result<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

@@ -1,7 +1,7 @@
-//! Whether the server's user can read a file, and if not, the command that allows it.
+//! Checks whether the server's user can read a file, and suggests a fix if it cannot.
 //!
-//! A process of that user tests the file, so that groups, ACLs and parent directories apply as
-//! they will for the server.
+//! The check runs in a process owned by that user, so that groups, ACLs and the permissions of
+//! parent directories apply exactly as they will for the server.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -13,27 +13,29 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
 use crate::base::quoting::sh_path;
 
-/// Folders that our unit hides from the server (`ProtectHome=`, `PrivateTmp=`).
+/// The directories that the systemd unit hides from the server with `ProtectHome=` and
+/// `PrivateTmp=`.
 const HIDDEN_DIRS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
 /// The user that zk-agent will run as.
 pub struct Reader {
     pub user: User,
-    /// It is started by our unit, which hides some folders.
+    /// Whether the server runs under the packaged systemd unit, which hides some directories.
     pub by_unit: bool,
-    /// The user of Apache's server: the owner of its data.
+    /// The user ID that ZooKeeper runs as, taken from the owner of its data.
     pub theirs: Option<u32>,
 }
 
 impl Reader {
-    /// The unit's user or, with `--start`, the owner of the data. `None` if that user has no name,
-    /// or this process may not switch to it.
+    /// Returns the systemd unit's user or, with `--start`, the owner of the data directory.
+    ///
+    /// Returns `None` if that user has no account, or if this process cannot switch to it.
     pub fn find(data: &Path, by_unit: bool, zookeeper_data: &Path) -> Option<Reader> {
         let owner = |path: &Path| std::fs::metadata(path).ok().map(|meta| meta.uid());
         let unit_user = if by_unit { User::from_name(host::USER).ok().flatten() } else { None };
         let user = match unit_user {
             Some(user) => user,
-            // A folder that is not there yet will be made by this process.
+            // If the directory does not exist yet, this process will create and own it.
             None => User::from_uid(owner(data).map_or_else(geteuid, Uid::from_raw)).ok()??,
         };
         if !geteuid().is_root() && geteuid() != user.uid {
@@ -42,7 +44,7 @@ impl Reader {
         Some(Reader { user, by_unit, theirs: owner(zookeeper_data) })
     }
 
-    /// Asks the kernel: `-r` for reading, `-x` for entering a folder.
+    /// Runs `test` as the server's user, with `-r` for read access or `-x` for directory access.
     fn has_access(&self, test: &str, path: &Path) -> Result<bool> {
         let mut command = if self.user.uid == geteuid() {
             Command::new("test")
@@ -61,7 +63,8 @@ impl Reader {
         }
     }
 
-    /// Why the server could not read a file, with the command that fixes it.
+    /// Explains why the server could not read `path` and how to fix that. Returns `None` if the
+    /// file is readable.
     pub fn trouble(&self, path: &Path) -> Result<Option<String>> {
         if !path.is_absolute() {
             let problem =
@@ -86,7 +89,7 @@ impl Reader {
             return Ok(None);
         }
 
-        // Check the parents from the top, both of the path and of its link target.
+        // Find the topmost inaccessible directory above the path or above its symlink target.
         let ancestors = |path: &Path| -> Vec<PathBuf> {
             let dirs: Vec<PathBuf> = path.ancestors().skip(1).map(Path::to_owned).collect();
             dirs.into_iter().rev().collect()
@@ -100,7 +103,7 @@ impl Reader {
         Ok(Some(format!("{name} may not read it: {}", self.remedy(&resolved, 'r', 0o040))))
     }
 
-    /// The command that grants the user access.
+    /// Returns a shell command that grants the server's user access to `path`.
     fn remedy(&self, path: &Path, permission: char, group_bit: u32) -> String {
         let name = &self.user.name;
         let quoted_path = sh_path(path);
@@ -113,8 +116,8 @@ impl Reader {
             && Some(meta.uid()) != self.theirs
             && let Ok(Some(current_group)) = Group::from_gid(meta.gid().into())
         {
-            // Apache's server may read it through this group, which it needs after a migration
-            // back.
+            // Keep the file's group, because ZooKeeper may need it to read the file after a
+            // rollback.
             return format!("usermod -aG {} {name}", current_group.name);
         }
         format!("chgrp {group} {quoted_path} && chmod g+{permission} {quoted_path}")

@@ -1,33 +1,33 @@
-//! The words for what goes wrong between zkctl and a server: the cause, and the remedy.
+//! Messages that explain connection and server errors, and suggest how to fix them.
 //!
-//! Pure. [`Conn`](crate::session::conn::Conn) collects the details, and `tests/tests/system/zkctl/messages.rs`
-//! provokes each message.
+//! This module performs no I/O. The `session` module collects the details, and
+//! `tests/tests/system/zkctl/messages.rs` triggers each message.
 
 use std::io::{Error, ErrorKind};
 use std::net::IpAddr;
 
 use zk_wire::{Acl, Code};
 
-/// The default of `jute.maxbuffer`.
+/// The default value of `jute.maxbuffer`.
 pub const REQUEST_BYTES_MAX: usize = 0xfffff;
 
-/// The znode that holds the servers' own data.
+/// The root of the subtree that is reserved for the server's own metadata.
 pub const SERVERS_OWN: &str = "/zookeeper";
 
-/// The schemes of ACLs that servers have without a plug-in.
+/// The built-in ACL schemes.
 const SCHEMES: [&str; 6] = ["world", "auth", "digest", "ip", "x509", "sasl"];
 
-/// Whether a path on the server is [`SERVERS_OWN`] or below it.
+/// Returns whether a server-side path is `/zookeeper` or one of its descendants.
 pub fn is_servers_own(path: &str) -> bool {
     path.strip_prefix(SERVERS_OWN).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The parent of a path; the root for the root.
+/// Returns the parent of a path. The root is its own parent.
 pub fn parent(path: &str) -> &str {
     zk_wire::path::parent(path).filter(|parent_path| !parent_path.is_empty()).unwrap_or("/")
 }
 
-/// An error code that a server returned for an operation on `path`.
+/// Describes an error code that the server returned for an operation on `path`.
 pub fn of_code(operation: &str, path: &str, code: Code) -> String {
     let parent_path = parent(path);
     let message = match code {
@@ -87,17 +87,16 @@ pub fn of_client_error(error: &zkclient::Error) -> String {
     }
 }
 
-/// A server resets a new connection.
+/// The explanation for a server that resets new connections. It follows the server's address.
 pub const AT_LIMIT: &str = "closes new connections at once: this host may have maxClientCnxns of \
     them, or the port needs TLS (--ca); the server's log has the reason";
 
-/// The znode of a `set` does not exist.
+/// The message for a `set` on a znode that does not exist.
 pub const NOTHING_TO_SET: &str = "no such znode; set -p creates it, and its parents";
 
-/// A session has expired.
 pub const EXPIRED: &str = "the session has expired; its ephemeral znodes and watches are gone";
 
-/// A request of `bytes` that the server refused for its size.
+/// Describes a request that exceeded the server's size limit.
 pub fn too_large(bytes: usize) -> String {
     format!(
         "{bytes} bytes are more than the server accepts (jute.maxbuffer, {REQUEST_BYTES_MAX} by \
@@ -105,7 +104,7 @@ pub fn too_large(bytes: usize) -> String {
     )
 }
 
-/// A warning if the names of a znode's children take three quarters of what most clients accept.
+/// Returns a warning if a child list has reached three quarters of the default client limit.
 pub fn long_list(path: &str, names: &[String]) -> Option<String> {
     let bytes: usize = names.iter().map(|name| 4 + name.len()).sum();
     if bytes < REQUEST_BYTES_MAX / 4 * 3 {
@@ -117,7 +116,7 @@ pub fn long_list(path: &str, names: &[String]) -> Option<String> {
     ))
 }
 
-/// A create with a TTL that the server refused with `code`.
+/// Explains why the server rejected a TTL znode, if `code` is related to the TTL.
 pub fn of_ttl(ttl_ms: i64, code: Code) -> Option<String> {
     match code {
         Code::BAD_ARGUMENTS => {
@@ -130,14 +129,16 @@ pub fn of_ttl(ttl_ms: i64, code: Code) -> Option<String> {
     }
 }
 
-/// The chroot of the servers does not exist.
+/// Describes a missing chroot, and suggests the command that creates it.
 pub fn no_chroot(servers: &str, chroot: &str) -> String {
     let hosts = servers.split('/').next().unwrap_or(servers);
     format!("the chroot {chroot} does not exist; create it: zkctl -s {hosts} create -p {chroot}")
 }
 
-/// An operation was not permitted. `guard` is the znode whose ACL decides, `acl` that ACL as text
-/// if this session may read it, and `users` are the identities that were given.
+/// Describes a permission error.
+///
+/// `acl_path` is the znode whose ACL denied the operation, and `acl` is that ACL if the session can
+/// read it. `users` lists the session's identities.
 pub fn not_permitted(acl_path: &str, acl: Option<&str>, users: &[String]) -> String {
     let denial = match acl {
         Some(acl) => format!("not permitted by the ACL of {acl_path} ({acl})"),
@@ -157,7 +158,7 @@ pub fn not_permitted(acl_path: &str, acl: Option<&str>, users: &[String]) -> Str
     }
 }
 
-/// Why a server refused an ACL, if one of its entries shows that.
+/// Explains why the server rejected an ACL, if the cause is evident from its entries.
 pub fn of_acl(acl: &[Acl]) -> Option<String> {
     let is_address = |id: &str| {
         let (address, bits) = id.split_once('/').unwrap_or((id, "0"));
@@ -194,7 +195,7 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
     Some(message.to_owned())
 }
 
-/// A server refused an identity. The scheme is shown, never the credentials.
+/// Explains why the server rejected an identity. The message never includes the credentials.
 pub fn of_identity(scheme: &str) -> String {
     match scheme {
         "digest" => "the server refuses it; write --auth digest:USER:PASSWORD".to_owned(),
@@ -203,7 +204,7 @@ pub fn of_identity(scheme: &str) -> String {
     }
 }
 
-/// The usual mistakes in a list of servers.
+/// Suggests a fix if a connection string contains a common mistake.
 pub fn of_list(servers: &str) -> Option<String> {
     if let Some((scheme, rest)) = servers.split_once("://") {
         return Some(format!("leave out {scheme}://, and write {}", rest.trim_end_matches('/')));
@@ -216,7 +217,7 @@ pub fn of_list(servers: &str) -> Option<String> {
     None
 }
 
-/// Why a connection to `server` was not made.
+/// Describes a failed attempt to connect to `server`.
 pub fn of_connect(server: &str, error: &Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => format!("nothing listens on {server}"),
@@ -226,7 +227,8 @@ pub fn of_connect(server: &str, error: &Error) -> String {
     }
 }
 
-/// The remedy when no server is reached; `option` names where the servers were given.
+/// Suggests what to do when no server is reachable. `option` is the option that selects the
+/// servers.
 pub fn other_servers(option: &str) -> String {
     format!(
         "check that a server runs (systemctl status zk-agent; zkctl demo up starts one), or name \

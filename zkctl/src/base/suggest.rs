@@ -1,6 +1,7 @@
-//! The name that a mistyped one probably means.
+//! Suggests corrections for mistyped names.
 
-/// The nearest of `names`, unless none is near. Of equally near names the first one wins.
+/// Returns the name that is most similar to `typed`, or `None` if no name is close enough. The
+/// first name wins a tie.
 pub fn nearest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let typed = typed.to_lowercase();
     let length = typed.chars().count();

@@ -1,4 +1,4 @@
-//! Reads a server's `zoo.cfg`, and the list of members in it, as the server does.
+//! Reads `zoo.cfg` and the membership in it, following the same rules as the server.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use zk_wire::properties::Document;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
 
-/// The settings of this host's server, as the packages have them.
+/// The path of the configuration file that the packages install.
 pub const PACKAGED: &str = "/etc/zk-agent/zoo.cfg";
 
 impl From<Refusal> for Failure {
@@ -30,13 +30,13 @@ fn invalid_file(path: &Path, reason: impl Display) -> Failure {
     Failure::new(exit::FAILED, format!("{}: {reason}", path.display()))
 }
 
-/// Reads a file of settings.
+/// Reads a configuration file without interpreting its settings.
 pub fn read(path: &Path) -> Result<Document> {
     let bytes = std::fs::read(path).map_err(|error| host::of_file(path, &error))?;
     Document::parse(&bytes).map_err(|reason| invalid_file(path, reason))
 }
 
-/// Parses the `server.N` lines; `None` if there are none.
+/// Parses the `server.N` lines in `text`. Returns `None` if there are none.
 pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, ConfigError> {
     if !text.contains("server.") {
         return Ok(None);
@@ -44,12 +44,13 @@ pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, Config
     Ensemble::parse(text, &RULES).map(Some)
 }
 
-/// Reads a configuration file in order to interpret it as the server does.
+/// Reads a configuration file and interprets it as the server would.
 pub fn load(path: &Path) -> Result<ServerConfig> {
     Ok(ServerConfig::of_document(path, &read(path)?))
 }
 
-/// Interprets the effective settings that a running server reports, in which keys name its ports.
+/// Parses the effective settings reported by a running server. These always list the client ports
+/// as separate keys, so the membership is not needed.
 pub fn reported(settings: &str) -> Option<(ServerConfig, ClientEndpoints)> {
     let document = Document::parse(settings.as_bytes()).ok()?;
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), &document);
@@ -57,23 +58,24 @@ pub fn reported(settings: &str) -> Option<(ServerConfig, ClientEndpoints)> {
     Some((config, endpoints))
 }
 
-/// The members that stand in the settings themselves.
+/// Returns the members listed directly in `settings`, ignoring any dynamic configuration file.
 pub fn listed(settings: &Document) -> Result<Option<Ensemble>> {
     let config = ServerConfig::of_document(Path::new("zoo.cfg"), settings);
     completed(membership::static_list(config.values())?)
 }
 
-/// The members that a `zoo.cfg` or its dynamic file names.
+/// Returns the members listed in a `zoo.cfg` or in its dynamic configuration file.
 pub fn members(conf: &Path) -> Result<Option<Ensemble>> {
     completed(server_lines(&load(conf)?)?)
 }
 
-/// Returns the dynamic file of a configuration, if it names one that exists.
+/// Returns the path of the dynamic configuration file, if one is configured and exists.
 pub fn dynamic_file(config: &ServerConfig) -> Option<PathBuf> {
     DynamicSearch::Tool.find(config.values().text(DYNAMIC)?, config.source().file.as_deref())
 }
 
-/// Reads the server lines. A missing permission has an exit code of its own.
+/// Reads the `server.N` lines. An unreadable dynamic configuration file is reported as a file
+/// error, so that a permission problem gets its own exit code.
 pub fn server_lines(config: &ServerConfig) -> Result<ServerList> {
     config.members(DynamicSearch::Tool).or_else(|refusal| {
         dynamic_file(config).as_deref().map(read).transpose()?;
@@ -81,7 +83,8 @@ pub fn server_lines(config: &ServerConfig) -> Result<ServerList> {
     })
 }
 
-/// Validates the lines as a whole. Only a running server knows the membership's current version.
+/// Validates the `server.N` lines as a complete membership. The version is set to 0, because only a
+/// running server knows the current version.
 pub fn completed(mut lines: ServerList) -> Result<Option<Ensemble>> {
     if lines.servers.is_empty() {
         return Ok(None);
@@ -90,8 +93,10 @@ pub fn completed(mut lines: ServerList) -> Result<Option<Ensemble>> {
     Ok(Some(Ensemble { version: 0, ..lines.ensemble }))
 }
 
-/// Returns the ID that this host's server would use. If the server could not tell, as before its
-/// name resolves, the only line with this host's name decides.
+/// Returns the ID that the local server would use.
+///
+/// If the server could not determine its ID, for example because its name does not resolve yet,
+/// this falls back to the only member whose host name matches the local host.
 pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
     let by_address = || own_id::find(lines, &own_id::own_addresses()).ok().map(|(id, _)| id);
     let by_name = || {
@@ -103,9 +108,10 @@ pub fn member_id(data_dir: Option<&Path>, lines: &ServerList) -> Option<i64> {
     data_dir.and_then(my_id).or_else(by_address).or_else(by_name)
 }
 
-/// Returns the client ports of this host's server, and its host name in the membership.
+/// Returns the local server's client endpoints, and its host name in the membership.
 pub fn own_endpoints(config: &ServerConfig) -> Result<(ClientEndpoints, Option<String>)> {
-    // A file that was copied from a member can name a dynamic file that exists only there.
+    // A file copied from another member may refer to a dynamic configuration file that exists only
+    // on that member.
     let lines = server_lines(config).unwrap_or_default();
     let id = member_id(config.data_dir()?.as_deref(), &lines);
     let host = id.and_then(|id| lines.servers.get(&id)?.peer_hosts().next());

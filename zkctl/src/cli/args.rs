@@ -1,6 +1,7 @@
-//! The command line: global options and the table of commands.
+//! Defines the global options and the commands.
 //!
-//! Help, completions, the man page and the shell's commands are all generated from this table.
+//! The help, completion scripts, man page and shell commands are all generated from these
+//! definitions.
 
 use clap::{Parser, Subcommand};
 use zk_config::password::{PasswordExtent, PasswordFile};
@@ -45,7 +46,7 @@ pub struct Line {
     pub command: Command,
 }
 
-/// Whose commands and output to use.
+/// The program whose command syntax and output to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// zkctl's own commands and output.
@@ -70,7 +71,7 @@ pub struct Globals {
     /// Use the servers and credentials saved in this context (see zkctl help context)
     #[arg(long, value_name = "NAME", env = "ZKCTL_CONTEXT")]
     pub context: Option<String>,
-    /// The admin port of the context, or else of `ZKCTL_ADMIN`.
+    /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
     #[arg(skip)]
     pub usual_admin: Option<String>,
     /// Output format: table (default on a terminal), plain (default otherwise) or json
@@ -83,7 +84,7 @@ pub struct Globals {
     pub timeout: Option<f64>,
     /// The admin port address, for commands that use the admin API: host:port, a URL or a socket
     /// path
-    // clap does not read the variable, because health must ignore it.
+    // clap does not read `ZKCTL_ADMIN`, because the `health` command must ignore it.
     #[arg(long, value_name = "ADDRESS", global = true)]
     pub admin: Option<String>,
     /// The session timeout to request; a bare number means milliseconds
@@ -106,13 +107,13 @@ pub struct Globals {
     pub format: Format,
 }
 
-/// Seconds that a call may take when no limit was given.
+/// The request timeout that applies if `--timeout` is not set.
 const DEFAULT_TIMEOUT_SECONDS: f64 = 10.0;
 
-/// Longest limit, in seconds: a year.
+/// The maximum value of `--timeout`, which is one year.
 const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
 
-/// A limit as a duration.
+/// Validates the value of `--timeout` and converts it to a duration.
 pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
     match seconds {
         Some(seconds) if !(0.0..=TIMEOUT_SECONDS_MAX).contains(&seconds) => {
@@ -130,7 +131,7 @@ fn session_timeout(text: &str) -> std::result::Result<i32, String> {
 }
 
 impl Globals {
-    /// The settings for opening sessions.
+    /// Builds the settings for opening sessions, reading any credential files.
     pub fn target(&self) -> Result<Target> {
         let (tls, sasl) = self.secure.open()?;
         let mut auth: Vec<_> =
@@ -139,12 +140,12 @@ impl Globals {
         Ok(Target { auth, tls, sasl, ..self.anonymous_target() })
     }
 
-    /// The same without credentials, for which no file is read.
+    /// Builds the session settings without credentials, so that no files need to be read.
     pub fn anonymous_target(&self) -> Target {
         let seconds =
             self.timeout.unwrap_or(DEFAULT_TIMEOUT_SECONDS).clamp(0.001, TIMEOUT_SECONDS_MAX);
         Target {
-            // An empty variable counts as unset.
+            // An empty environment variable is treated as unset.
             servers: match self.servers.trim() {
                 "" => SERVERS.to_owned(),
                 servers => servers.to_owned(),
@@ -158,7 +159,8 @@ impl Globals {
     }
 }
 
-/// Parses `scheme:auth` or `scheme:@FILE`. Errors never repeat the text: it may be a password.
+/// Parses `scheme:auth` or `scheme:@FILE`. Errors never quote the credentials, which may contain a
+/// password.
 fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     let Some((scheme, credential)) = text.split_once(':') else {
         return Err(Failure::usage("--auth: expected scheme:auth, such as digest:user:password"));
@@ -166,7 +168,8 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     let credential = match credential.strip_prefix('@') {
         None => credential.as_bytes().to_vec(),
         Some(file) => {
-            // Existing ACLs may contain the digest of these exact bytes.
+            // Keep any byte order mark, because existing ACLs may contain the digest of these exact
+            // bytes.
             let extent = PasswordExtent::AllLinesWithMark;
             let contents = PasswordFile::new(znode::read_file(file)?);
             if let ("digest", Some(warning)) = (scheme, contents.warning(extent)) {
@@ -178,7 +181,8 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     Ok((scheme.to_owned(), credential))
 }
 
-/// The commands. Those of zkCli.sh keep its names and options, even where zkctl has its own form.
+/// All commands. The zkCli.sh commands keep their names and options, even if zkctl has an
+/// equivalent.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
     /// List the children of a znode
@@ -352,7 +356,7 @@ pub enum Command {
     Quit,
 }
 
-/// Prints completions for a shell.
+/// The arguments of `completions`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Completions {
     /// The shell to generate completions for
@@ -360,7 +364,7 @@ pub struct Completions {
     pub shell: clap_complete::Shell,
 }
 
-/// A path that may be left out.
+/// A path argument that defaults to the root.
 #[derive(Clone, Debug, clap::Args)]
 pub struct OptionalPath {
     /// The znode
@@ -368,28 +372,28 @@ pub struct OptionalPath {
     pub path: String,
 }
 
-/// Where to connect.
+/// The arguments of `connect`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Connect {
     /// The servers to connect to, as host:port,... (default: the current servers)
     pub servers: Option<String>,
 }
 
-/// A file of commands.
+/// The arguments of `source`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Script {
     /// The file, with one command per line
     pub file: String,
 }
 
-/// A line of the history.
+/// The arguments of `redo`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Redo {
     /// The number of the command in the history
     pub number: usize,
 }
 
-/// On or off.
+/// The arguments of `printwatches`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Switch {
     /// The new setting; omit it to print the current one
@@ -397,7 +401,7 @@ pub struct Switch {
     pub to: Option<String>,
 }
 
-/// Converts the long options that zkCli.sh writes with one dash.
+/// Rewrites zkCli.sh's single-dash `reconfig` options, such as `-add`, with two dashes.
 pub fn double_dash(words: Vec<String>) -> Vec<String> {
     let is_reconfig = words.iter().any(|word| word == "reconfig");
     words
@@ -409,18 +413,20 @@ pub fn double_dash(words: Vec<String>) -> Vec<String> {
         .collect()
 }
 
-/// The arguments that are zkCli's own.
+/// The arguments that zkCli mode handles itself, without clap.
 pub struct OfZkcli {
-    /// The command.
+    /// The command and its arguments.
     pub words: Vec<String>,
-    /// The program is called `zkCli.sh`, and takes the settings of Java's client.
+    /// Whether the program was invoked as `zkCli.sh`, in which case Java client properties apply.
     pub by_name: bool,
-    /// The file of `-client-configuration`.
+    /// The file specified with `-client-configuration`.
     pub configuration: Option<std::path::PathBuf>,
 }
 
-/// In zkCli mode, splits the arguments into zkctl's options and zkCli's command, which clap must
-/// not parse. When the program is called `zkCli.sh`, zkCli's connection options are accepted too.
+/// Separates zkctl's options from the zkCli command, which clap must not parse. Returns `None`
+/// unless zkCli mode is selected.
+///
+/// If the program was invoked as `zkCli.sh`, zkCli's connection options are accepted too.
 pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
     let program = words.first()?;
     let by_name = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
@@ -437,13 +443,14 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
         let name = match name {
             "-server" => "--servers",
             "-timeout" if by_name => "--session-timeout",
-            // zkctl always waits for the connection, and a read-only server shows by its errors.
+            // These flags are ignored. zkctl always waits for the connection, and error messages
+            // reveal a read-only server.
             "-r" | "-waitforconnection" if by_name => {
                 words.next();
                 continue;
             }
             "-client-configuration" if by_name => {
-                // Without a value there is no such file.
+                // A missing value becomes an empty path, which fails to open later.
                 configuration = Some(words.nth(1).cloned().unwrap_or_default().into());
                 continue;
             }

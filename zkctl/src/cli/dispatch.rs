@@ -86,7 +86,7 @@ fn dispatch(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Completions(args) => manual::completions(ctx, args),
         Command::Context(command) => context::run(ctx, command),
         Command::Man => manual::man(ctx),
-        // `main` starts the shell, so this was typed inside it.
+        // `main` starts the shell directly, so this command was entered inside the shell.
         Command::Shell => Err(Failure::usage("shell: already in the shell")),
         // The remaining commands exist for compatibility with zkCli.
         Command::Sync(args) => {
@@ -141,8 +141,10 @@ fn delete_all(ctx: &mut Context<'_>, path: &str) -> Result<()> {
     rm::rm(ctx, &args)
 }
 
-/// False for commands that clean up after an interrupt, or that act on a server's silence. These
-/// check the flag between their steps.
+/// Returns whether an interrupt may cancel the command's waits.
+///
+/// That is unsafe for commands that clean up after an interrupt, or that take action when a server
+/// does not respond. They check the interrupt flag between steps instead.
 fn may_cancel_waits(command: &Command) -> bool {
     match command {
         Command::Cluster(command) => matches!(command, cluster::ClusterCommand::Status),
@@ -154,7 +156,8 @@ fn may_cancel_waits(command: &Command) -> bool {
     }
 }
 
-/// Whether a command handles interrupts. The signal kills all other commands at once.
+/// Returns how a command treats a second interrupt. `None` means that the command installs no
+/// signal handlers, so the first interrupt terminates it.
 pub fn listens(command: &Command) -> Option<Second> {
     match command {
         Command::Shell if std::io::stdin().is_terminal() => Some(Second::IsIgnored),
@@ -163,7 +166,7 @@ pub fn listens(command: &Command) -> Option<Second> {
     }
 }
 
-/// Whether a command may run long and must exit cleanly on an interrupt.
+/// Returns whether a command may run for a long time and must exit cleanly on an interrupt.
 fn is_long_running(command: &Command) -> bool {
     matches!(
         command,
@@ -197,7 +200,7 @@ fn is_long_running(command: &Command) -> bool {
     )
 }
 
-/// The command to run if none is given: the shell, on a terminal.
+/// Returns the command to run if none was specified. This is the shell, which requires a terminal.
 pub fn default_command() -> Result<Command> {
     if std::io::stdin().is_terminal() {
         Ok(Command::Shell)

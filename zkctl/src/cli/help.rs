@@ -1,11 +1,11 @@
-//! The first page of the help: the commands in groups, and zkCli.sh's names in one paragraph.
+//! Formats the top-level help, with the commands grouped by topic.
 
 use clap::Command;
 
-/// Width of the paragraph of names.
+/// The width at which the list of zkCli.sh commands is wrapped.
 const COLUMNS: usize = 80;
 
-/// The headings with their commands. All other commands are names of zkCli.sh.
+/// The help headings and their commands. Any other command is listed as a zkCli.sh command.
 pub const GROUPS: [(&str, &str); 8] = [
     ("Znodes", "get set create edit rm stat acl quota multi"),
     ("Subtrees", "ls tree find du export import cp mv diff ephemerals"),
@@ -17,7 +17,8 @@ pub const GROUPS: [(&str, &str); 8] = [
     ("In the shell", "cd pwd connect source quit"),
 ];
 
-/// Replaces the list of commands in a table's help. `usage` is the line after `Usage:`.
+/// Replaces the flat command list in the help of `root` with groups. `usage` is the text after
+/// `Usage:`.
 pub fn grouped(root: Command, usage: &'static str) -> Command {
     let mut text = String::new();
     for (heading, names) in GROUPS {

@@ -1,4 +1,4 @@
-//! Completions for shells, and the man page, both made from the table of commands.
+//! Generates shell completions and the man page from the command definitions.
 
 use clap::CommandFactory;
 
@@ -17,7 +17,7 @@ pub fn man(ctx: &mut Context<'_>) -> Result<()> {
     ctx.printer.bytes(&page)
 }
 
-/// The man page: the program, then each command with its options.
+/// Renders the man page, including a section for each command.
 pub fn page() -> Result<Vec<u8>> {
     let mut command = Cli::command().term_width(100);
     command.build();
@@ -72,7 +72,7 @@ fn escape(text: &str) -> String {
     if text.starts_with(['.', '\'']) { format!("\\&{text}") } else { text }
 }
 
-/// The positional arguments of a command, each after a blank.
+/// Formats a command's positional arguments, each preceded by a space.
 fn arguments(command: &clap::Command) -> String {
     let mut usage = String::new();
     for arg in command.get_positionals() {
@@ -128,7 +128,7 @@ fn section(out: &mut Vec<u8>, command: &clap::Command, prefix: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
-/// The reference in `docs/ZKCTL.md`. `ZK_WRITE_MANUAL=1 cargo test manual` writes it.
+/// Checks the reference in `docs/ZKCTL.md`. Run `ZK_WRITE_MANUAL=1 cargo test manual` to update it.
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -144,7 +144,8 @@ mod tests {
         format!("| `{name}{}` | {about} |\n", arguments(command))
     }
 
-    /// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.
+    /// Checks that the section after `<!-- generated: NAME -->` equals `text`, or rewrites the
+    /// section if `ZK_WRITE_MANUAL` is set.
     fn generate(page: &str, name: &str, text: &str) {
         let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
         let old = std::fs::read_to_string(&path).unwrap();

@@ -1,4 +1,5 @@
-//! From typed words to a command: arguments, help, the man page and the shell.
+//! The command-line front end, including argument parsing, help, dispatch and the interactive
+//! shell.
 
 pub mod args;
 pub mod help;

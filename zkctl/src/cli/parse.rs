@@ -1,8 +1,11 @@
-//! From the words of a command line, or of a line of the shell, to a command.
+//! Parses the process arguments or a shell line into a command.
 //!
-//! Moves global options before the command, adds the options of a context, and words clap's errors
-//! like zkctl's own. The first of these decides on the servers: `--context` (with `-s`, which then
-//! replaces only the context's servers), `-s`, the variables, the current context, the default.
+//! This module moves global options in front of the command, adds the options of a saved context,
+//! and rewrites clap's errors in zkctl's style.
+//!
+//! In order of precedence, the servers come from `--context`, `-s`, environment variables, the
+//! current context or the default. If both `--context` and `-s` are used, `-s` overrides only the
+//! context's servers.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
@@ -14,11 +17,11 @@ use crate::cli::args::{Cli, Command, Line, double_dash};
 use crate::cli::help;
 use crate::commands::context::{self, ContextCommand, Options};
 
-/// The meaning of valid words.
+/// The result of parsing valid arguments.
 pub enum Parsed<T> {
-    /// A command.
+    /// A command to run.
     Run(T),
-    /// The help or the version, for standard output.
+    /// Help or version text to print to standard output.
     Text(String),
 }
 
@@ -48,7 +51,8 @@ pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
         return Ok(Parsed::Run(cli));
     };
 
-    // As an option, the admin port would change what health checks.
+    // Keep the context's admin address separate, because passing it as `--admin` would change what
+    // the `health` command checks.
     let admin =
         options.iter().position(|(key, _)| key == "admin").map(|index| options.remove(index).1);
     options.retain(|(key, _)| !explicit.iter().any(|(explicit_key, _)| explicit_key == key));
@@ -63,7 +67,7 @@ pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
     Ok(Parsed::Run(cli))
 }
 
-/// Parses a line of the shell.
+/// Parses a line entered in the shell.
 pub fn of_shell(words: Vec<String>) -> Result<Parsed<Line>> {
     let mut root = help::grouped(Line::command(), "COMMAND [OPTIONS]");
     let (words, path) = hoist_global_options(&root, double_dash(words));
@@ -74,7 +78,7 @@ pub fn of_shell(words: Vec<String>) -> Result<Parsed<Line>> {
     }
 }
 
-/// The options on the command line that a context can hold.
+/// Returns the options that were set on the command line and can be saved in a context.
 fn explicit_options(matches: &ArgMatches) -> Options {
     let mut options = Options::new();
     for (key, _) in context::KEYS {
@@ -87,7 +91,7 @@ fn explicit_options(matches: &ArgMatches) -> Options {
     options
 }
 
-/// The context of a command, if it has one.
+/// Returns the name and options of the saved context that applies to the command, if any.
 fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>> {
     use Command::{Completions, Context, Demo, Digest, Man, User, Version};
     use ValueSource::{CommandLine, EnvVariable};
@@ -99,7 +103,7 @@ fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Opt
     }
 
     let name = cli.globals.context.as_deref();
-    // An empty variable counts as unset.
+    // An empty environment variable is treated as unset.
     let source = |id: &str, value: &str| {
         matches.value_source(id).filter(|source| *source == CommandLine || !value.trim().is_empty())
     };
@@ -115,7 +119,7 @@ fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Opt
     }
 }
 
-/// The option of a command that a word such as `--name` or `-n` means.
+/// Looks up one of the command's options by a flag such as `--name` or `-n`.
 fn find_option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
     command.get_arguments().find(|arg| match word.strip_prefix("--") {
         Some(name) => {
@@ -126,10 +130,11 @@ fn find_option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
     })
 }
 
-/// Moves long global options before the command, unless the command has its own of that name.
-/// Also returns the names of the command and its subcommand.
+/// Moves long global options in front of the command, unless the command has an option of the same
+/// name. Returns the reordered words, and the names of the command and its subcommands.
 ///
-/// clap's own global options cannot do this: `-s` has other meanings after `get` and `create`.
+/// clap's global options cannot be used for this, because `-s` means something else after `get` and
+/// `create`.
 fn hoist_global_options(root: &clap::Command, words: Vec<String>) -> (Vec<String>, Vec<String>) {
     let mut front = Vec::new();
     let mut rest = Vec::new();
@@ -160,7 +165,8 @@ fn hoist_global_options(root: &clap::Command, words: Vec<String>) -> (Vec<String
             name == word && own.or(global).is_some_and(|arg| arg.get_action().takes_values());
         let value = words.next_if(|next| needs_value && (next == "-" || !next.starts_with('-')));
         if moves && needs_value && value.is_none() {
-            // In front, the option would take the command as its value.
+            // If it were moved, the option would consume the command as its value. Return it alone
+            // so that clap reports the missing value.
             return (vec![word], Vec::new());
         }
         let destination = if moves { &mut front } else { &mut rest };
@@ -173,7 +179,8 @@ fn hoist_global_options(root: &clap::Command, words: Vec<String>) -> (Vec<String
     (front, path)
 }
 
-/// The text of a help that was asked for, or the failure. `path` leads to the command.
+/// Converts a clap error into the requested help text or a usage error. `path` contains the names
+/// of the command and its subcommands.
 fn explain_error(
     root: &clap::Command,
     words: &[String],
@@ -197,7 +204,7 @@ fn explain_error(
 
     let word = error_context(ContextKind::InvalidArg);
     let is_unknown = error.kind() == ErrorKind::UnknownArgument;
-    // In `ls / -s HOST` the command's own -s is a switch, which leaves the host over.
+    // In `ls / -s HOST`, `-s` is a flag of `ls` itself, so clap reports the host as unexpected.
     let own = words.iter().skip_while(|word| root.find_subcommand(word).is_none());
     let is_host = own.clone().zip(own.skip(1)).any(|(flag, next)| flag == "-s" && next == word)
         && !is_shell
@@ -226,7 +233,7 @@ fn explain_error(
         _ if is_unknown && (word == "-s" || is_host) => {
             "after the command, write --servers for -s".to_owned()
         }
-        // clap's tip makes a misspelt option the value of an argument.
+        // Drop clap's tip, which suggests passing the misspelled option as a value.
         _ if is_unknown && word.trim_start_matches('-').starts_with(char::is_alphabetic) => {
             let lines = text.lines().filter(|line| !line.contains("tip: to pass"));
             reword_clap_error(
@@ -239,11 +246,12 @@ fn explain_error(
     }))
 }
 
-/// clap's message with its tips and usage line, but without advice that does not apply.
+/// Rewrites clap's error message, keeping the usage line and only the tips that apply.
 fn reword_clap_error(text: &str, command: &clap::Command, help: &str) -> String {
     let text = text.strip_prefix("error: ").unwrap_or(text);
     let text = text.replace("invalid digit found in string", "give a whole number");
-    // Only data and commands may begin with a dash.
+    // The tip about `--` is useful only for znode data and child commands, which may start with a
+    // dash.
     let has_data = command.get_positionals().any(|arg| arg.get_id() == "data" || arg.is_last_set());
     let applies = |line: &&str| {
         !line.is_empty() && !line.starts_with("For more") && (has_data || !line.contains("'-- "))

@@ -1,4 +1,4 @@
-//! Reads lines from a terminal, with editing, a history, and completion of commands and paths.
+//! Reads lines from the terminal, with line editing, history, and completion of commands and paths.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -15,31 +15,31 @@ use crate::output::printer::{complain, printable};
 use crate::output::style::grouped;
 use crate::session::context::join;
 
-/// Lines that are kept.
+/// The maximum number of lines in the command history.
 const HISTORY_MAX: usize = 2000;
 
-/// Most names that a completion lists. All others still count for the common beginning.
+/// The maximum number of completions to list. The common prefix is still computed from all matches.
 const CANDIDATES_MAX: usize = 200;
 
-/// A completion may take this fraction of a call's time limit. The keyboard is not read meanwhile.
+/// The request timeout is divided by this number during completion, which blocks keyboard input.
 const COMPLETION_DIVISOR: u64 = 3;
 
-/// A line that contains one of these may hold a password, and stays out of the history file.
+/// Words that suggest that a line contains a password. Such lines are not saved in the history.
 const SECRET_MARKERS: [&str; 3] = ["addauth", "--auth", "--user"];
 
-/// A terminal that reads lines.
+/// An interactive line editor that saves its history on drop.
 pub struct Prompt(Editor<ShellCompleter, DefaultHistory>);
 
-/// The state that completion uses.
+/// The state needed to complete commands and paths.
 #[derive(Default, Helper, Hinter, Highlighter, Validator)]
 struct ShellCompleter {
     client: Option<Client>,
     cwd: String,
-    /// Each command with its subcommands.
+    /// The name of each command, with the names of its subcommands.
     commands: Vec<(String, Vec<String>)>,
 }
 
-/// Whether a person types the commands.
+/// Returns whether commands are being read from a terminal.
 pub fn is_interactive() -> bool {
     std::io::stdin().is_terminal()
 }
@@ -53,7 +53,8 @@ fn history_file() -> Option<PathBuf> {
 }
 
 impl Prompt {
-    /// Loads the history. `commands` are completed, each with its subcommands.
+    /// Creates the editor and loads the history. `commands` lists the commands and subcommands to
+    /// complete.
     pub fn open(commands: Vec<(String, Vec<String>)>) -> Result<Prompt> {
         let config = rustyline::Config::builder()
             .max_history_size(HISTORY_MAX)
@@ -65,18 +66,18 @@ impl Prompt {
         let mut editor = Editor::with_config(config).map_err(terminal_failure)?;
         editor.set_helper(Some(ShellCompleter { commands, ..ShellCompleter::default() }));
         if let Some(file) = history_file() {
-            // The history file does not exist at the first start.
+            // The history file does not exist on the first run.
             let _ = editor.load_history(&file);
         }
         Ok(Prompt(editor))
     }
 
-    /// Prints above the line that is being typed, if the terminal can do that.
+    /// Returns a printer that writes above the line being edited, if the terminal supports that.
     pub fn above(&mut self) -> Option<impl ExternalPrinter + Send + use<>> {
         self.0.create_external_printer().ok()
     }
 
-    /// Reads a line. Returns an empty one after Ctrl-C, and `None` after Ctrl-D.
+    /// Reads a line. Returns an empty line after Ctrl-C, and `None` after Ctrl-D.
     pub fn read(
         &mut self,
         text: &str,
@@ -87,7 +88,7 @@ impl Prompt {
         completer.client = client;
         completer.cwd = cwd.to_owned();
         let read = self.0.readline(&printable(text));
-        // A clone of the client would keep a lost session open.
+        // Drop the completer's client, which would otherwise keep a lost session open.
         self.0.helper_mut().expect("open has set it").client = None;
 
         let line = match read {
@@ -127,7 +128,7 @@ impl Completer for ShellCompleter {
 }
 
 impl ShellCompleter {
-    /// The start of the last word of a line, and its completions.
+    /// Returns the offset of the last word in `line`, and the completions for that word.
     fn candidates(&self, line: &str) -> (usize, Vec<Pair>) {
         let (offset, word) = last_word(line);
         let before: Vec<&str> = line[..offset].split_whitespace().collect();
@@ -153,18 +154,18 @@ impl ShellCompleter {
         let (parent_prefix, prefix) = word.split_at(word.rfind('/').map_or(0, |offset| offset + 1));
         let parent = join(&self.cwd, parent_prefix);
         let limit_ms = client.call_timeout_ms().div_ceil(COMPLETION_DIVISOR);
-        // Errors are ignored: they must not disturb the line.
+        // Ignore errors, because printing them would disrupt the line being edited.
         let names = client.run_with(calls::children(&parent, false), None, limit_ms);
         (offset, path_candidates(parent_prefix, prefix, names.unwrap_or_default()))
     }
 }
 
-/// Where the last word of a line starts, and that word without its quotes.
+/// Returns the offset of the last word in `line`, and that word without its quotes.
 fn last_word(line: &str) -> (usize, String) {
     let whitespace = line.char_indices().filter(|(_, c)| c.is_whitespace());
     let starts = whitespace.map(|(offset, c)| offset + c.len_utf8()).rev();
-    // A blank inside quotes or after a backslash does not end a word, so the next character would
-    // not start another one.
+    // Quoted or escaped whitespace does not end a word. A word starts at an offset only if
+    // appending a character there would change the word count.
     let count = |text: &str| split(text).ok().map(|words| words.len());
     let is_start = |offset: &usize| {
         let before = count(&line[..*offset]);
@@ -176,10 +177,12 @@ fn last_word(line: &str) -> (usize, String) {
     (offset, closed.and_then(|mut words| words.pop()).unwrap_or_default())
 }
 
-/// The completions of `above` + `begun`, from the names of the children of `above`. The editor
-/// inserts what all replacements share, so each is the common beginning of all names that fit.
+/// Returns the path completions for the child `names` that start with `prefix`.
+///
+/// The editor inserts the common prefix of the replacements. Since the list may be truncated, every
+/// replacement is set to the common prefix of all matching names.
 fn path_candidates(parent_prefix: &str, prefix: &str, mut names: Vec<String>) -> Vec<Pair> {
-    // The editor would send the other characters to the terminal as they are.
+    // Skip names with control characters, because the editor would print them unescaped.
     names.retain(|name| name.starts_with(prefix) && printable(name) == *name);
     names.sort_unstable();
     let (Some(first), Some(last)) = (names.first(), names.last()) else { return Vec::new() };
@@ -188,7 +191,7 @@ fn path_candidates(parent_prefix: &str, prefix: &str, mut names: Vec<String>) ->
     let word: String = parent_prefix.chars().chain(shared).collect();
     let mut replacement = if word.is_empty() { word } else { quoted(&word) };
     if names.len() > 1 && replacement.ends_with('"') {
-        // The rest of the name belongs inside the quotes.
+        // Leave the quote open, because the name is still incomplete.
         replacement.pop();
     }
 

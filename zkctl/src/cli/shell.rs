@@ -1,8 +1,7 @@
-//! The interactive shell: the same commands in one session, with a working znode, completion of
-//! commands and paths, and a history.
+//! The interactive shell, which runs commands in one session and keeps a working znode.
 //!
-//! If standard input is not a terminal, it is read line by line, without prompt or history file.
-//! The exit code is then that of the first line that failed.
+//! If standard input is not a terminal, the shell reads it line by line, without a prompt or
+//! history file. It then exits with the code of the first command that failed.
 
 use std::io::BufRead;
 use std::sync::{Arc, Mutex};
@@ -23,9 +22,9 @@ use crate::output::printer::{Output, complain, harmless, report};
 use crate::session::context::Context;
 use crate::tree::znode::read_file;
 
-/// The state between lines.
+/// The state that the shell keeps between commands.
 struct Shell {
-    /// The name of the context, until `connect` names other servers.
+    /// The name of the saved context in use. It is cleared when `connect` selects other servers.
     context: Option<String>,
     history: Vec<String>,
     print_watches: bool,
@@ -63,7 +62,7 @@ pub fn shell(ctx: &mut Context<'_>, context: Option<String>) -> Result<()> {
     }
 }
 
-/// Each command with its subcommands.
+/// Returns the names of all commands and their subcommands, for completion.
 fn commands() -> Vec<(String, Vec<String>)> {
     let name = |command: &clap::Command| command.get_name().to_owned();
     let root = Line::command();
@@ -75,7 +74,7 @@ fn commands() -> Vec<(String, Vec<String>)> {
 
 fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
     let mut prompt = Prompt::open(commands())?;
-    // If the terminal cannot print above the line, events wait until the line is entered.
+    // If the terminal cannot print above the prompt, events are queued until a line is entered.
     let printer = prompt.above().map(|printer| Arc::new(Mutex::new(printer)));
     let servers = &ctx.target.servers;
     eprintln!("Connected to {servers}. help lists the commands, Tab completes, exit leaves.");
@@ -102,7 +101,7 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
 }
 
 impl Shell {
-    /// Prints events that arrive during typing above the line.
+    /// Installs a handler that prints watch events above the prompt while the user is typing.
     fn tap<P: ExternalPrinter + Send + 'static>(
         &self,
         ctx: &mut Context<'_>,
@@ -116,7 +115,7 @@ impl Shell {
         let json = self.output == Output::Json;
         ctx.conn()?.tap(Some(Box::new(move |event| {
             if print_watches && let Ok(mut printer) = printer.lock() {
-                // If the terminal is gone, the next read ends the shell.
+                // If the terminal has been closed, the next read ends the shell.
                 let _ = printer.print(format!("{}\n", harmless(&event_line(json, event, None))));
             }
         })));
@@ -160,7 +159,7 @@ impl Shell {
             None => line.to_owned(),
         };
 
-        // A script may have such a word as data.
+        // These checks apply only to interactive use, because a script may pass such words as data.
         if is_interactive() {
             if line.trim() == "clear" {
                 return ctx.printer.clear().map(|()| true);
@@ -224,7 +223,7 @@ impl Shell {
     fn command(&mut self, ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         match command {
             Command::Connect(args) => {
-                // The old session may be lost already.
+                // Closing fails if the old session has already been lost.
                 let _ = ctx.close();
                 if let Some(servers) = &args.servers {
                     ctx.target.servers = servers.clone();
@@ -268,7 +267,8 @@ impl Shell {
         }
     }
 
-    /// Parses all lines of a file, and then runs them.
+    /// Runs the commands in a file. The whole file is parsed first, so that nothing runs if it has
+    /// a syntax error.
     fn source(&mut self, ctx: &mut Context<'_>, file: &str) -> Result<()> {
         let mut lines = Vec::new();
         let parsed = each_line(&read_file(file)?[..], |text| match of_shell(split(text)?)? {
@@ -299,7 +299,7 @@ impl Shell {
     }
 
     fn redo(&mut self, ctx: &mut Context<'_>, number: usize) -> Result<()> {
-        // The last entry is this redo.
+        // The last history entry is the `redo` command itself.
         let last = self.history.len() - 1;
         let Some(line) = self.history[..last].get(number).cloned() else {
             let message = format!("redo {number}: no such line; see history");

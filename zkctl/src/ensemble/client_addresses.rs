@@ -1,8 +1,7 @@
-//! The client addresses of an ensemble's members: the plain ones, or those for TLS if zkctl uses
-//! it.
+//! Determines the client addresses of an ensemble's members, using TLS ports if zkctl uses TLS.
 //!
-//! A member's line names its plain port, but rarely a TLS port, which servers before 3.10 refuse.
-//! If the line names no port, the port of `-s` is used.
+//! A `server.N` line usually includes the plaintext port. It rarely includes a TLS port, because
+//! ZooKeeper rejects that before 3.10. If the port is missing, it is taken from `-s`.
 
 use zk_wire::ensemble::{HostPort, Server, is_wildcard};
 
@@ -12,21 +11,22 @@ use crate::session::secure;
 /// The default client port.
 const DEFAULT_PORT: &str = "2181";
 
-/// Finds the address of a member from its line and the command line.
+/// A resolver that derives a member's client address from its `server.N` line and the command line.
 #[derive(Clone, Debug)]
 pub struct ClientAddresses {
     /// Whether zkctl uses TLS.
     tls: bool,
-    /// The servers of `-s`, as `host:port`.
+    /// The servers specified with `-s`, as `host:port`.
     named: Vec<String>,
 }
 
-/// `host:port`, with an IPv6 address in brackets.
+/// Formats `host:port`, putting an IPv6 address in brackets.
 pub fn joined(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The host for clients. A wildcard address is replaced by the host of the quorum port.
+/// Returns the host that clients should connect to. A wildcard address is replaced with the host of
+/// the quorum address.
 fn host_of<'a>(server: &'a Server, endpoint: Option<&'a HostPort>) -> &'a str {
     let endpoint = endpoint.map(|endpoint| endpoint.host.as_str());
     endpoint
@@ -34,29 +34,29 @@ fn host_of<'a>(server: &'a Server, endpoint: Option<&'a HostPort>) -> &'a str {
         .unwrap_or(&server.addresses[0].host)
 }
 
-/// The plain client address in a server's line, if any.
+/// Returns the plaintext client address in a `server.N` line, if it has one.
 pub fn plain(server: &Server) -> Option<String> {
     let endpoint = server.client.as_ref()?;
     Some(joined(host_of(server, Some(endpoint)), &endpoint.port.to_string()))
 }
 
 impl ClientAddresses {
-    /// `named` are the servers of `-s`.
+    /// Creates a resolver that takes missing ports from the `named` servers.
     pub fn new(named: &[String]) -> ClientAddresses {
         ClientAddresses { tls: secure::security().has_tls(), named: named.to_vec() }
     }
 
-    /// The same for connections that use TLS, or not, whatever the command line has.
+    /// Selects TLS or plaintext ports, overriding the command line.
     pub fn with_tls(self, tls: bool) -> ClientAddresses {
         ClientAddresses { tls, ..self }
     }
 
-    /// Whether a member's line names no port, so that [`Self::of`] guesses it.
+    /// Returns whether the member's port must be guessed because its `server.N` line has none.
     pub fn guesses(&self, server: &Server) -> bool {
         if self.tls { server.secure_client.is_none() } else { server.client.is_none() }
     }
 
-    /// A member's address, with the port of `-s` if its line names none.
+    /// Returns a member's client address, taking the port from `-s` if necessary.
     pub fn of(&self, server: &Server) -> String {
         let listed = if self.tls { &server.secure_client } else { &server.client };
         match listed {
@@ -68,7 +68,7 @@ impl ClientAddresses {
         }
     }
 
-    /// The port that `-s` has for a host, or else for its first server.
+    /// Returns the port that `-s` specifies for `name`, falling back to the first server's port.
     fn port(&self, name: &str) -> &str {
         let same = self.named.iter().find(|named| host(named).eq_ignore_ascii_case(name));
         let named = same.or(self.named.first()).and_then(|named| named.rsplit_once(':'));

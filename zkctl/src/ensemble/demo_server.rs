@@ -21,14 +21,14 @@ pub fn config_file(ctx: &Context<'_>) -> Option<PathBuf> {
     servers.iter().find_map(|server| config_file_of(ctx, server))
 }
 
-/// Returns the admin socket of the same server, and the server's report.
+/// Returns an admin client and the ensemble report for the first demo server that is serving.
 pub fn report(ctx: &Context<'_>) -> Option<(Client, Report)> {
     let client = Client::of_socket(&socket_path(ctx)?, limit(ctx));
     let report = client.report().ok()??;
     Some((client, report))
 }
 
-/// Returns the cause and the remedy if the demo's directory cannot contain an admin socket.
+/// Explains why the demo has no admin socket, if its directory cannot contain one.
 pub fn socket_problem(ctx: &Context<'_>) -> Option<String> {
     let socket = socket_path(ctx)?;
     let problem = path_problem(&socket)?;
@@ -53,7 +53,7 @@ fn path_problem(socket: &Path) -> Option<&'static str> {
 fn config_file_of(ctx: &Context<'_>, server: &str) -> Option<PathBuf> {
     let ("localhost" | "127.0.0.1", port) = server.rsplit_once(':')? else { return None };
     let Answer::Text(answer) = ask(server, "conf", limit(ctx)) else { return None };
-    // The server reports DIRECTORY/data/version-2.
+    // The server reports its data directory as `DIRECTORY/data/version-2`.
     let file = Path::new(fields(&answer).get("dataDir")?).ancestors().nth(2)?.join("zoo.cfg");
     let user = nix::unistd::geteuid().as_raw();
     if file.symlink_metadata().ok()?.uid() != user {

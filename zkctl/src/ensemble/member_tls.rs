@@ -1,7 +1,7 @@
-//! Lets an administrative command on a server reach an ensemble that accepts only TLS.
+//! Lets an administrative command on a server's host connect to an ensemble that accepts only TLS.
 //!
-//! The server's configuration provides the port and the certificate, unless the command line
-//! does. A login is never taken from the server's files.
+//! The port and certificate come from the server's configuration, unless they are specified on the
+//! command line. Login credentials are never taken from the server's files.
 
 use std::path::Path;
 
@@ -23,15 +23,15 @@ use crate::session::context::Context;
 use crate::session::four_letter::{connect, host};
 use crate::session::secure;
 
-/// TLS ports, and the certificates for connecting to them.
+/// The TLS addresses of one or more servers, and the certificates for connecting to them.
 pub struct TlsRoute {
     target: Target,
     security: Security,
 }
 
 impl TlsRoute {
-    /// Returns the route to the members in `-s`, which are expected to have the TLS port of `conf`.
-    /// Returns `None` if the command line should be used as it is.
+    /// Returns a route to the members in `-s`, assuming that they use the TLS port configured in
+    /// `conf`. Returns `None` if the command-line options should be used unchanged.
     pub fn to_members(ctx: &Context<'_>, conf: &Path) -> Option<TlsRoute> {
         let config = zoo_cfg::load(conf).ok()?;
         let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;
@@ -46,8 +46,7 @@ impl TlsRoute {
         Some(route)
     }
 
-    /// Returns the route to this host's server, if the command means that server and it accepts
-    /// only TLS.
+    /// Returns a route to the local server, if the command targets it and it accepts only TLS.
     pub fn to_own_server(ctx: &mut Context<'_>) -> Option<TlsRoute> {
         let is_default = ctx.target.servers == SERVERS;
         if !is_default && ctx.target.tls.is_some() {
@@ -58,7 +57,8 @@ impl TlsRoute {
         let running = Client::local(ctx).ok().flatten().and_then(|client| client.settings().ok());
         let mut documents =
             Vec::from_iter(running.and_then(|text| Document::parse(text.as_bytes()).ok()));
-        // The server may be stopped, and it does not report the passwords of its stores.
+        // Also try the configuration file, because the server may be stopped, and it does not
+        // report its key store passwords.
         if is_default && packaged.exists() && connect(SERVERS, limit(ctx)).is_err() {
             documents.extend(zoo_cfg::read(packaged).ok());
         }
@@ -75,7 +75,8 @@ impl TlsRoute {
                 host: named.map_or("localhost", String::as_str).to_owned(),
                 port: *port,
             };
-            // Only this host is contacted for a standalone server, and its public name is unknown.
+            // Skip host name verification for a standalone server. Its public name is unknown, and
+            // the connection stays on this host.
             TlsRoute::new(ctx, &config, own.to_string(), member_host.is_some())
         })
     }
@@ -98,7 +99,8 @@ impl TlsRoute {
     }
 }
 
-/// Runs a command over a route, if there is one. Later commands of a shell are not affected.
+/// Runs `command` using `route`, if there is one. The previous connection settings are restored
+/// afterward, so later shell commands are not affected.
 pub fn with_route<T>(
     ctx: &mut Context<'_>,
     route: Option<TlsRoute>,

@@ -1,4 +1,4 @@
-//! What the commands on servers share: where the members are, and in which state.
+//! Locates the members of an ensemble and determines their state, for administrative commands.
 
 pub mod client_addresses;
 pub mod survey;

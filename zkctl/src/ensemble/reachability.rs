@@ -1,18 +1,19 @@
-//! Which members their peers cannot connect to, according to those peers.
+//! Collects the servers' reports about peers that they cannot connect to.
 //!
-//! The servers make the checks themselves, because the peer ports are often closed to this command.
+//! The servers perform these checks themselves, because a firewall often blocks zkctl from the
+//! quorum and election ports.
 
 use std::collections::BTreeMap;
 
 use crate::ensemble::admin::Report;
 use crate::ensemble::survey::Seen;
 
-/// For each server that has answered, the members that it cannot reach and the cause.
+/// The unreachable peers and the causes, keyed by the ID of the reporting server.
 #[derive(Debug, Default)]
 pub struct PeerReachability(BTreeMap<i64, BTreeMap<i64, String>>);
 
 impl PeerReachability {
-    /// From the members that serve, and from the local socket.
+    /// Combines the reports of the serving members with the local server's report.
     pub fn of(members: &[Seen], own: Option<&Report>) -> PeerReachability {
         let serving = members.iter().filter(|member| member.status.mode().is_some());
         let mut reports = BTreeMap::new();
@@ -27,13 +28,15 @@ impl PeerReachability {
         PeerReachability(reports)
     }
 
-    /// Why a member cannot be reached, as a predicate for its name.
+    /// Describes why a member is unreachable, in a phrase that follows the member's name.
     pub fn fault(&self, id: i64) -> Option<String> {
         self.fault_among(id, |_| true)
     }
 
-    /// The same among the `staying` voters. What a server that stops cannot reach matters only if none
-    /// of them has answered: the fault may be in its own host.
+    /// Describes why a member is unreachable from the voters that are `staying` after a stop.
+    ///
+    /// The report of a stopping server is used only if none of the other voters has responded,
+    /// because the fault may be on the stopping server's own host.
     pub fn fault_after_stop(&self, id: i64, staying: &[i64]) -> Option<String> {
         let has_witness = staying.iter().any(|other| *other != id && self.0.contains_key(other));
         self.fault_among(id, |witness| !has_witness || staying.contains(&witness))

@@ -1,4 +1,4 @@
-//! The servers that a command asks, and the configuration that lists them.
+//! Selects the servers that a command queries, and reads the ensemble's configuration.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::no_session::quorum_is_lost;
 
-/// The znode with the ensemble's configuration.
+/// The znode that contains the ensemble's configuration.
 pub const CONFIG: &str = "/zookeeper/config";
 
-/// The servers to ask: those of `-s`, or with `all` the members in the configuration.
+/// Returns the addresses to query. These are the servers in `-s`, or every member if `all` is true.
 pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     let (targets, members) = located(ctx, all)?;
     for Seen { id, status, .. } in members.iter().filter(|member| member.address.is_none()) {
@@ -26,7 +26,7 @@ pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     Ok(targets)
 }
 
-/// Like [`servers`], and with `all` what each member has answered.
+/// Returns the same addresses as [`servers`], and also each member's state if `all` is true.
 pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<Seen>)> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
@@ -41,10 +41,10 @@ pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<See
     Ok((if targets.is_empty() { named } else { targets }, members))
 }
 
-/// Reads the configuration from the servers of `-s`; `None` on a standalone server.
+/// Reads the membership from the servers in `-s`. Returns `None` for a standalone server.
 pub fn configuration(ctx: &mut Context<'_>) -> Result<Option<Ensemble>> {
     let read = match ctx.target.servers.split_once('/') {
-        // The configuration is outside every chroot.
+        // The configuration znode is outside the chroot, so use a session without one.
         Some((servers, _)) => {
             let conn = Conn::open(&Target { servers: servers.to_owned(), ..ctx.target.clone() })?;
             conn.get(CONFIG, false).and_then(|read| conn.close().map(|()| read))
@@ -54,14 +54,14 @@ pub fn configuration(ctx: &mut Context<'_>) -> Result<Option<Ensemble>> {
     parse_config(&read?.0.unwrap_or_default())
 }
 
-/// The configuration of an ensemble; `None` on a standalone server.
+/// Parses the data of the configuration znode. Returns `None` for a standalone server.
 pub fn parse_config(data: &[u8]) -> Result<Option<Ensemble>> {
     parse_members(&String::from_utf8_lossy(data)).map_err(|error| {
         Failure::new(exit::FAILED, format!("{CONFIG}: {error}; read it with zkctl get {CONFIG}"))
     })
 }
 
-/// Time limit for one answer.
+/// Returns the timeout for a single request.
 pub fn limit(ctx: &Context<'_>) -> Duration {
     Duration::from_millis(ctx.target.call_timeout_ms)
 }

@@ -1,4 +1,4 @@
-//! The state of each member, from its own answer and from the leader's report.
+//! Determines each member's state from its own response and from the leader's report.
 
 use serde_json::{Value, json};
 use zk_wire::Zxid;
@@ -13,20 +13,23 @@ use crate::ensemble::survey::{Seen, ServerFault, Status, Survey};
 use crate::session::conn::SERVERS;
 use crate::session::context::Context;
 
-/// The servers of `-s`. Without that option the socket may have answered, whatever the client port is.
+/// Names the target servers for use in a message. Without `-s`, no address is shown, because the
+/// response may have come from the local socket of a server with a different client port.
 pub fn named<'a>(ctx: &'a Context<'_>) -> &'a str {
     if ctx.target.servers == SERVERS { "this host's server" } else { &ctx.target.servers }
 }
 
-/// The failure of a command for ensembles on a standalone server.
+/// Returns the failure for running an ensemble command against a standalone server.
 pub fn standalone(ctx: &Context<'_>) -> Failure {
     let servers = named(ctx);
     let remedy = "set up an ensemble with cluster init, or name a member with -s";
     Failure::new(exit::NO, format!("{servers} is standalone; {remedy}"))
 }
 
-/// Asks the members, and corrects their answers by what the leader knows: a client port may be
-/// closed to this command, and a member may not have noticed that it is cut off.
+/// Queries the members, and corrects their states using the leader's view.
+///
+/// The correction is needed because zkctl may be unable to reach a member's client port, and
+/// because a member may not have noticed yet that it is partitioned.
 pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<Seen> {
     let mut members = survey.members(list);
     let Some(report) = report else { return members };
@@ -48,15 +51,19 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
     members
 }
 
-/// The way to the members. If this host's server has no plain port and the command has no certificate, they
-/// are asked with the server's own, provided that it can be read without a password of the settings.
+/// Creates the prober for querying the members.
+///
+/// If the local server accepts only TLS and the command has no TLS options, the server's own
+/// certificate is used. That works only if its key store can be opened without a password from the
+/// configuration file.
 pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
     let as_member = || {
         if ctx.target.tls.is_some() {
             return None;
         }
         let (client, report) = own?;
-        // The list may name a plain port that the server has closed.
+        // Use the effective settings, because the membership may list a plaintext port that the
+        // server has disabled.
         let (config, endpoints) = zoo_cfg::reported(&client.settings().ok()?)?;
         let port = endpoints.tls_only()?.port.to_string();
         let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;

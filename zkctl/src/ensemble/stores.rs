@@ -1,4 +1,4 @@
-//! The key stores and trust stores that a server's settings name.
+//! Locates the key stores and trust stores in a server's configuration, and reads their passwords.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ fn unreadable(path: &Path, error: std::io::Error) -> Failure {
     Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 
-/// The password in a file.
+/// Reads a store password from a file.
 pub fn password(path: &Path) -> Result<String> {
     let file = PasswordFile::read(path).map_err(|error| unreadable(path, error))?;
     if let Some(warning) = file.warning(PasswordExtent::AllLines) {
@@ -24,7 +24,8 @@ pub fn password(path: &Path) -> Result<String> {
     file.text(PasswordExtent::AllLines).map_err(|error| unreadable(path, error))
 }
 
-/// Returns the file and the password of a store, such as `keyStore`, in a family such as `ssl.`.
+/// Returns the path and password of a configured store. `family` is a key prefix such as `ssl.`,
+/// and `name` is `keyStore` or `trustStore`.
 pub fn configured(
     config: &ServerConfig,
     family: &str,
@@ -48,7 +49,7 @@ pub fn configured(
     Ok(Some((path, password)))
 }
 
-/// Returns the server's own stores, with which a command can connect to the members' TLS ports.
+/// Builds client TLS settings from the server's own stores, for connecting to other members.
 pub fn client_tls(config: &ServerConfig) -> Result<Option<Tls>> {
     let stores =
         configured(config, "ssl.", "trustStore")?.zip(configured(config, "ssl.", "keyStore")?);

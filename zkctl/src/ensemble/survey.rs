@@ -1,8 +1,9 @@
-//! Asks the members of an ensemble for their state, at their client ports.
+//! Queries the state of an ensemble's members through their client ports.
 //!
-//! An answer counts only for the member that gave it: an address may be a guess, or lead to another
-//! server. zk-agent returns its id for the word `self`. Any other server is known by a session,
-//! whose id begins with the last byte of the server's. Neither needs a login or a whitelist.
+//! An address may be a guess or may lead to a different server, so each response is attributed to
+//! the member that actually sent it. zk-agent reports its ID in response to the word `self`. Other
+//! servers are identified by opening a session, because the high byte of a session ID is the low
+//! byte of the server ID. Neither method needs a login or a whitelist entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,25 +23,26 @@ use crate::session::context::Context;
 use crate::session::four_letter::{Answer, NoAnswer, ask_by};
 use crate::session::secure;
 
-/// Time limit for one answer: a slower server does not count.
+/// The maximum time to wait for a response. A slower server is treated as unreachable.
 const RESPONSE_TIMEOUT_MS_MAX: u64 = 3000;
 
-/// The session that identifies a server cannot be closed without a login, so it is short.
+/// The timeout of the session that identifies a server. It is short, because closing the session
+/// may require a login.
 const SESSION_TIMEOUT_MS: i32 = 6000;
 
-/// A server's state, from `srvr`.
+/// A server's state, based on its response to `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
     /// The server is serving. `reported` is `None` if only the leader has confirmed this.
     Serves { mode: ServerMode, zxid: Zxid, reported: Option<Box<ServerStatus>> },
-    /// The server has answered, but does not count toward a quorum.
+    /// The server responded, but does not count toward a quorum.
     Not(ServerFault),
-    /// The server has not answered.
+    /// The server did not respond.
     Silent(NoAnswer),
 }
 
 impl Status {
-    /// Reads an answer to `srvr`.
+    /// Interprets a response to `srvr`.
     pub fn of(answer: &Answer) -> Status {
         let reported = match answer {
             Answer::Text(text) => ServerStatus::parse(text),
@@ -60,7 +62,7 @@ impl Status {
         }
     }
 
-    /// The mode of a server that serves.
+    /// Returns the server's mode if it is serving.
     pub fn mode(&self) -> Option<ServerMode> {
         if let Status::Serves { mode, .. } = self { Some(*mode) } else { None }
     }
@@ -79,7 +81,8 @@ impl Status {
     }
 }
 
-/// Why a running server does not count toward a quorum. It is displayed after the server's name.
+/// The reason why a running server does not count toward a quorum. Its `Display` output is meant to
+/// follow the server's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ServerFault {
     NotServing,
@@ -117,26 +120,27 @@ impl fmt::Display for ServerFault {
     }
 }
 
-/// What is known of a member.
+/// The observed state of one member.
 #[derive(Clone, Debug)]
 pub struct Seen {
     pub id: i64,
-    /// Its client address; `None` if every known one leads to another server.
+    /// The member's client address, or `None` if every known address leads to another server.
     pub address: Option<String>,
     pub status: Status,
     pub info: Option<MemberStatus>,
 }
 
-/// What the server at an address has answered.
+/// The responses from the server at one address.
 pub struct Reply {
     pub status: Status,
     pub info: Option<MemberStatus>,
-    /// The id of a session that it has opened.
+    /// The ID of the session that was opened to identify the server.
     session: Option<i64>,
 }
 
 impl Reply {
-    /// Whether it can be from this member. A session fits all ids with the same last byte.
+    /// Returns whether the reply could be from member `id`. A session ID matches every server ID
+    /// with the same low byte.
     fn may_be_from(&self, id: i64) -> bool {
         match &self.info {
             Some(info) => !info.is_standalone() && info.id == id,
@@ -144,7 +148,7 @@ impl Reply {
         }
     }
 
-    /// The only member that it can be from.
+    /// Returns the ID of the member that sent the reply, if exactly one member matches.
     pub fn member(&self, ensemble: &Ensemble) -> Option<i64> {
         let mut ids = ensemble.servers.keys().filter(|id| self.may_be_from(**id));
         match (ids.next(), ids.next()) {
@@ -154,16 +158,16 @@ impl Reply {
     }
 }
 
-/// The way to the members' client ports.
+/// The connection settings for querying members through their client ports.
 pub struct Survey {
     target: Target,
     security: Security,
-    /// Addresses that may be those of members, and whose ports the others may have too.
+    /// Candidate member addresses. Their ports also serve as guesses for the other members.
     named: Vec<String>,
 }
 
 impl Survey {
-    /// With the servers and the credentials of the command line.
+    /// Creates a prober that uses the servers and credentials from the command line.
     pub fn new(ctx: &Context<'_>) -> Result<Survey> {
         let call_timeout_ms = ctx.target.call_timeout_ms.min(RESPONSE_TIMEOUT_MS_MAX);
         let target = Target {
@@ -174,12 +178,12 @@ impl Survey {
         Ok(Survey { named: addresses(&target.servers)?, target, security: secure::security() })
     }
 
-    /// The same with other servers than those of `-s`.
+    /// Replaces the candidate addresses from `-s`.
     pub fn near(self, named: &[String]) -> Survey {
         Survey { named: named.to_vec(), ..self }
     }
 
-    /// The same with other certificates.
+    /// Replaces the TLS settings from the command line.
     pub fn with_tls(mut self, tls: Tls) -> Result<Survey> {
         let security = Security::open(Some(&tls), None);
         self.security = security.map_err(|error| Failure::new(exit::FAILED, error.to_string()))?;
@@ -187,12 +191,12 @@ impl Survey {
         Ok(self)
     }
 
-    /// Time limit for one answer.
+    /// Returns the timeout for a single response.
     pub fn limit(&self) -> Duration {
         Duration::from_millis(self.target.call_timeout_ms)
     }
 
-    /// Asks one address.
+    /// Queries the state and identity of the server at `address`.
     pub fn ask(&self, address: &str) -> Reply {
         let ask = |word| ask_by(self.security.clone(), address, word, self.limit());
         let status = Status::of(&ask("srvr"));
@@ -219,12 +223,12 @@ impl Survey {
         let conn =
             Conn::open(&Target { servers: address.to_owned(), ..self.target.clone() }).ok()?;
         let id = conn.id();
-        // A session that cannot be closed expires.
+        // If closing fails, the session expires on its own.
         let _ = conn.close();
         Some(id)
     }
 
-    /// The address at which a member is expected to serve clients.
+    /// Returns the address at which a member is expected to serve clients.
     pub fn address_of(&self, server: &Server) -> String {
         self.resolver().of(server)
     }
@@ -233,7 +237,7 @@ impl Survey {
         ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
     }
 
-    /// Asks all members at once; returns them by id.
+    /// Queries all members in parallel, and returns their states ordered by ID.
     pub fn members(&self, ensemble: &Ensemble) -> Vec<Seen> {
         let resolver = self.resolver();
         let expected: BTreeMap<i64, String> =
@@ -252,7 +256,7 @@ impl Survey {
     }
 }
 
-/// Finds the reply of one member. `replies` has each of the `expected` addresses.
+/// Finds the reply that came from member `id`. `replies` must contain every address in `expected`.
 fn attribute_reply(
     id: i64,
     ensemble: &Ensemble,
@@ -291,12 +295,12 @@ fn attribute_reply(
     Seen { id, address: None, status, info: None }
 }
 
-/// The ids of the members that serve.
+/// Returns the IDs of the members that are serving.
 pub fn serving(members: &[Seen]) -> BTreeSet<i64> {
     members.iter().filter(|member| member.status.mode().is_some()).map(|member| member.id).collect()
 }
 
-/// Calls `ask` for all items at the same time, and returns the results in their order.
+/// Runs `query` for all items in parallel, and returns the results in the same order.
 pub fn in_parallel<T: Sync, R: Send>(items: &[T], query: impl Fn(&T) -> R + Sync) -> Vec<R> {
     std::thread::scope(|scope| {
         let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| query(item))).collect();
@@ -313,7 +317,8 @@ mod tests {
         Status::of(&Answer::Text(text.to_owned()))
     }
 
-    /// The members that count, if each is expected at an address where a server has this id.
+    /// Returns the members that count as serving. Each input tuple contains a member's ID, its
+    /// expected address, and the ID of the server that actually responds there.
     fn counted(members: &[(i64, &str, Option<i64>)]) -> Vec<i64> {
         let list: String = members.iter().map(|(id, ..)| format!("server.{id}=h:1:2\n")).collect();
         let ensemble = parse_members(&list).unwrap().unwrap();

@@ -1,4 +1,4 @@
-//! ACLs as text: `scheme:id:perms`, separated by commas, as in zkCli.sh.
+//! Parses and formats ACLs as comma-separated `scheme:id:perms` entries, like zkCli.sh.
 
 use serde_json::{Value, json};
 use zk_wire::Acl;
@@ -7,7 +7,7 @@ use zk_wire::perms::{LETTERS, letters};
 use crate::base::failure::{Failure, Result};
 use crate::output::encoding::from_base64;
 
-/// Letters as permissions.
+/// Converts permission letters such as `cdrwa` into a bit mask.
 fn parse_permissions(text: &str) -> Result<i32> {
     let mut perms = 0;
     for c in text.chars() {
@@ -20,27 +20,27 @@ fn parse_permissions(text: &str) -> Result<i32> {
     Ok(perms)
 }
 
-/// Splits an entry into scheme, id and permissions. The id may contain colons.
+/// Splits an entry into its scheme, ID and permissions. The ID may contain colons.
 pub fn split(entry: &str) -> Option<(&str, &str, &str)> {
     let (scheme, rest) = entry.split_once(':')?;
     let (id, perms) = rest.rsplit_once(':')?;
     Some((scheme, id, perms))
 }
 
-/// What a server shows instead of a digest to a session that may not change the ACL.
+/// The placeholder that the server returns for a digest if the session lacks admin permission.
 const MASKED_DIGEST: &str = "x";
 
-/// The user and the digest of an entry of the scheme `digest`.
+/// Returns the user name and the password digest of a `digest` entry.
 fn digest(entry: &Acl) -> Option<(&str, &str)> {
     if entry.id.scheme() == "digest" { entry.id.id().split_once(':') } else { None }
 }
 
-/// Whether the server has hidden a digest of this list.
+/// Returns whether the server has masked any digest in the ACL.
 pub fn has_hidden(list: &[Acl]) -> bool {
     list.iter().filter_map(digest).any(|(_, digest)| digest == MASKED_DIGEST)
 }
 
-/// Whether a server shows `stored` as `shown`, perhaps with hidden digests.
+/// Returns whether `shown` equals `stored`, either exactly or with its digests masked.
 pub fn is_shown_as(stored: &[Acl], shown: &[Acl]) -> bool {
     let masked = |entry: &Acl| match digest(entry) {
         Some((user, _)) => Acl::new(entry.perms, "digest", &format!("{user}:{MASKED_DIGEST}")),
@@ -49,8 +49,10 @@ pub fn is_shown_as(stored: &[Acl], shown: &[Acl]) -> bool {
     stored == shown || stored.iter().map(masked).collect::<Vec<_>>() == shown
 }
 
-/// Reads a list that a person has typed. A password in the place of its digest is refused: the
-/// server would take it, and nobody would match it.
+/// Parses an ACL entered by the user.
+///
+/// A plaintext password in place of a digest is rejected. The server would accept the entry, but no
+/// client could ever match it.
 pub fn parse(text: &str) -> Result<Vec<Acl>> {
     /// The size of the shortest hash, MD5.
     const DIGEST_BYTES_MIN: usize = 16;
@@ -67,7 +69,7 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
 }
 
 fn entries(text: &str) -> Result<Vec<Acl>> {
-    // The name of a certificate has commas: x509:CN=ann,O=corp:r is one entry.
+    // A certificate's subject can contain commas, so `x509:CN=ann,O=corp:r` is a single entry.
     let mut list = Vec::new();
     let mut start = 0;
     let mut end = 0;
@@ -87,12 +89,12 @@ fn entries(text: &str) -> Result<Vec<Acl>> {
     Ok(list)
 }
 
-/// One entry as text.
+/// Formats an entry as `scheme:id:perms`.
 pub fn entry(acl: &Acl) -> String {
     format!("{}:{}:{}", acl.id.scheme(), acl.id.id(), letters(acl.perms))
 }
 
-/// A list as JSON: an array of entries.
+/// Converts an ACL to a JSON array with one string per entry.
 pub fn to_json(list: &[Acl]) -> Value {
     list.iter().map(|acl| json!(entry(acl))).collect()
 }
@@ -104,7 +106,7 @@ pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
     for item in value.as_array().ok_or_else(invalid)? {
         let text = item.as_str().ok_or_else(invalid)?;
         match (entries(text), split(text)) {
-            // An id may hold commas.
+            // The IDs of these schemes may contain commas.
             (Err(_), Some((scheme @ ("digest" | "sasl" | "x509"), id, perms))) => {
                 list.push(Acl::new(parse_permissions(perms)?, scheme, id))
             }

@@ -1,6 +1,6 @@
-//! Data of znodes as text, hex, base64 and JSON, and back.
+//! Converts znode data to and from text, hex dumps, base64 and JSON.
 //!
-//! UTF-8 data is shown as text. In JSON other data is base64, in the field `data64`.
+//! In JSON, UTF-8 data is stored in the `data` field. Other data is base64-encoded in `data64`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::base::failure::Failure;
 
-/// How data is shown.
+/// The display format for znode data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Show {
     /// The exact bytes for a file or pipe. A terminal shows text as is, and binary data as a hex
@@ -27,19 +27,18 @@ pub enum Show {
     Json,
 }
 
-/// Bytes as base64.
 pub fn to_base64(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Base64 as bytes.
+/// Decodes base64, ignoring surrounding whitespace.
 pub fn from_base64(text: &str) -> Result<Vec<u8>, Failure> {
     STANDARD
         .decode(text.trim())
         .map_err(|error| Failure::usage(format!("{text:?} is no base64: {error}")))
 }
 
-/// Bytes as lines of offset, sixteen bytes and their characters.
+/// Formats a hex dump. Each line shows an offset, followed by 16 bytes in hex and in ASCII.
 pub fn hex_dump(bytes: &[u8]) -> String {
     let mut out = String::new();
     for (line, chunk) in bytes.chunks(16).enumerate() {
@@ -61,7 +60,7 @@ pub fn hex_dump(bytes: &[u8]) -> String {
     out
 }
 
-/// Puts data into a JSON object: `data` when it is text or null, else `data64`.
+/// Adds znode data to a JSON object, as `data` if it is UTF-8 or null, and as `data64` otherwise.
 pub fn put_data(object: &mut Map<String, Value>, data: Option<&[u8]>) {
     match data.map(std::str::from_utf8) {
         None => object.insert("data".to_owned(), Value::Null),
@@ -72,7 +71,7 @@ pub fn put_data(object: &mut Map<String, Value>, data: Option<&[u8]>) {
     };
 }
 
-/// The reverse of [`put_data`]; a null and a missing field both mean null data.
+/// Reads znode data from a JSON object. A missing field is treated as null data.
 pub fn take_data(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, Failure> {
     match (object.get("data"), object.get("data64")) {
         (Some(_), Some(_)) => Err(Failure::usage("both data and data64 are given; keep one")),
@@ -86,7 +85,7 @@ pub fn take_data(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, Failure
     }
 }
 
-/// Data on one line, at most `chars` characters of it.
+/// Returns a one-line preview of the first `chars_max` characters of `data`.
 pub fn short(data: &[u8], chars_max: usize) -> String {
     let Ok(text) = std::str::from_utf8(data) else {
         return format!("({} bytes, no text)", data.len());

@@ -1,4 +1,4 @@
-//! What a command prints: tables, JSON, data, progress and full screens.
+//! Output formatting for tables, JSON, znode data, progress bars and full-screen views.
 
 pub mod style;
 pub mod wording;

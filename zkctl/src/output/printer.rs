@@ -1,8 +1,8 @@
-//! Answers as a table, as JSON and as plain lines.
+//! Prints command results as tables, JSON or plain text.
 //!
-//! Commands supply fields and rows, and only this module formats them. Plain is for scripts:
-//! tab-separated fields, no headings. JSON is one value, or one per line for a stream.
-//! On a terminal, the only control sequences are this module's colours.
+//! Commands supply fields and rows, and this module does all the formatting. Plain output is meant
+//! for scripts, and has tab-separated fields without headings. JSON output is a single value, or
+//! one value per line for a stream. On a terminal, control characters in the data are escaped.
 
 use std::io::{IsTerminal, Write};
 
@@ -15,7 +15,7 @@ use crate::base::interrupt;
 use crate::output::style::{Tone, has_colours, padded, width};
 use crate::output::wording::for_people;
 
-/// After this many bytes of one answer on a terminal, an interrupt ends the printing.
+/// The number of bytes to write to a terminal between checks for an interrupt.
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// The output format.
@@ -29,9 +29,8 @@ pub enum Output {
     Plain,
 }
 
-/// Prints answers in one format.
+/// A writer that formats command results in the selected output format.
 pub struct Printer<'a> {
-    /// The format.
     pub output: Output,
     out: &'a mut dyn Write,
     is_terminal: bool,
@@ -39,12 +38,12 @@ pub struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    /// Prints to `out`, which is not a terminal.
+    /// Creates a printer for a destination that is not a terminal.
     pub fn new(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
         Printer { output, out, is_terminal: false, colors: false }
     }
 
-    /// Prints to `out`, which leads to standard output.
+    /// Creates a printer for a writer that wraps standard output, which may be a terminal.
     pub fn of_stdout(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
         let stdout = std::io::stdout();
         let is_terminal = stdout.is_terminal();
@@ -52,17 +51,17 @@ impl<'a> Printer<'a> {
         Printer { is_terminal, colors, ..Printer::new(output, out) }
     }
 
-    /// True for JSON.
     pub fn json(&self) -> bool {
         self.output == Output::Json
     }
 
-    /// Text as it is; on a terminal, see [`harmless`].
+    /// Prints text unchanged, except that control characters are escaped on a terminal.
     pub fn text(&mut self, text: &str) -> Result<()> {
         self.bytes(text.as_bytes())
     }
 
-    /// Bytes as they are; on a terminal, see [`harmless`].
+    /// Prints raw bytes. On a terminal, they are decoded as text and control characters are
+    /// escaped.
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<()> {
         if self.is_terminal {
             self.write(harmless(&String::from_utf8_lossy(bytes)).as_bytes())
@@ -81,7 +80,7 @@ impl<'a> Printer<'a> {
         self.flush()
     }
 
-    /// Text in a colour, if tables have colours.
+    /// Prints text in the given style if the output is a colored table, and unstyled otherwise.
     pub fn painted(&mut self, tone: Tone, text: &str) -> Result<()> {
         if self.colors && self.output == Output::Table {
             self.write(tone.paint(&printable(text), true).as_bytes())
@@ -95,7 +94,8 @@ impl<'a> Printer<'a> {
             return Ok(self.out.write_all(bytes)?);
         }
 
-        // Each burst ends with a line if it can, so that no colour stays on.
+        // End each chunk at a line break if possible, so that an interrupt does not leave a color
+        // switched on.
         let mut rest = bytes;
         while !rest.is_empty() {
             let chunk = &rest[..rest.len().min(CHUNK_BYTES)];
@@ -118,17 +118,16 @@ impl<'a> Printer<'a> {
         self.flush()
     }
 
-    /// Flushes the output.
     pub fn flush(&mut self) -> Result<()> {
         Ok(self.out.flush()?)
     }
 
-    /// A JSON value on a line.
+    /// Prints a JSON value on a single line.
     pub fn value(&mut self, value: &Value) -> Result<()> {
         self.line(&value.to_string())
     }
 
-    /// A list of single values: one a line, or a JSON array.
+    /// Prints one value per line, or a JSON array.
     pub fn list(&mut self, values: Vec<Value>) -> Result<()> {
         match self.output {
             Output::Json => self.value(&Value::Array(values)),
@@ -136,7 +135,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// One record: a field a line, or a JSON object.
+    /// Prints a record with one field per line, or as a JSON object.
     pub fn record(&mut self, fields: Map<String, Value>) -> Result<()> {
         match self.output {
             Output::Json => self.value(&Value::Object(fields))?,
@@ -156,7 +155,8 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    /// Like [`Self::rows`], but a table on a narrow terminal omits `optional` columns, in their order.
+    /// Prints rows like [`Self::rows`], but drops `optional` columns in the given order until the
+    /// table fits the terminal.
     pub fn rows_to_fit(
         &mut self,
         columns: &[&str],
@@ -173,7 +173,7 @@ impl<'a> Printer<'a> {
         self.rows(&columns, rows)
     }
 
-    /// Records of the same fields.
+    /// Prints rows as a table, as tab-separated lines, or as a JSON array of objects.
     pub fn rows(&mut self, columns: &[&str], mut rows: Vec<Vec<Value>>) -> Result<()> {
         match self.output {
             Output::Json => {
@@ -194,7 +194,7 @@ impl<'a> Printer<'a> {
     }
 }
 
-/// A value without quotes. Absent ones are `-`.
+/// Formats a value for a table cell. Strings are not quoted, and null becomes `-`.
 pub fn cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -204,7 +204,7 @@ pub fn cell(value: &Value) -> String {
     }
 }
 
-/// Applies [`harmless`] to each write.
+/// A writer that escapes control characters, so that data cannot manipulate the terminal.
 pub struct Harmless<W>(pub W);
 
 impl<W: Write> Write for Harmless<W> {
@@ -218,24 +218,26 @@ impl<W: Write> Write for Harmless<W> {
     }
 }
 
-/// Prints why a command failed, unless the failure has no text.
+/// Prints a failure to standard error, unless its message is empty.
 pub fn report(failure: &Failure) {
     if failure.what.is_empty() {
         return;
     }
     if failure.exit == exit::INTERRUPTED && std::io::stderr().is_terminal() {
-        // The terminal has echoed ^C on this line. If it is gone, there is nowhere to report that.
+        // Start a new line after the `^C` that the terminal echoed. A write error cannot be
+        // reported anywhere.
         let _ = writeln!(std::io::stderr());
     }
     complain(&failure.what);
 }
 
-/// The failures of a command that goes on with its other znodes, as `rm` of a shell does.
+/// A collector of failures, for commands that continue with the remaining znodes after an error.
 #[derive(Default)]
 pub struct Failures(Option<Failure>);
 
 impl Failures {
-    /// Notes a failure that concerns one znode. Any other failure is returned.
+    /// Records a failure if the server rejected a request for one znode. Any other failure is
+    /// returned, so that it ends the command.
     pub fn note(&mut self, failure: Failure) -> Result<()> {
         let exit = self.0.as_ref().map_or(failure.exit, |first| first.exit);
         if let Some(earlier) = self.0.take() {
@@ -248,7 +250,8 @@ impl Failures {
         Ok(())
     }
 
-    /// The last failure, with the exit code of the first. The others were printed.
+    /// Returns the last failure, with the exit code of the first. The earlier failures have already
+    /// been printed.
     pub fn end(self) -> Result<()> {
         match self.0 {
             Some(failure) => Err(failure),
@@ -257,12 +260,12 @@ impl Failures {
     }
 }
 
-/// Prints an error on standard error.
+/// Prints an error message to standard error.
 pub fn complain(text: &str) {
     to_stderr(Tone::Bad, text);
 }
 
-/// Prints a remark on standard error.
+/// Prints a notice or warning to standard error.
 pub fn remark(text: &str) {
     to_stderr(Tone::Notice, text);
 }
@@ -274,12 +277,13 @@ fn to_stderr(tone: Tone, text: &str) {
     let _ = stderr.write_all(format!("{name} {}\n", harmless(text)).as_bytes());
 }
 
-/// Rows below headings, columns aligned: numbers to the right.
+/// Formats an uncolored table with headings. Numeric columns are right-aligned.
 pub fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
     format_table(columns, rows, false)
 }
 
-/// Removes `optional` columns until the table fits. Remarks can have any length, so they may wrap.
+/// Removes `optional` columns until the table fits. The `remark` column is not measured, because it
+/// can be arbitrarily long and is allowed to wrap.
 fn omit_columns(
     columns: &mut Vec<&str>,
     rows: &mut [Vec<Value>],
@@ -347,7 +351,7 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
     out
 }
 
-/// The fields of a stat. Times are ms since 1970, zxids numbers.
+/// Returns the fields of a stat as numbers. Times are in milliseconds since the Unix epoch.
 pub fn stat_fields(stat: &Stat) -> Map<String, Value> {
     let fields = [
         ("czxid", stat.czxid),
@@ -365,7 +369,7 @@ pub fn stat_fields(stat: &Stat) -> Map<String, Value> {
     fields.into_iter().map(|(name, value)| (name.to_owned(), json!(value))).collect()
 }
 
-/// The fields of a stat for people: zxids and owners in hex, times as dates.
+/// Returns the fields of a stat in human-readable form, with IDs in hex and times as dates.
 pub fn stat_shown(stat: &Stat) -> Map<String, Value> {
     let mut fields = stat_fields(stat);
     for (name, value) in [
@@ -382,18 +386,18 @@ pub fn stat_shown(stat: &Stat) -> Map<String, Value> {
     fields
 }
 
-/// A zxid or session id in hex.
+/// Formats a zxid or session ID in hex.
 pub fn hex(number: i64) -> String {
     format!("{number:#x}")
 }
 
-/// Ms since 1970 as local date and time.
+/// Formats a Unix timestamp in milliseconds as a local date and time.
 pub fn date(ms: i64) -> String {
     date_as(ms, "%Y-%m-%d %H:%M:%S")
 }
 
-/// Formats ms since 1970 in the local time zone, by strftime. A time out of range is printed as a
-/// number.
+/// Formats a Unix timestamp in milliseconds as local time, using a `strftime` format. An
+/// out-of-range timestamp is formatted as a number.
 pub fn date_as(ms: i64, format: &str) -> String {
     match jiff::Timestamp::from_millisecond(ms) {
         Ok(time) => {
@@ -404,7 +408,8 @@ pub fn date_as(ms: i64, format: &str) -> String {
     }
 }
 
-/// The kind of a znode. Containers and TTL znodes look persistent: their stat shows no owner.
+/// Returns `persistent` or `ephemeral`. Container and TTL znodes are reported as persistent,
+/// because their stat has no owner.
 pub fn kind(stat: &Stat) -> &'static str {
     if stat.ephemeral_owner == 0 { "persistent" } else { "ephemeral" }
 }

@@ -4,11 +4,11 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
 use crate::output::style::grouped;
 
-/// A counter that is shown while work goes on, and gone when it ends.
+/// A progress bar that is removed from the terminal on drop.
 pub struct Progress(Option<ProgressBar>);
 
 impl Progress {
-    /// Starts the bar; a `total` of 0 means unknown.
+    /// Starts a progress bar, or a spinner if `total` is 0 because it is unknown.
     pub fn start(is_visible: bool, label: &'static str, total: u64) -> Progress {
         if !is_visible {
             return Progress(None);
@@ -28,7 +28,7 @@ impl Progress {
         bar.set_style(style.with_key(
             "count",
             |state: &ProgressState, out: &mut dyn std::fmt::Write| {
-                // The target is a string.
+                // Writing to a string cannot fail.
                 let _ = out.write_str(&count(state.pos(), state.len(), state.per_sec()));
             },
         ));

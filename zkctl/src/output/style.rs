@@ -1,10 +1,10 @@
-//! Text on a terminal: colours, widths in columns, and numbers for people.
+//! Terminal text utilities for colors, display widths and number formatting.
 
 use std::io::IsTerminal;
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// The meaning of a piece of text, which decides its colour.
+/// The role of a piece of text, which determines its color.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
     /// Ordinary text.
@@ -15,18 +15,19 @@ pub enum Tone {
     Good,
     /// An error, or an unhealthy state.
     Bad,
-    /// Something to notice.
+    /// A warning, or a value that deserves attention.
     Notice,
     /// A znode with children.
     Parent,
-    /// Of little importance.
+    /// Secondary information.
     Faint,
-    /// The selection on a full screen.
+    /// The selected item in a full-screen view.
     Selected,
 }
 
 impl Tone {
-    /// Text in this tone. Without `colours` only bold and reverse remain, which a full screen needs.
+    /// Wraps `text` in the escape sequences for this style. If `colors` is false, only bold and
+    /// reverse video are used, because full-screen views depend on them.
     pub fn paint(self, text: &str, colors: bool) -> String {
         let code = match (self, colors) {
             (Tone::Head, _) | (Tone::Bad, false) => "1",
@@ -41,7 +42,7 @@ impl Tone {
         format!("\x1b[{code}m{text}\x1b[0m")
     }
 
-    /// The tone of a table's cell.
+    /// Chooses the style of a table cell from its column and value.
     pub fn of_cell(column: &str, text: &str) -> Tone {
         match (column, text) {
             (_, "-") => Tone::Plain,
@@ -54,22 +55,22 @@ impl Tone {
     }
 }
 
-/// Whether a stream is a terminal that understands control sequences.
+/// Returns whether a stream is a terminal that supports escape sequences.
 pub fn is_screen(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 
-/// Whether a stream gets colours; see <https://no-color.org>.
+/// Returns whether to use colors on a stream, honoring the `NO_COLOR` environment variable.
 pub fn has_colours(stream: &impl IsTerminal) -> bool {
     is_screen(stream) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// The columns that a text takes.
+/// Returns the display width of `text` in terminal columns.
 pub fn width(text: &str) -> usize {
     text.width()
 }
 
-/// The longest start of a text that fits into `columns`.
+/// Returns the longest prefix of `text` that fits in `columns`.
 pub fn start_of(text: &str, columns: usize) -> &str {
     let mut used = 0;
     for (offset, c) in text.char_indices() {
@@ -82,7 +83,7 @@ pub fn start_of(text: &str, columns: usize) -> &str {
     text
 }
 
-/// A text in at most `columns`; an ellipsis marks a cut.
+/// Truncates `text` to fit in `columns`, marking any truncation with an ellipsis.
 pub fn clipped(text: &str, columns: usize) -> String {
     match start_of(text, columns) {
         start if start.len() == text.len() || columns == 0 => start.to_owned(),
@@ -90,13 +91,13 @@ pub fn clipped(text: &str, columns: usize) -> String {
     }
 }
 
-/// A text with blanks before or after it, to fill `columns`.
+/// Pads `text` with spaces to a width of `columns`.
 pub fn padded(text: &str, columns: usize, align_right: bool) -> String {
     let padding = " ".repeat(columns.saturating_sub(width(text)));
     if align_right { padding + text } else { text.to_owned() + &padding }
 }
 
-/// A number with commas between thousands.
+/// Formats a number with commas as thousands separators.
 pub fn grouped(number: u64) -> String {
     match number {
         0..1000 => number.to_string(),

@@ -1,4 +1,6 @@
-//! The words of tables. JSON and plain lines keep the released ones, because programs read them.
+//! Replaces table headings and values with clearer terms for human readers.
+//!
+//! JSON and plain output keep the original terms, because scripts depend on them.
 
 use serde_json::{Value, json};
 
@@ -30,7 +32,7 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("SYNC", "sync"),
 ];
 
-/// The name of an operation for its letters.
+/// Expands an abbreviated operation name. Unknown abbreviations are returned unchanged.
 pub fn operation(abbreviation: &str) -> &str {
     match OPERATIONS.iter().find(|(known, _)| *known == abbreviation) {
         Some(&(_, name)) => name,
@@ -38,7 +40,7 @@ pub fn operation(abbreviation: &str) -> &str {
     }
 }
 
-/// Rewords the headings and cells of a table.
+/// Rewords the cells in place, and returns the reworded headings.
 pub fn for_people<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a str> {
     let lists_checks = columns.contains(&"check");
     for (column, cell) in rows.iter_mut().flat_map(|row| columns.iter().zip(row)) {

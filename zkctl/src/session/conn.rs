@@ -1,7 +1,7 @@
-//! The wrapper of the client library: a session whose errors name the operation and the path.
+//! Wraps a client library session, adding the operation and path to its errors.
 //!
-//! All commands use [`Conn`]. Paths are validated before they are sent. Watch events are queued
-//! until [`Conn::next_event`] takes them, which also reports a lost session.
+//! Paths are validated before they are sent. Watch events are queued until
+//! [`ClientSession::next_event`] takes them. That method also reports a lost session.
 
 use std::cell::{OnceCell, RefCell};
 use std::sync::Once;
@@ -24,44 +24,43 @@ use crate::session::feed::{Event, Feed, Tap};
 use crate::session::interruptible;
 use crate::session::no_session::{self, nobody};
 
-/// The default of `--servers`.
+/// The default value of `--servers`.
 pub const SERVERS: &str = "localhost:2181";
 
-/// After this time without a session, check whether any server listens at all.
+/// The time to wait for a session before checking whether any server is listening.
 const INITIAL_WAIT_MS: u64 = 250;
 
 /// The settings for opening a session.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// `host:port,host:port/chroot`.
+    /// The connection string, such as `host:port,host:port/chroot`.
     pub servers: String,
-    /// The session timeout to ask for, in ms.
+    /// The session timeout to request from the server.
     pub session_timeout_ms: i32,
-    /// How long a connect or a call may take, in ms.
+    /// The timeout for connecting and for each request.
     pub call_timeout_ms: u64,
-    /// Identities: scheme and credentials.
+    /// The identities to add to the session, as pairs of scheme and credentials.
     pub auth: Vec<(String, Vec<u8>)>,
-    /// TLS, for servers that speak it.
     pub tls: Option<Tls>,
-    /// How the client authenticates by SASL.
     pub sasl: Option<Sasl>,
 }
 
-/// A session.
+/// An open session with a server or ensemble.
 pub struct Conn {
     client: Client,
-    /// The events of watches that have no feed of their own.
+    /// The default feed, which receives the events of watches that do not have their own.
     feed: Feed,
     pub(super) target: Target,
-    /// The second session of [`Conn::logged_in`], once it was needed.
+    /// A second session that logs in as `zkctl-copy`. It is opened on first use.
     pub(super) copy_session: OnceCell<Box<Conn>>,
     /// The identities that were added, without their passwords.
     users: RefCell<Vec<String>>,
-    /// The id of a login by password. The server is not asked: before 3.7 it would close the connection.
+    /// The identity of a SASL password login. It is derived locally, because servers before 3.7
+    /// close the connection when they receive `whoAmI`.
     login: Option<String>,
 }
 
-/// An outstanding reply.
+/// A handle for the reply to a pipelined request.
 pub struct Pending<R> {
     operation: &'static str,
     path: String,
@@ -69,14 +68,14 @@ pub struct Pending<R> {
 }
 
 impl<R> Pending<R> {
-    /// Waits for the reply, at most until the call's time limit.
+    /// Waits until the reply arrives or the request times out.
     pub fn wait(self) -> Result<R> {
         let reply = interrupt::receive(&self.receiver)?.unwrap_or(Err(Error::Closing));
         reply.map_err(|error| Failure::of(self.operation, &self.path, &error))
     }
 }
 
-/// The addresses in a connect string, with the default port filled in and without the chroot.
+/// Returns the addresses in a connection string, adding the default port and dropping the chroot.
 pub fn addresses(servers: &str) -> Result<Vec<String>> {
     if let Some(remedy) = reasons::of_list(servers) {
         return Err(Failure::usage(format!("servers {servers:?}: {remedy}")));
@@ -86,7 +85,8 @@ pub fn addresses(servers: &str) -> Result<Vec<String>> {
     Ok(parsed.hosts.iter().map(ToString::to_string).collect())
 }
 
-/// Warns only once, because a command may open many sessions.
+/// Warns if the connection string repeats the chroot. The warning is printed only once, because a
+/// command may open many sessions.
 fn warn_of_repeated_chroot(chroot: &str) {
     static WARNED: Once = Once::new();
     if let Some(warning) = repeated_chroot_warning(chroot) {
@@ -112,7 +112,8 @@ impl Conn {
         Conn::open_named(target, "-s or ZKCTL_SERVERS")
     }
 
-    /// Like [`Conn::open`]; `option` is where the user has named the servers.
+    /// Opens a session like [`Self::open`]. Error messages refer to `option` as the way to select
+    /// other servers.
     pub fn open_named(target: &Target, option: &'static str) -> Result<Conn> {
         let target = target.clone();
         interrupt::aside(move || Conn::open_blocking(&target, option))?
@@ -136,11 +137,11 @@ impl Conn {
 
         let limit = Duration::from_millis(target.call_timeout_ms);
         let mut connected = client.wait_connected(target.call_timeout_ms.min(INITIAL_WAIT_MS));
-        // TLS that fails with the only server will fail again.
+        // If the TLS handshake failed with the only server, retrying will not help.
         let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
         let is_timeout = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
         if connected.as_ref().is_err_and(is_timeout) && !is_hopeless {
-            // The library retries until the time limit; report unreachable servers at once.
+            // The library would keep retrying until the timeout, so report unreachable servers now.
             if let Some(reason) = nobody(&hosts, limit) {
                 let uses_default_port = hosts.iter().all(|host| host.ends_with(":2181"));
                 let hint = if target.tls.is_some() && uses_default_port {
@@ -152,7 +153,7 @@ impl Conn {
                 let message = format!("no server reached: {reason}; {remedy}{hint}");
                 return Err(Failure::new(exit::NOT_REACHED, message));
             }
-            // An election may end soon, so zkctl keeps waiting. On a terminal it prints the reason now.
+            // Keep waiting, because an election may finish soon. On a terminal, explain the delay.
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
                 let reason = no_session::reasons(&hosts, limit);
                 if !client.state().is_connected() {
@@ -194,7 +195,7 @@ impl Conn {
         Ok(conn)
     }
 
-    /// The failure of a request, with the most exact reason that the server can be asked for.
+    /// Converts a request's error into a failure, querying the server for a more specific cause.
     fn diagnose(&self, request: Request<'_>, error: &Error) -> Failure {
         let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
         explain(&self.client, self.servers(), &users, request, error)
@@ -222,37 +223,36 @@ impl Conn {
             .map_err(|error| self.diagnose(request, &error))
     }
 
-    /// Whether an identity was added to the session.
+    /// Returns whether an identity has been added to the session.
     pub fn has_identity(&self) -> bool {
         !self.users.borrow().is_empty()
     }
 
-    /// How many connections the session has had.
+    /// Returns how many times the session has connected to a server.
     pub fn connections(&self) -> u64 {
         self.client.counters().connects
     }
 
-    /// The library's client, for its recipes.
+    /// Returns the underlying client, for use with the library's recipes.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// The timeout that the server granted, in ms.
+    /// Returns the session timeout that the server granted.
     pub fn session_timeout_ms(&self) -> u64 {
         self.client.session_timeout_ms().max(1) as u64
     }
 
-    /// The servers of this session.
+    /// Returns the session's connection string.
     pub fn servers(&self) -> &str {
         &self.target.servers
     }
 
-    /// The session's id.
     pub fn id(&self) -> i64 {
         self.client.identity().id
     }
 
-    /// The prefix of every path on the server.
+    /// Returns the chroot, which is empty if the connection string has none.
     pub fn chroot(&self) -> &str {
         self.client.chroot()
     }
@@ -265,7 +265,7 @@ impl Conn {
         acl: &[Acl],
         mode: Mode,
     ) -> Result<String> {
-        // The server appends a number, so the given path may end with a slash.
+        // The server appends a number to a sequential path, so it may end with a slash.
         if mode.is_sequential() {
             checked(&format!("{path}0"))?;
         } else {
@@ -276,7 +276,7 @@ impl Conn {
         self.write(request, calls::create(path, data, acl, mode)).map(|(path, _)| path)
     }
 
-    /// Creates a znode with a version and a sequence counter.
+    /// Creates a znode with the given initial data version and sequence counter.
     pub fn restore(
         &self,
         path: &str,
@@ -292,12 +292,12 @@ impl Conn {
         result.map_err(|error| self.diagnose(request, &error))
     }
 
-    /// Deletes; -1 takes any version.
+    /// Deletes a znode. A `version` of -1 matches any version.
     pub fn delete(&self, path: &str, version: i32) -> Result<()> {
         self.write(Request::on("delete", path), calls::delete(checked(path)?, version))
     }
 
-    /// The stat; `None` when there is no such znode.
+    /// Returns a znode's stat, or `None` if the znode does not exist.
     pub fn exists(&self, path: &str, watch: bool) -> Result<Option<Stat>> {
         match interruptible::read(&self.client, calls::exists(checked(path)?, watch), None) {
             Ok(stat) => Ok(Some(stat)),
@@ -306,34 +306,33 @@ impl Conn {
         }
     }
 
-    /// The stat; an error when there is no such znode.
+    /// Returns a znode's stat, or fails if the znode does not exist.
     pub fn stat(&self, path: &str) -> Result<Stat> {
         let no_node = || self.diagnose(Request::on("stat", path), &Error::Server(Code::NO_NODE));
         self.exists(path, false)?.ok_or_else(no_node)
     }
 
-    /// Data and stat; null data is `None`.
+    /// Returns a znode's data and stat. Null data is returned as `None`.
     pub fn get(&self, path: &str, watch: bool) -> Result<(Option<Vec<u8>>, Stat)> {
         self.read(Request::on("get", path), calls::get(checked(path)?, watch), None)
     }
 
-    /// Sets the data; -1 takes any version.
+    /// Sets a znode's data. A `version` of -1 matches any version.
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
         self.write(Request::with("set", path, data), calls::set(checked(path)?, data, version))
     }
 
-    /// ACL and stat.
     pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
         self.read(Request::on("getAcl", path), calls::get_acl(checked(path)?), None)
     }
 
-    /// Sets the ACL; -1 takes any version of the ACL.
+    /// Sets a znode's ACL. A `version` of -1 matches any ACL version.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
         let request = Request { acl, ..Request::on("setAcl", path) };
         self.write(request, calls::set_acl(checked(path)?, acl, version))
     }
 
-    /// Names of the children, sorted, and the stat.
+    /// Returns a znode's sorted child names and its stat.
     pub fn children(&self, path: &str, watch: bool) -> Result<(Vec<String>, Stat)> {
         let call = calls::children2(checked(path)?, watch);
         let (mut names, stat) = self.read(Request::on("ls", path), call, None)?;
@@ -341,32 +340,32 @@ impl Conn {
         Ok((names, stat))
     }
 
-    /// Asks for names of children and stat, and does not wait.
+    /// Requests a znode's child names and stat without waiting for the reply.
     pub fn start_children(&self, path: &str) -> Result<Pending<(Vec<String>, Stat)>> {
         self.start("ls", path, calls::children2(checked(path)?, false))
     }
 
-    /// Asks for data and stat, and does not wait.
+    /// Requests a znode's data and stat without waiting for the reply.
     pub fn start_get(&self, path: &str) -> Result<Pending<(Option<Vec<u8>>, Stat)>> {
         self.start("get", path, calls::get(checked(path)?, false))
     }
 
-    /// Asks for ACL and stat, and does not wait.
+    /// Requests a znode's ACL and stat without waiting for the reply.
     pub fn start_get_acl(&self, path: &str) -> Result<Pending<(Vec<Acl>, Stat)>> {
         self.start("getAcl", path, calls::get_acl(checked(path)?))
     }
 
-    /// Asks for the stat, and does not wait.
+    /// Requests a znode's stat without waiting for the reply.
     pub fn start_stat(&self, path: &str) -> Result<Pending<Stat>> {
         self.start("stat", path, calls::exists(checked(path)?, false))
     }
 
-    /// Sets the ACL of any version, and does not wait.
+    /// Sets a znode's ACL regardless of its version, without waiting for the reply.
     pub fn start_set_acl(&self, path: &str, acl: &[Acl]) -> Result<Pending<Stat>> {
         self.start("setAcl", path, calls::set_acl(checked(path)?, acl, -1))
     }
 
-    /// Sends a restoreZnode.
+    /// Sends a `restoreZnode` request without waiting for the reply.
     pub fn start_restore(
         &self,
         path: &str,
@@ -403,7 +402,7 @@ impl Conn {
         result.map_err(|error| Failure::of("sync", path, &error))
     }
 
-    /// Adds an identity.
+    /// Adds an identity to the session.
     pub fn auth(&self, scheme: &str, credential: &[u8]) -> Result<()> {
         let owned_scheme = scheme.to_owned();
         let secret = credential.to_owned();
@@ -429,7 +428,7 @@ impl Conn {
             .map_err(|error| Failure::of("removewatches", path, &error))
     }
 
-    /// The ephemerals of this session below a path, sorted.
+    /// Returns the sorted paths of this session's ephemeral znodes that start with `prefix`.
     pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
         let result = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
         let mut list = result.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
@@ -437,20 +436,20 @@ impl Conn {
         Ok(list)
     }
 
-    /// The number of all znodes below a path.
+    /// Returns the number of descendants of a znode.
     pub fn all_children_number(&self, path: &str) -> Result<i32> {
         let result =
             interruptible::read(&self.client, calls::all_children_number(checked(path)?), None);
         result.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
     }
 
-    /// Scheme and user of each identity.
+    /// Returns the scheme and user name of each of the session's identities.
     pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
         let result = interruptible::read(&self.client, calls::who_am_i(), None);
         result.map_err(|error| Failure::of("whoami", "", &error))
     }
 
-    /// Changes the members. Returns the new configuration and its stat.
+    /// Changes the membership. Returns the new configuration and its stat.
     pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
         let result = interruptible::write(&self.client, calls::reconfig(request));
         let (data, stat) = result.map_err(|error| Failure::of("reconfig", "", &error))?;
@@ -476,17 +475,17 @@ impl Conn {
         self.write(request, multi::multi(writes))
     }
 
-    /// The next event of watches without a feed of their own; see [`Conn::next_of`].
+    /// Waits up to `wait` for the next event on the default feed. Fails if the session is lost.
     pub fn next_event(&self, wait: Duration) -> zkclient::Result<Option<Event>> {
         self.feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
     }
 
-    /// Passes the events of the default feed to `tap` as they arrive; `None` queues them again.
+    /// Passes the default feed's events to `handler` as they arrive. `None` restores queueing.
     pub fn tap(&self, handler: Option<Tap>) {
         *self.feed.tap.lock().expect("event handlers do not panic") = handler;
     }
 
-    /// The next event of a feed within `wait`. Fails if the session is lost, or has been
+    /// Waits up to `wait` for the next event on `feed`. Fails if the session is lost, or has been
     /// disconnected for longer than its timeout.
     pub fn next_of(&self, feed: &Feed, wait: Duration) -> Result<Option<Event>> {
         feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
@@ -500,7 +499,7 @@ impl Conn {
         Ok(feed)
     }
 
-    /// Removes a watch that [`Conn::follow`] has set.
+    /// Removes the persistent watch that belongs to `feed`.
     pub fn unfollow(&self, path: &str, mode: AddWatchMode, feed: &Feed) -> Result<()> {
         let watched = path.to_owned();
         let watcher = feed.watcher.clone();
@@ -508,7 +507,7 @@ impl Conn {
             .map_err(|error| self.diagnose(Request::on("watch", path), &error))
     }
 
-    /// Whether a znode exists; its next change comes to the feed.
+    /// Returns whether a znode exists, and sets a watch that reports to `feed`.
     pub fn exists_watched(&self, path: &str, feed: &Feed) -> Result<bool> {
         let call = calls::exists(checked(path)?, true);
         match interruptible::read(&self.client, call, Some(feed.watcher.clone())) {
@@ -518,21 +517,21 @@ impl Conn {
         }
     }
 
-    /// The data of a znode; its next change comes to the feed.
+    /// Returns a znode's data, and sets a data watch that reports to `feed`.
     pub fn get_watched(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
         let call = calls::get(checked(path)?, true);
         let (data, _) = self.read(Request::on("get", path), call, Some(feed))?;
         Ok(data.unwrap_or_default())
     }
 
-    /// The number of children; its next change comes to the feed.
+    /// Returns a znode's child count, and sets a child watch that reports to `feed`.
     pub fn children_watched(&self, path: &str, feed: &Feed) -> Result<usize> {
         let call = calls::children(checked(path)?, true);
         Ok(self.read(Request::on("ls", path), call, Some(feed))?.len())
     }
 
-    /// Closes the session, which deletes its ephemerals. A session that has already ended is no
-    /// error.
+    /// Closes the session, which deletes its ephemeral znodes. It is not an error if the session
+    /// has already ended.
     pub fn close(self) -> Result<()> {
         if let Some(copy_session) = self.copy_session.into_inner() {
             copy_session.close()?;

@@ -1,5 +1,4 @@
-//! The context of a command: its options, a session that is opened on demand, the printer, and the
-//! interrupt flag.
+//! The state that is passed to every command.
 
 use std::io::IsTerminal;
 use std::rc::Rc;
@@ -12,29 +11,28 @@ use crate::base::interrupt;
 use crate::output::printer::Printer;
 use crate::session::conn::{Conn, Target};
 
-/// The context of a command.
+/// A command's global options, printer, interrupt flag and lazily opened session.
 pub struct Context<'a> {
-    /// The servers and the credentials.
+    /// The servers to connect to, and the credentials to use.
     pub target: Target,
     /// The value of `--admin` on the command line.
     pub admin: Option<String>,
-    /// The admin port of the named context, or else of `ZKCTL_ADMIN`.
+    /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
     pub usual_admin: Option<String>,
-    /// The limit that was given for the whole command.
+    /// The time limit for the whole command, from `--timeout`.
     pub limit: Option<Duration>,
-    /// Where answers go.
     pub printer: Printer<'a>,
-    /// In the shell, the working znode, where relative paths start.
+    /// The working znode, against which relative paths are resolved. It is set only in the shell.
     pub cwd: Option<String>,
-    /// Set by SIGINT and SIGTERM.
+    /// The interrupt flag, which SIGINT and SIGTERM set.
     pub stop: Arc<AtomicBool>,
-    /// When the command began.
+    /// The time at which the command started.
     pub started: Instant,
     conn: Option<Rc<Conn>>,
 }
 
 impl<'a> Context<'a> {
-    /// A context without a session yet.
+    /// Creates a context without opening a session.
     pub fn new(
         target: Target,
         limit: Option<Duration>,
@@ -55,7 +53,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The session, opened by the first command that needs one.
+    /// Returns the session, opening it on first use.
     pub fn conn(&mut self) -> Result<Rc<Conn>> {
         if let Some(conn) = &self.conn {
             return Ok(Rc::clone(conn));
@@ -65,7 +63,7 @@ impl<'a> Context<'a> {
         Ok(conn)
     }
 
-    /// True when there is a session.
+    /// Returns whether a session has been opened.
     pub fn connected(&self) -> bool {
         self.conn.is_some()
     }
@@ -75,7 +73,7 @@ impl<'a> Context<'a> {
         self.conn = None;
     }
 
-    /// Closes the session, if there is one, which deletes its ephemerals.
+    /// Closes the session if one is open. This deletes its ephemeral znodes.
     pub fn close(&mut self) -> Result<()> {
         match self.conn.take().map(Rc::try_unwrap) {
             Some(Ok(conn)) => conn.close(),
@@ -84,7 +82,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// A path as it was given, made absolute in the shell, without `/` at its end.
+    /// Validates a path argument and removes trailing slashes. In the shell, a relative path is
+    /// resolved against the working znode.
     pub fn path(&self, argument: &str) -> Result<String> {
         let path = match &self.cwd {
             Some(cwd) => join(cwd, argument),
@@ -98,17 +97,17 @@ impl<'a> Context<'a> {
         Ok(path.to_owned())
     }
 
-    /// Fails after SIGINT or SIGTERM.
+    /// Fails if SIGINT or SIGTERM has been received.
     pub fn go_on(&self) -> Result<()> {
         if self.stop.load(Ordering::Relaxed) { Err(interrupt::failure()) } else { Ok(()) }
     }
 
-    /// What is left of the limit; `None` without one.
+    /// Returns the time remaining until the command's time limit, if it has one.
     pub fn left(&self) -> Option<Duration> {
         self.limit.map(|limit| limit.saturating_sub(self.started.elapsed()))
     }
 
-    /// True if standard error is a terminal.
+    /// Returns whether to show progress bars, which requires standard error to be a terminal.
     pub fn shows_progress(&self) -> bool {
         std::io::stderr().is_terminal()
     }
@@ -133,7 +132,7 @@ pub fn join(cwd: &str, argument: &str) -> String {
     format!("/{}", parts.join("/"))
 }
 
-/// The path of a child.
+/// Joins a parent path and a child name.
 pub fn child(parent: &str, name: &str) -> String {
     format!("{}/{name}", parent.trim_end_matches('/'))
 }

@@ -1,7 +1,7 @@
-//! The digest login that temporary ACL entries name when the user has not logged in.
+//! Provides a digest login for interim ACLs when the user has not authenticated.
 //!
-//! Its password comes from a random key in the user's state directory, so that the same command can
-//! resume an interrupted copy. If the key cannot be stored, it lasts for one command.
+//! The password is derived from a random key in the user's state directory, so that rerunning a
+//! command can resume an interrupted copy. If the key cannot be stored, it is used only once.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -16,8 +16,10 @@ use crate::session::conn::{Conn, Target};
 const KEY_BYTES: usize = 32;
 
 impl Conn {
-    /// Returns a session that an `auth` ACL entry can name: this one if it has a login, or else a second
-    /// one with the login `zkctl-copy`. Returns `None` if the server refuses that login.
+    /// Returns an authenticated session, which an `auth` ACL entry requires.
+    ///
+    /// If this session has no login, a second session is opened as `zkctl-copy`. Returns `None` if
+    /// the server rejects that login.
     pub fn logged_in(&self) -> Result<Option<&Conn>> {
         // Servers before 3.7 do not list identities.
         let lists_user =
@@ -39,7 +41,8 @@ impl Conn {
     }
 }
 
-/// Returns `user:password`. Each connect string has another password, because servers see it.
+/// Returns the `user:password` credential. Servers see the password, so a different one is derived
+/// for each connection string.
 fn credential(servers: &str) -> io::Result<Vec<u8>> {
     let mut fresh = vec![0; KEY_BYTES];
     File::open("/dev/urandom")?.read_exact(&mut fresh)?;
@@ -56,7 +59,7 @@ fn stored_key(fresh: &[u8]) -> Option<Vec<u8>> {
     let dir = state.join("zkctl");
     create_dirs(&dir, 0o700).ok()?;
     let path = dir.join("copy-key");
-    // This fails if the key exists already.
+    // This fails harmlessly if the key already exists.
     let _ = write_file(&path, fresh, FileAccess::PRIVATE, IfExists::Fail);
     fs::read(path).ok().filter(|key| key.len() == KEY_BYTES)
 }

@@ -1,6 +1,7 @@
-//! Finds the exact reason of a failed request, from its arguments or by asking the server.
+//! Determines why a request failed, by inspecting its arguments or querying the server.
 //!
-//! It only reads, and only after a failure. If that fails too, the general reason stays.
+//! The extra queries are read-only and are sent only after a failure. If they fail too, the generic
+//! message is used.
 
 use zk_wire::{Acl, Code};
 use zkclient::{Client, Error, calls};
@@ -10,14 +11,14 @@ use crate::base::reasons::{self, REQUEST_BYTES_MAX};
 use crate::output::acl_text;
 use crate::session::interruptible;
 
-/// What was asked of the server.
+/// The details of a request that help to explain its failure.
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
-    /// The operation.
+    /// The name of the operation, as shown in error messages.
     pub verb: &'a str,
-    /// The znode's path; empty if the operation has no path.
+    /// The znode path, or an empty string if the operation has none.
     pub path: &'a str,
-    /// The size of the data.
+    /// The size of the request's data.
     pub bytes: usize,
     /// The ACL to set.
     pub acl: &'a [Acl],
@@ -26,18 +27,19 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// A request without data.
+    /// Describes a request that carries no data.
     pub fn on(verb: &'a str, path: &'a str) -> Request<'a> {
         Request { verb, path, bytes: 0, acl: &[], ttl_ms: None }
     }
 
-    /// A request with data.
+    /// Describes a request that carries znode data.
     pub fn with(verb: &'a str, path: &'a str, data: Option<&[u8]>) -> Request<'a> {
         Request { bytes: data.map_or(0, <[u8]>::len), ..Request::on(verb, path) }
     }
 }
 
-/// The failure of a request of the session `client`, which has the identities `users`.
+/// Converts `error` into a failure with the most specific explanation available. `users` lists the
+/// session's identities.
 pub fn explain(
     client: &Client,
     servers: &str,
@@ -53,7 +55,8 @@ pub fn explain(
     };
 
     let reason = match (error.of_server(), error.code()) {
-        // zk-agent answers with this code. Apache's server closes the connection.
+        // zk-agent replies to an oversized request with this code, whereas ZooKeeper closes the
+        // connection.
         (Some(Code::CONNECTION_LOSS), _) => Some(reasons::too_large(bytes)),
         (None, Code::CONNECTION_LOSS) if bytes + path.len() + 64 > REQUEST_BYTES_MAX => {
             Some(format!("the connection was lost; it seems that {}", reasons::too_large(bytes)))

@@ -1,4 +1,4 @@
-//! Queues watch events, and notices when their session is lost.
+//! Queues watch events, and detects when their session is lost.
 
 use std::cell::Cell;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -7,18 +7,17 @@ use std::time::{Duration, Instant};
 
 use zkclient::{Error, State, WatchEvent, Watcher};
 
-/// A change that was watched for.
+/// A znode change reported by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// See `zk_wire::watch::event`.
+    /// The event type, which is one of the constants in `zk_wire::watch::event`.
     pub kind: i32,
-    /// The znode.
     pub path: String,
-    /// The zxid of the change; -1 if the server sent none.
+    /// The zxid of the change, or -1 if the server did not send one.
     pub zxid: i64,
 }
 
-/// Receives events on the library's callback thread, instead of queueing them.
+/// A callback that handles events on the library's callback thread, bypassing the queue.
 pub type Tap = Box<dyn FnMut(&Event) + Send>;
 
 /// A queue of watch events.
@@ -26,7 +25,7 @@ pub struct Feed {
     pub(super) watcher: Watcher,
     events: Receiver<WatchEvent>,
     pub(super) tap: Arc<Mutex<Option<Tap>>>,
-    /// When the connection was lost.
+    /// The time at which the connection was lost, or `None` while connected.
     disconnected_since: Cell<Option<Instant>>,
 }
 
@@ -52,7 +51,8 @@ impl Default for Feed {
 }
 
 impl Feed {
-    /// The next event within `wait`. Fails if the session is lost, or disconnected for `bearable`.
+    /// Waits up to `wait` for the next event. Fails if the session is lost, or has been
+    /// disconnected for at least `disconnected_max`.
     pub(super) fn next(
         &self,
         wait: Duration,

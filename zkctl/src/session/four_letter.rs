@@ -1,8 +1,8 @@
-//! Four-letter words: queries to a server that need no session. They use TLS if the options enable
-//! it.
+//! Sends four-letter words to a server and parses the responses.
 //!
-//! `4lw.commands.whitelist` may forbid a word; Apache's default allows only `srvr`. That is an
-//! answer, not a failure. The admin server is not needed.
+//! These queries need neither a session nor the admin port, and they use TLS if the options enable
+//! it. `4lw.commands.whitelist` may forbid a word, and ZooKeeper allows only `srvr` by default. A
+//! forbidden word is therefore treated as a normal response rather than a failure.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,10 +17,10 @@ use zkclient::transport::Stream;
 
 use crate::session::secure;
 
-/// Longest answer that is read, in bytes; `cons` and `dump` of a large server are long.
+/// The maximum response size. `cons` and `dump` produce a lot of output on a busy server.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 
-/// The words that servers know.
+/// All four-letter words that servers support.
 pub const WORDS: [&str; 19] = [
     "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "self",
     "srst", "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
@@ -32,13 +32,13 @@ pub enum Answer {
     Text(String),
     /// The server's whitelist forbids the word.
     Forbidden,
-    /// The server runs and does not serve: it has no quorum.
+    /// The server is running, but is not serving because it has no quorum.
     NotServing,
-    /// No connection or no answer, with the reason.
+    /// The connection failed, or the server did not respond.
     Unreached(NoAnswer),
 }
 
-/// Why a server has not answered.
+/// The reason why a server did not respond.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NoAnswer {
     /// This host name does not resolve.
@@ -75,12 +75,12 @@ impl fmt::Display for NoAnswer {
 
 impl std::error::Error for NoAnswer {}
 
-/// The message for a forbidden word, with the remedy.
+/// Returns a message that explains how to allow a forbidden word.
 pub fn remedy(word: &str) -> String {
     format!("{word} is forbidden there; add it to 4lw.commands.whitelist of the server")
 }
 
-/// Connects to a server, by the first of its addresses that answers.
+/// Connects to a server, trying each of its addresses in turn.
 pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
     let mut last_error = std::io::Error::other("the name has no address");
     let unknown_host = |error: std::io::Error| match error.kind() {
@@ -89,13 +89,14 @@ pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
     };
     for address in server.to_socket_addrs().map_err(unknown_host)? {
         match TcpStream::connect_timeout(&address, timeout) {
-            // There is no listener: the kernel chose just this port for the client, and TCP
-            // connected it to itself.
+            // The socket has connected to itself. This can happen if nothing is listening and the
+            // kernel picks the destination port as the source port.
             Ok(stream) if stream.local_addr().is_ok_and(|own| own == address) => {
                 last_error = ErrorKind::ConnectionRefused.into();
             }
             Ok(stream) => return Ok(stream),
-            // A refusal says more than the error of a further address, such as IPv6 where it is off.
+            // A refused connection is more informative than an error from a later address, such as
+            // an IPv6 address on a host without IPv6.
             Err(_) if last_error.kind() == ErrorKind::ConnectionRefused => {}
             Err(error) => last_error = error,
         }
@@ -103,7 +104,7 @@ pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
     Err(last_error)
 }
 
-/// As [`connect`], with time limits for reading and writing, and with TLS.
+/// Connects to a server, sets read and write timeouts, and enables TLS if `security` requires it.
 pub fn open(server: &str, security: &Security, timeout: Duration) -> std::io::Result<Stream> {
     let socket = connect(server, timeout)?;
     socket.set_read_timeout(Some(timeout))?;
@@ -111,7 +112,7 @@ pub fn open(server: &str, security: &Security, timeout: Duration) -> std::io::Re
     Stream::new(socket, security.seal(host(server))?)
 }
 
-/// The host of `host:port`, an IPv6 address without its brackets.
+/// Returns the host part of `host:port`, without the brackets of an IPv6 address.
 pub fn host(server: &str) -> &str {
     let host = server.rsplit_once(':').map_or(server, |(host, _)| host);
     host.trim_start_matches('[').trim_end_matches(']')
@@ -135,7 +136,7 @@ pub fn ask(address: &str, word: &str, timeout: Duration) -> Answer {
     ask_by(secure::security(), address, word, timeout)
 }
 
-/// Like [`ask`], with other certificates than those of the command line.
+/// Sends a word using the given TLS settings instead of the command-line options.
 pub fn ask_by(security: Security, address: &str, word: &str, timeout: Duration) -> Answer {
     let address = address.to_owned();
     let word = word.to_owned();
@@ -143,7 +144,7 @@ pub fn ask_by(security: Security, address: &str, word: &str, timeout: Duration) 
         .unwrap_or_else(|failure| Answer::Unreached(NoAnswer::Other(failure.what)))
 }
 
-/// Like [`ask`], but never with TLS: for ports that are known to be plain.
+/// Sends a word without TLS, for ports that are known to be plaintext.
 pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> Answer {
     ask_with(&Security::default(), address, word, timeout)
 }
@@ -164,7 +165,8 @@ fn ask_with(security: &Security, address: &str, word: &str, timeout: Duration) -
     }
 }
 
-/// The lines `Label: value` of srvr and stat, or `label=value` of conf, or `label<tab>value` of mntr.
+/// Parses key-value lines. The separator is a colon for `srvr` and `stat`, an equals sign for
+/// `conf`, and a tab for `mntr`.
 pub fn fields(text: &str) -> BTreeMap<String, String> {
     text.lines()
         .filter_map(|line| {
@@ -174,13 +176,12 @@ pub fn fields(text: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Parses a number such as `0x1f`.
+/// Parses a hexadecimal number such as `0x1f`.
 pub fn hex(text: &str) -> Option<i64> {
     let digits = text.strip_prefix("0x")?;
     u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
 }
 
-/// The message for a full disk.
 pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
 
 /// A connection in the output of `cons`.
@@ -188,11 +189,11 @@ pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are re
 pub struct Connection {
     /// The client's address.
     pub client: String,
-    /// Fields by name: sid, to, est, queued, recved, sent, lop, avglat, maxlat...
+    /// The connection's details by name, such as `sid`, `queued`, `recved` and `avglat`.
     pub fields: BTreeMap<String, String>,
 }
 
-/// Reads `cons`: ` /host:port[ops](name=value,...)` line by line.
+/// Parses the output of `cons`, whose lines have the form `/host:port[ops](name=value,...)`.
 pub fn connections(text: &str) -> Vec<Connection> {
     text.lines()
         .filter_map(|line| {
@@ -206,7 +207,7 @@ pub fn connections(text: &str) -> Vec<Connection> {
         .collect()
 }
 
-/// Reads `dump`: how many ephemerals each session owns, by its id as text.
+/// Parses the output of `dump` into the number of ephemeral znodes for each session ID.
 pub fn ephemerals(text: &str) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     let mut owner: Option<String> = None;

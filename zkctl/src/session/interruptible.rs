@@ -1,6 +1,6 @@
-//! Runs blocking calls of the client library so that an interrupt ends them.
+//! Runs client library calls so that an interrupt can cancel them.
 //!
-//! An interrupted call returns `Error::Cancelled`, and the session continues.
+//! An interrupted call returns `Error::Cancelled`, and the session remains usable.
 
 use std::sync::mpsc::channel;
 
@@ -14,7 +14,8 @@ pub fn write<R: Send + 'static>(client: &Client, call: Call<'_, R, impl Encode>)
     run(client, call, None)
 }
 
-/// Without a `watcher`, a call that sets a watch uses the session's default one.
+/// Runs a call until it completes or is interrupted. If the call sets a watch and `watcher` is
+/// `None`, the session's default watcher is used.
 fn run<R: Send + 'static>(
     client: &Client,
     call: Call<'_, R, impl Encode>,
@@ -41,14 +42,14 @@ fn run<R: Send + 'static>(
     match interrupt::receive(&receiver) {
         Ok(reply) => reply.unwrap_or(Err(Error::Closing)),
         Err(_) => {
-            // A request that was not sent yet is now never sent. The completion follows at once.
+            // Canceling keeps a queued request from being sent, and completes the call immediately.
             client.cancel(ticket)?;
             receiver.recv().unwrap_or(Err(Error::Closing))
         }
     }
 }
 
-/// Runs a call that changes no data, so it does not matter whether it was executed.
+/// Runs a read-only call. An interrupted read has no effect, so it is reported as not executed.
 pub fn read<R: Send + 'static>(
     client: &Client,
     call: Call<'_, R, impl Encode>,
@@ -60,7 +61,7 @@ pub fn read<R: Send + 'static>(
     })
 }
 
-/// Runs a call on another thread, because the library offers it only in a blocking form.
+/// Runs a call that the library offers only in blocking form, using another thread if necessary.
 pub fn aside(
     client: &Client,
     call: impl FnOnce(Client) -> Result<()> + Send + 'static,

@@ -1,4 +1,4 @@
-//! A command's way to the servers: a session or a four-letter word, with errors that name the cause.
+//! Communication with servers through sessions and four-letter words, including error diagnosis.
 
 pub mod interruptible;
 pub mod secure;

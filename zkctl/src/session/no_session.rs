@@ -1,4 +1,4 @@
-//! Explains why no session could be opened, from each server's answer to `srvr`.
+//! Explains why a session could not be opened, based on each server's response to `srvr`.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -8,13 +8,12 @@ use zk_wire::status::{ServerMode, ServerStatus};
 use crate::base::reasons::{AT_LIMIT, of_connect};
 use crate::session::four_letter::{Answer, DISK_IS_FULL, NoAnswer, ask, connect};
 
-/// Time limit for one answer.
+/// The maximum time to wait for a server's response.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
 
-/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Why none of the servers is reached; `None` if one accepts a connection.
+/// Describes why each server is unreachable. Returns `None` if any server accepts a connection.
 pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
     let mut causes = Vec::new();
     for server in servers {
@@ -28,7 +27,7 @@ pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
     Some(causes.join(", "))
 }
 
-/// Asks all servers in parallel, and returns the answers in the same order.
+/// Sends `srvr` to all servers in parallel, and returns the responses in the same order.
 fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
     let limit = limit.min(RESPONSE_TIMEOUT_MAX);
     std::thread::scope(|scope| {
@@ -47,7 +46,8 @@ fn has_no_quorum(answer: &Answer) -> bool {
     }
 }
 
-/// Whether servers run but none has a quorum during `limit`, which is longer than an election.
+/// Returns whether some servers are running but none has a quorum for the whole of `limit`. The
+/// limit should be longer than an election takes.
 pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     while is_lost_now(servers, limit) {
@@ -78,7 +78,7 @@ fn reason(answer: &Answer) -> String {
     }
 }
 
-/// What keeps each server from granting a session, in one line.
+/// Explains in one line why each server is not accepting sessions.
 pub fn reasons(servers: &[String], limit: Duration) -> String {
     let answers = ask_each(servers, limit);
     let reasons =

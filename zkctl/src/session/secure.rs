@@ -1,7 +1,7 @@
-//! The options for TLS and SASL.
+//! The command-line options for TLS and SASL.
 //!
-//! Sessions get them through the client library. Four-letter words use the same TLS settings, which
-//! are global because a process has one set of options.
+//! Sessions pass these settings to the client library. Four-letter words use the same TLS settings,
+//! which are stored globally because a process has only one set of options.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -13,7 +13,7 @@ use zkclient::{Sasl, Tls};
 
 use crate::base::failure::{Failure, Result};
 
-/// Usual paths of the system's CA bundle.
+/// Common locations of the system's CA bundle.
 const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
@@ -66,12 +66,13 @@ pub struct Secure {
     /// The Kerberos service name of the servers
     #[arg(long, value_name = "NAME", env = "ZKCTL_SERVICE", default_value = "zookeeper")]
     pub service: String,
-    /// What zkCli.sh's own settings ask for; the options above win.
+    /// The settings from zkCli.sh's Java properties. Command-line options take precedence.
     #[arg(skip)]
     pub of_java: (Option<Tls>, Option<Sasl>),
 }
 
-/// The options above that take a value, for `split_zkcli`, which parses without clap.
+/// The security options that take a value. `split_zkcli` needs this list because it runs before
+/// clap.
 pub const WITH_VALUE: [&str; 10] = [
     "--ca",
     "--ca-password-file",
@@ -86,7 +87,7 @@ pub const WITH_VALUE: [&str; 10] = [
 ];
 
 impl Secure {
-    /// Returns TLS and SASL for sessions, and stores the TLS settings for four-letter words.
+    /// Returns the TLS and SASL settings for sessions, and stores them for four-letter words.
     pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
         let (java_tls, java_sasl) = self.of_java.clone();
         let tls = self.tls()?.or(java_tls);
@@ -98,12 +99,13 @@ impl Secure {
             )),
             other => Failure::usage(other.into_error().to_string()),
         })?;
-        // A second call would have the same options.
+        // Keep any stored settings, because repeated calls use the same options.
         SECURITY.lock().expect(NO_PANIC).get_or_insert(opened);
         Ok((tls, sasl))
     }
 
-    /// The value of `--user` if it is `NAME:PASSWORD`, for the scheme `digest`.
+    /// Returns the value of `--user` if it has the form `NAME:PASSWORD`, which selects the `digest`
+    /// scheme.
     pub fn login(&self) -> Option<&str> {
         self.user.as_deref().filter(|user| self.password_file.is_none() && user.contains(':'))
     }
@@ -156,12 +158,12 @@ impl Secure {
     }
 }
 
-/// The system's CA bundle.
+/// Returns the path of the system's CA bundle, if there is one.
 pub fn system_cas() -> Option<PathBuf> {
     SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.is_file())
 }
 
-/// The first line of a file; empty without a file.
+/// Reads a password from the first line of a file. Returns an empty string if `path` is `None`.
 pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let invalid =
@@ -172,7 +174,7 @@ pub fn password(path: Option<&Path>) -> Result<String> {
     }
 }
 
-/// The security settings of this process.
+/// Returns the process-wide security settings.
 pub fn security() -> Security {
     SECURITY.lock().expect(NO_PANIC).clone().unwrap_or_default()
 }

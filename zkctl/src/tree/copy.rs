@@ -1,4 +1,4 @@
-//! Copies a subtree, also to other servers: what cp, mv and import share.
+//! Copies and compares subtrees, possibly across ensembles, for `cp`, `mv`, `import` and `diff`.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::tree::counters::Counters;
 use crate::tree::subtree::{Node, at, check_acl, list, read, relative};
 use crate::tree::writer::{Counts, Existing, Writer};
 
-/// How a copy treats existing znodes and ACLs.
+/// Options that control how a copy treats existing znodes, ACLs and versions.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct CopyOptions {
     /// Overwrite existing znodes
@@ -33,7 +33,7 @@ pub struct CopyOptions {
     pub exact: bool,
 }
 
-/// Copies a subtree.
+/// The arguments of `cp` and `mv`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Copy {
     /// The root of the source subtree
@@ -48,7 +48,7 @@ pub struct Copy {
 }
 
 impl CopyOptions {
-    /// A writer to `conn` with these options.
+    /// Creates a writer that applies these options and writes to `conn`.
     pub fn writer(self, conn: &Conn, counters: Counters) -> Writer<'_> {
         let existing = if self.overwrite {
             Existing::Overwrite
@@ -68,7 +68,7 @@ pub fn print_counts(ctx: &mut Context<'_>, counts: Counts) -> Result<()> {
         .record(fields.into_iter().map(|(name, count)| (name.to_owned(), json!(count))).collect())
 }
 
-/// The session on the other servers, or this one.
+/// Opens a session to `servers`, or returns the command's own session if `servers` is `None`.
 pub fn other(ctx: &mut Context<'_>, servers: Option<&String>) -> Result<std::rc::Rc<Conn>> {
     match servers {
         None => ctx.conn(),
@@ -79,7 +79,7 @@ pub fn other(ctx: &mut Context<'_>, servers: Option<&String>) -> Result<std::rc:
     }
 }
 
-/// Closes the second session, if there is one.
+/// Closes the destination session if it is separate from the command's own session.
 pub fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<()> {
     match (servers, std::rc::Rc::try_unwrap(conn)) {
         (Some(_), Ok(conn)) => conn.close(),
@@ -87,7 +87,8 @@ pub fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<
     }
 }
 
-/// Counts the children that each copy will get. Also returns the first ephemeral, which is not copied.
+/// Scans the source to count the children that each copied znode will have. Also returns the path
+/// of the first ephemeral znode, because ephemeral znodes are not copied.
 pub fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, Option<String>)> {
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;
@@ -106,7 +107,7 @@ pub fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, 
     Ok((counters, ephemeral))
 }
 
-/// Copies the subtree.
+/// Copies the subtree, creating the destination's parents if necessary.
 pub fn transfer(
     ctx: &Context<'_>,
     from: &Conn,
@@ -150,7 +151,7 @@ pub struct Difference {
     pub right: Value,
 }
 
-/// Reads one subtree, with all its data, into memory.
+/// Reads a whole subtree into memory, keyed by relative path.
 pub fn side(
     ctx: &Context<'_>,
     conn: &Conn,
@@ -167,6 +168,8 @@ pub fn side(
     Ok(nodes)
 }
 
+/// Compares the subtree in `old` with the live subtree at `root`, and returns the differences
+/// sorted by path.
 pub fn differences(
     ctx: &Context<'_>,
     mut old: BTreeMap<String, Node>,

@@ -1,9 +1,12 @@
-//! Keeps the sequence counters of copied parents, so that a copied queue goes on with its next number.
+//! Preserves sequence counters during a copy, so that a copied queue continues with its next
+//! number.
 //!
-//! Each child that is created raises its parent's counter. So restoreZnode creates a parent with its
-//! counter less the children that will follow. A counter is still too low in the end if the server lacks
-//! that operation, the parent existed, or children left the source meanwhile. Where numbered children
-//! are in its way, it is then raised by creating and deleting a child.
+//! Creating a child increments its parent's counter. A parent is therefore created through
+//! `restoreZnode` with its final counter minus the number of children that will be copied.
+//!
+//! The counter can still end up too low if the server does not support that operation, the parent
+//! already existed, or children were deleted from the source during the copy. If the parent has
+//! sequential children, its counter is then raised by repeatedly creating and deleting a child.
 
 use std::collections::BTreeMap;
 
@@ -17,30 +20,30 @@ use crate::output::printer::remark;
 use crate::session::conn::Conn;
 use crate::session::context::child;
 
-/// Stats that are asked for at once.
+/// The number of stat requests to pipeline.
 const STAT_BATCH_SIZE: usize = 200;
-/// A counter is raised by at most this much more than its parent has children.
+/// The maximum amount by which a counter is raised, in addition to the parent's child count.
 const RAISED_MAX: i32 = 100_000;
-/// Bytes of the paths in one multi that raises a counter.
+/// The total size of the paths that one multi creates to raise a counter.
 const RAISE_BATCH_BYTES: usize = 20 << 10;
-/// Parents that a remark names.
+/// The maximum number of znodes to list in a warning.
 const LISTED_MAX: usize = 10;
 
-/// The sequence number of a znode's next child.
+/// Returns the sequence number that a znode's next child will get.
 pub fn counter_of(stat: &Stat) -> i32 {
-    // The cversion of a stat counts creations and deletions.
+    // A stat's `cversion` counts both creations and deletions of children.
     (stat.cversion.wrapping_add(stat.num_children) as u32 / 2) as i32
 }
 
 #[derive(Debug, Default)]
 struct ParentCounter {
-    /// The children that it will get.
+    /// The number of children that will be copied.
     children: i32,
-    /// The highest sequence number in their names.
+    /// The highest sequence number in the children's names.
     highest_sequence: Option<i32>,
-    /// Its counter in the source, once it is written; 0 if the input has none.
+    /// The counter in the source, or 0 if the input has none. It is set when the znode is written.
     source_counter: Option<i32>,
-    /// Its counter is raised even without numbered children.
+    /// Whether to raise the counter even if there are no sequential children.
     is_required: bool,
 }
 
@@ -50,12 +53,13 @@ impl ParentCounter {
     }
 }
 
-/// The parents of one copy, by their paths in the target.
+/// The sequence counters of a copy's parent znodes, keyed by destination path.
 #[derive(Debug, Default)]
 pub struct Counters(BTreeMap<String, ParentCounter>);
 
 impl Counters {
-    /// Notes a znode that will be created. All are noted before the first is written.
+    /// Registers a znode that will be created. All znodes must be registered before the first is
+    /// written.
     pub fn expect(&mut self, path: &str) {
         if path != "/" {
             let digits = path.get(path.len().saturating_sub(10)..);
@@ -67,19 +71,20 @@ impl Counters {
         }
     }
 
-    /// Notes an existing znode whose counter must be raised, whatever children it gets.
+    /// Marks an existing znode's counter to be raised even if it gets no sequential children.
     pub fn require(&mut self, path: &str) {
         self.0.entry(path.to_owned()).or_default().is_required = true;
     }
 
-    /// Notes the counter of a znode that may exist already, in case that it gets children.
+    /// Records the source counter of a znode that may already exist, if it will get children.
     pub fn keep(&mut self, path: &str, counter: i32) {
         if let Some(parent) = self.0.get_mut(path) {
             parent.source_counter = Some(counter);
         }
     }
 
-    /// The counter that a znode must be created with, to have `counter` in the end.
+    /// Returns the initial counter that makes a znode reach `counter` once its children are
+    /// created.
     pub fn first(&mut self, path: &str, counter: i32) -> i32 {
         if counter == 0 && !self.0.contains_key(path) {
             return 0;
@@ -89,10 +94,12 @@ impl Counters {
         (counter - parent.children).max(0)
     }
 
-    /// After the copy: raises the counters that are too low, and warns of those that stay so. Returns
-    /// whether a sequential create can fail in the copy although it cannot in the source.
+    /// Raises counters that are too low after the copy, and warns about any that cannot be raised.
+    ///
+    /// Returns whether a sequential create could fail in the copy although it would succeed in the
+    /// source.
     pub fn settle(&self, conn: &Conn) -> Result<bool> {
-        // A parent whose children have no numbers is not one of sequential znodes.
+        // Skip parents that have only unnumbered children, because they do not use their counter.
         let is_relevant = |parent: &ParentCounter| {
             parent.source_counter.is_some() && (parent.needs_counter() || parent.children == 0)
         };
@@ -107,7 +114,7 @@ impl Counters {
                 batch.iter().map(|(path, _)| conn.start_stat(path)).collect::<Result<Vec<_>>>()?;
             for (reply, (path, parent)) in replies.into_iter().zip(batch) {
                 let actual = match reply.wait() {
-                    // A copy that this session may not read, or that is deleted again, cannot be checked.
+                    // The counter cannot be checked if the znode is unreadable or has been deleted.
                     Err(failure) if matches!(failure.code, Some(Code::NO_AUTH | Code::NO_NODE)) => {
                         continue;
                     }
@@ -142,7 +149,8 @@ impl Counters {
     }
 }
 
-/// Raises a counter by this much. Returns false if the server refuses, as for a lack of permissions.
+/// Raises a counter by `amount`. Returns false if the server rejects the writes, for example
+/// because of the parent's ACL.
 fn raise(conn: &Conn, parent: &str, amount: i32) -> Result<bool> {
     let path = child(parent, &format!("zkctl-counter-{}", std::process::id()));
     let acl = Acl::open();
@@ -161,7 +169,7 @@ fn raise(conn: &Conn, parent: &str, amount: i32) -> Result<bool> {
     Ok(true)
 }
 
-/// Prints a remark that names the first of these znodes, if there are any.
+/// Prints a warning that lists the first few `paths`. Does nothing if `paths` is empty.
 pub fn name(mut paths: Vec<String>, message: &str, remedy: &str) {
     if let Some(more @ 1..) = paths.len().checked_sub(LISTED_MAX) {
         paths.splice(LISTED_MAX.., [format!("and {more} more")]);

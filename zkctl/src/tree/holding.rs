@@ -1,4 +1,4 @@
-//! Waits for a lock or a leadership, and runs a command while it is held.
+//! Acquires a lock or leadership, and runs a command while holding it.
 
 use std::process::ExitStatus;
 use std::sync::mpsc::channel;
@@ -13,13 +13,13 @@ use crate::base::job::{GRACE, Job};
 use crate::session::conn::Conn;
 use crate::session::context::Context;
 
-/// Requests in each session timeout that show that the session lives.
+/// The number of requests to send per session timeout to confirm that the session is alive.
 const PROBES_PER_TIMEOUT: u32 = 10;
 
-/// Poll interval for the running command.
+/// The interval at which to check for interrupts and for the command's exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A held lock or leadership.
+/// A lock or leadership that this session holds.
 pub enum Acquired {
     Lock(Held),
     Lead(Leader),
@@ -49,7 +49,7 @@ impl Acquired {
     }
 }
 
-/// Waits for `win`. An interrupt closes the session, which ends the wait.
+/// Runs `acquire` and waits for its result. An interrupt closes the session, which ends the wait.
 pub fn wait(
     ctx: &Context<'_>,
     conn: &Conn,
@@ -82,7 +82,7 @@ pub fn wait(
     })
 }
 
-/// Lets the command run as long as no other session can hold the lock.
+/// Supervises the command, and terminates it before another session could acquire the lock.
 fn run(
     ctx: &Context<'_>,
     conn: &Conn,
@@ -90,8 +90,8 @@ fn run(
     acquired: &Acquired,
     mut job: Job,
 ) -> Result<ExitStatus> {
-    // The session lives for a whole timeout after a request that was answered. The command gets SIGTERM
-    // after two thirds of that, and SIGKILL before its end.
+    // A reply proves that the session lasts for a full timeout from when the request was sent. The
+    // command is sent SIGTERM after two thirds of that time, and SIGKILL before it runs out.
     let timeout = Duration::from_millis(conn.session_timeout_ms());
     let (sender, confirmations) = channel();
     let mut probed_at = Instant::now();
@@ -107,10 +107,10 @@ fn run(
         if probed_at.elapsed() >= timeout / PROBES_PER_TIMEOUT {
             probed_at = Instant::now();
             let sender = sender.clone();
-            // This fails only if the session has ended, which `holding` detects.
+            // This fails only if the session has ended, which is detected below.
             let _ = conn.client().start(calls::exists(root, false), move |reply| {
                 if matches!(reply, Ok(_) | Err(zkclient::Error::Server(_))) {
-                    // The receiver is gone once the command has ended.
+                    // Sending fails if the command has exited and the receiver was dropped.
                     let _ = sender.send(probed_at);
                 }
             });
@@ -132,7 +132,8 @@ fn run(
     }
 }
 
-/// The exit code of a command, as a shell has it.
+/// Converts an exit status to a shell-style exit code, which is 128 plus the signal number for a
+/// killed process.
 fn code(status: ExitStatus) -> u8 {
     use std::os::unix::process::ExitStatusExt;
     let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
@@ -159,7 +160,7 @@ pub fn hold(
     }
 }
 
-/// The root znode of a recipe. The recipe creates it and its parents.
+/// Resolves the root path of a lock or election. The recipe creates that znode and its parents.
 pub fn place(ctx: &Context<'_>, argument: &str) -> Result<String> {
     let root = ctx.path(argument)?;
     if root == "/" {
@@ -168,7 +169,7 @@ pub fn place(ctx: &Context<'_>, argument: &str) -> Result<String> {
     Ok(root)
 }
 
-/// `HOST:PID`, by which others know this process.
+/// Returns `HOST:PID`, which identifies this process to other clients.
 pub fn own_name() -> String {
     format!("{}:{}", host::name(), std::process::id())
 }

@@ -1,41 +1,43 @@
-//! The ACLs that a znode has while it is being written.
+//! Interim ACLs, which protect a znode while it is being written.
 //!
-//! An interim ACL gives other clients nothing that the final ACL does not. It ends with entries for the
-//! writer's own login, whose permissions show a resumed command which step was interrupted.
+//! An interim ACL grants other clients no more than the final ACL does. It ends with entries for
+//! the writer's own login, whose permissions tell a resumed command which step was interrupted.
 
 use zk_wire::{Acl, perms};
 
-/// The writer's permissions on a closed parent, until its children exist.
+/// The writer's permissions on a restricted parent until its children have been created.
 pub const AWAITS_CHILDREN: i32 = perms::CREATE | perms::ADMIN;
 /// The writer's permissions on a znode whose data was too large for the create request.
 pub const AWAITS_DATA: i32 = AWAITS_CHILDREN | perms::WRITE;
-/// A client with ADMIN permission can grant itself READ.
+/// The permissions that give access to data. A client with `ADMIN` can grant itself `READ`.
 const DATA_ACCESS: i32 = perms::READ | perms::ADMIN;
 
-/// Whether every client has at least one of these permissions.
+/// Returns whether `acl` grants at least one of `permissions` to everyone.
 pub fn lets_all(acl: &[Acl], permissions: i32) -> bool {
     acl.iter().any(|entry| entry.id.scheme() == "world" && entry.perms & permissions != 0)
 }
 
-/// Whether `found` is the final ACL followed by a writer's entries with `own_perms`.
+/// Returns whether `current` is the final ACL followed by a writer's entries with `own_perms`.
 pub fn is_interim(current: &[Acl], final_acl: &[Acl], own_perms: i32) -> bool {
     let added = current.strip_prefix(final_acl).unwrap_or_default();
     !added.is_empty() && added.iter().all(|entry| entry.perms == own_perms)
 }
 
-/// Whether `acl` lets the clients of `entry` read the data.
+/// Returns whether `acl` lets the identity in `entry` read the data.
 fn grants_read(acl: &[Acl], entry: &Acl) -> bool {
     lets_all(acl, perms::READ)
         || acl.iter().any(|other| other.id == entry.id && other.perms & DATA_ACCESS != 0)
 }
 
-/// Whether `current` may reveal data to a client that `final_acl` keeps out.
+/// Returns whether `current` could reveal data to a client that `final_acl` excludes.
 pub fn reveals_more(current: &[Acl], final_acl: &[Acl]) -> bool {
     current.iter().any(|entry| entry.perms & DATA_ACCESS != 0 && !grants_read(final_acl, entry))
 }
 
-/// Returns the final ACL without the readers that `current` lacks. It protects both the old and the new data.
-/// The final administrators keep their permission, so that an interruption cannot lock everyone out.
+/// Returns an ACL that protects both the old and the new data during an overwrite.
+///
+/// This is the final ACL, with read permission removed from clients that cannot read under
+/// `current`. Admin permissions are kept, so that an interruption cannot lock everyone out.
 pub fn for_overwrite(current: &[Acl], final_acl: &[Acl]) -> Vec<Acl> {
     let mut acl = final_acl.to_vec();
     for entry in acl.iter_mut().filter(|entry| !grants_read(current, entry)) {

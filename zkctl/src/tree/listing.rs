@@ -1,4 +1,4 @@
-//! What the commands that list znodes share.
+//! Utilities for commands that list znodes.
 
 use serde_json::{Value, json};
 use zk_wire::Stat;
@@ -8,7 +8,8 @@ use crate::output::printer::{Output, date, hex, kind};
 use crate::session::context::Context;
 use crate::tree::walk::Denied;
 
-/// The given path; by default the shell's working znode, or the root.
+/// Resolves the path to list. It defaults to the working znode in the shell, and to the root
+/// elsewhere.
 pub fn start(ctx: &Context<'_>, argument: &str) -> Result<String> {
     match (argument, &ctx.cwd) {
         ("", None) => Ok("/".to_owned()),
@@ -16,7 +17,7 @@ pub fn start(ctx: &Context<'_>, argument: &str) -> Result<String> {
     }
 }
 
-/// The row of `ls -l` for a znode; none if it was deleted meanwhile.
+/// Returns a znode's row for `ls -l`, or `None` if the znode has been deleted.
 pub fn long(
     ctx: &Context<'_>,
     name: &str,

@@ -1,4 +1,4 @@
-//! What the commands on znodes and subtrees share.
+//! Operations on znodes and subtrees that several commands share.
 
 pub mod walk;
 pub mod znode;

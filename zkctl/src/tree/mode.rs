@@ -1,4 +1,4 @@
-//! The mode of a new znode, as a JSON line gives it.
+//! Parses a znode's create mode from JSON input.
 
 use serde_json::{Map, Value};
 use zkclient::calls::Mode;
@@ -6,7 +6,7 @@ use zkclient::calls::Mode;
 use crate::base::failure::{Failure, Result};
 use crate::base::lines::{integer, text};
 
-/// The create mode for its name in JSON.
+/// Converts a mode name and an optional TTL into a create mode.
 pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
     Ok(match (name, ttl_ms) {
         ("persistent", None) => Mode::Persistent,
@@ -30,7 +30,7 @@ pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
     })
 }
 
-/// The fields `mode` and `ttl` of a JSON line.
+/// Reads the create mode from the `mode` and `ttl` fields of a JSON object.
 pub fn mode_in(object: &Map<String, Value>) -> Result<Mode> {
     mode_of(text(object, "mode")?.unwrap_or("persistent"), integer(object, "ttl")?)
 }

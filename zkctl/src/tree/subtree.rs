@@ -1,8 +1,7 @@
-//! A subtree as a stream of znodes, and a znode as a JSON line: what export, import, cp, mv and
-//! diff share.
+//! Reads a subtree as a stream of znodes, and converts znodes to and from JSON lines.
 //!
-//! Servers do not show clients which znodes are containers or have a TTL, so their copies are
-//! persistent. A line of an import may set such a mode.
+//! Servers do not tell clients which znodes are containers or have a TTL, so these are copied as
+//! persistent znodes. An import file can still specify those modes explicitly.
 
 use serde_json::{Map, Value, json};
 use zk_wire::Acl;
@@ -19,24 +18,24 @@ use crate::tree::counters::counter_of;
 use crate::tree::mode::mode_in;
 use crate::tree::walk;
 
-/// Znodes whose data and ACLs are asked for at once.
+/// The number of znodes whose data and ACL requests are pipelined.
 const READ_BATCH: usize = 64;
 
-/// The last line of a failed export. Older releases refuse it too, because it has no path.
+/// The last line of a failed export. Older releases also reject it, because it has no path.
 pub const INCOMPLETE_LINE: &str = r#"{"error":"this export is incomplete"}"#;
 
-/// A znode with all that a copy of it needs.
+/// The information needed to recreate a znode.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
-    /// The path relative to the subtree's root; empty for the root.
+    /// The path relative to the subtree's root, which is empty for the root itself.
     pub relative: String,
     pub data: Option<Vec<u8>>,
     pub acl: Vec<Acl>,
     /// The create mode. Sequential znodes are copied with their full names.
     pub mode: Mode,
-    /// The version of its data. It is negative after an overflow.
+    /// The data version, which is negative if it has overflowed.
     pub version: i32,
-    /// The sequence number of its next child.
+    /// The sequence number of the znode's next child.
     pub counter: i32,
 }
 
@@ -48,9 +47,10 @@ pub fn at(root: &str, relative: &str) -> String {
     }
 }
 
-/// Reads a subtree, parents before children. Ephemerals are left out unless requested, because a
-/// copy would belong to another session. The root's child `/zookeeper` is left out: it belongs to
-/// the servers.
+/// Reads a subtree, visiting parents before their children.
+///
+/// Ephemeral znodes are skipped unless requested, because their copies would belong to another
+/// session. When reading from the root, the reserved `/zookeeper` subtree is skipped too.
 pub fn read(
     conn: &Conn,
     root: &str,
@@ -71,7 +71,8 @@ pub fn read(
     read_batch(conn, root, with_acl, batch, &mut on_znode)
 }
 
-/// Passes the path and the mode of each znode that [`read`] may read to `each`.
+/// Calls `on_znode` with the path and mode of each znode that [`read`] considers, including
+/// ephemeral znodes.
 pub fn list(
     conn: &Conn,
     root: &str,
@@ -87,7 +88,7 @@ pub fn list(
     })
 }
 
-/// A path relative to the root of its subtree.
+/// Returns `path` relative to the subtree's `root`.
 pub fn relative<'p>(root: &str, path: &'p str) -> &'p str {
     path[root.len()..].trim_start_matches('/')
 }
@@ -124,7 +125,7 @@ fn read_batch(
                     counter: counter_of(&stat),
                 })?;
             }
-            // The znode was deleted meanwhile.
+            // The znode was deleted after it was listed.
             Err(failure) if failure.is_no_node() && path != root => {}
             Err(failure) => return Err(failure),
         }
@@ -132,7 +133,7 @@ fn read_batch(
     Ok(())
 }
 
-/// Refuses an ACL in which the server has hidden a digest: nobody would match its copy.
+/// Rejects an ACL with a masked digest, because no client could match a copy of that entry.
 pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
     if acl_text::has_hidden(acl) {
         return Err(Failure::usage(format!(
@@ -143,7 +144,7 @@ pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
     Ok(())
 }
 
-/// A znode as a JSON object: one line of an export.
+/// Converts a znode to the JSON object for one line of an export.
 pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
     let mut object = Map::new();
     object.insert("path".to_owned(), json!(at(root, &node.relative)));
@@ -172,13 +173,13 @@ pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
     Value::Object(object)
 }
 
-/// Parses a line of an export. Returns its path, and the znode with an empty `relative`.
+/// Parses one line of an export into an absolute path and a znode whose relative path is empty.
 pub fn from_json(line: &str) -> Result<(String, Node)> {
     if line == INCOMPLETE_LINE {
         return Err(Failure::usage("the export failed or was interrupted here; export again"));
     }
 
-    // `stat` is in the output of `get -o json`, and is ignored.
+    // `stat` is accepted but ignored, so that the output of `get -o json` can be imported.
     let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
     let object = lines::object(line, &fields)?;
     let path = lines::text(&object, "path")?;

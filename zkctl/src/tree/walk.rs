@@ -1,7 +1,7 @@
-//! Walks over subtrees, and removes them.
+//! Traverses and deletes subtrees.
 //!
-//! Other clients may change a subtree during a walk: znodes deleted meanwhile are skipped. A walk
-//! holds the paths still to be visited in memory, a removal all paths.
+//! Other clients may change a subtree during a traversal, so znodes that disappear are skipped. A
+//! traversal keeps only the unvisited paths in memory, whereas a deletion keeps all paths.
 
 use zkclient::multi::{Outcome, Write};
 
@@ -12,31 +12,29 @@ use crate::output::progress::Progress;
 use crate::session::conn::{Conn, Pending};
 use crate::session::context::child;
 
-/// Deletes of one multi. Small enough for a request of 1 MB with paths of 4 KB.
+/// The number of deletes per multi. Even with 4 KB paths, the request stays below 1 MB.
 const DELETE_BATCH_SIZE: usize = 200;
 
-/// Znodes that are prefetched.
+/// The number of znodes whose child lists are requested in advance.
 const PREFETCH_COUNT: usize = 64;
 
-/// A znode that is still to be visited.
 struct UnvisitedZnode {
     path: String,
     depth: usize,
     reply: Option<Pending<(Vec<String>, Stat)>>,
 }
 
-/// A visited znode.
 pub struct Visit {
     pub path: String,
-    /// The depth below the root of the walk, which has 0.
+    /// The depth below the root of the traversal, which has depth 0.
     pub depth: usize,
     pub stat: Stat,
-    /// Names of its children, sorted.
+    /// The sorted names of the znode's children.
     pub children: Vec<String>,
 }
 
-/// Visits `root` and its descendants down to `depth_max`: parents before children, siblings by
-/// name. A missing root or an unreadable znode is an error.
+/// Visits `root` and its descendants down to `depth_max`, depth first and in name order. Fails if
+/// the root is missing or a znode is unreadable.
 pub fn visit(
     conn: &Conn,
     root: &str,
@@ -49,22 +47,22 @@ pub fn visit(
     })
 }
 
-/// What a walk finds.
+/// A znode encountered during a traversal.
 pub enum Step<'a> {
     /// A znode that the session may read.
     Seen(&'a Visit),
-    /// A znode of which only the name is known.
+    /// A znode that the session may not read, so only its path is known.
     Denied {
         path: &'a str,
-        /// As in [`Visit`].
+        /// The depth below the root of the traversal.
         depth: usize,
-        /// The server's refusal.
+        /// The permission error that the server returned.
         failure: &'a Failure,
     },
 }
 
 impl Step<'_> {
-    /// The path and the depth of the znode.
+    /// Returns the znode's path and depth.
     pub fn place(&self) -> (&str, usize) {
         match self {
             Step::Seen(visit) => (&visit.path, visit.depth),
@@ -81,13 +79,13 @@ pub struct Denied {
 }
 
 impl Denied {
-    /// Counts one more.
+    /// Records an unreadable znode.
     pub fn add(&mut self, failure: &Failure) {
         self.count += 1;
         self.first.get_or_insert_with(|| failure.clone());
     }
 
-    /// An error when something was left out.
+    /// Fails if any znode was skipped, reporting the count and the first error.
     pub fn check(self, verb: &str) -> Result<()> {
         match (self.first, self.count) {
             (None, _) => Ok(()),
@@ -99,7 +97,7 @@ impl Denied {
     }
 }
 
-/// Like [`visit`], but skips unreadable znodes: for commands that only read.
+/// Traverses like [`visit`], but skips unreadable znodes. This is meant for read-only commands.
 pub fn visit_seen(
     conn: &Conn,
     root: &str,
@@ -112,7 +110,7 @@ pub fn visit_seen(
     })
 }
 
-/// Like [`visit_seen`], but also passes the names of unreadable znodes.
+/// Traverses like [`visit_readable`], but also passes unreadable znodes to `visitor`.
 pub fn visit_all(
     conn: &Conn,
     root: &str,
@@ -155,7 +153,7 @@ fn walk(
                 visitor(&Step::Denied { path: &path, depth, failure: &failure })?;
                 continue;
             }
-            // A blocking call finds the exact reason.
+            // Repeat the request as a blocking call, which diagnoses the exact cause.
             Err(failure) if failure.code.is_some() => {
                 return Err(conn.children(&path, false).err().unwrap_or(failure));
             }
@@ -175,7 +173,7 @@ fn walk(
     }
 }
 
-/// All paths from `root` on, parents before their children.
+/// Returns all paths in the subtree at `root`, with parents before their children.
 pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     visit(conn, root, usize::MAX, |visit| {
@@ -185,8 +183,8 @@ pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
     Ok(paths)
 }
 
-/// Deletes the paths in reverse order, in batches, and returns the count. A missing znode is fine;
-/// a child created meanwhile is an error.
+/// Deletes `paths` in reverse order and in batches, and returns how many were deleted. Missing
+/// znodes are ignored, but a newly created child causes an error.
 pub fn delete(
     conn: &Conn,
     paths: &[String],
@@ -196,7 +194,7 @@ pub fn delete(
     delete_versions(conn, paths, &|_| -1, progress, check_interrupt)
 }
 
-/// The same, but a znode that does not have the version for its path is an error too.
+/// Deletes like [`delete`], but also fails if a znode's version differs from `version_of(path)`.
 pub fn delete_versions(
     conn: &Conn,
     paths: &[String],
@@ -226,7 +224,8 @@ pub fn delete_versions(
     Ok(deleted)
 }
 
-/// The first failed operation of a multi; `asked` holds each operation's verb and path.
+/// Returns the failure that aborted a multi, if any. `operations` contains the name and path of
+/// each operation.
 pub fn multi_failure(outcomes: &[Outcome], operations: &[(String, String)]) -> Option<Failure> {
     for (index, outcome) in outcomes.iter().enumerate() {
         if let Outcome::Failed(code) = outcome

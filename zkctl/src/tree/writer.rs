@@ -1,10 +1,12 @@
-//! Writes a stream of znodes, parents first, in batches: the target of import, cp, mv and undelete.
+//! Writes a stream of znodes in batches, for `import`, `cp`, `mv` and `undelete`.
 //!
-//! A batch is one multi. If that fails, or would be too large, its znodes are written one by one,
-//! which also finds the znode that an error is about. A multi cannot hold a counter or a version: such
-//! znodes get a request each, which are pipelined where existing znodes are no error.
+//! Parents must come before their children. Each batch is sent as one multi. If the multi fails or
+//! is too large, its znodes are written individually, which also identifies the znode at fault.
 //!
-//! No step gives another client access to data that the final ACL denies it; see [`interim_acl`].
+//! A multi cannot set a sequence counter or a version, so znodes that need one get a separate
+//! request. These requests are pipelined unless an existing znode must stop the copy.
+//!
+//! No step exposes data to a client that the final ACL excludes. See [`interim_acl`].
 
 use zk_wire::{Acl, Code, perms};
 use zkclient::calls::Mode;
@@ -19,46 +21,47 @@ use crate::tree::interim_acl::{
 };
 use crate::tree::subtree::Node;
 
-/// Znodes that are written in one transaction.
+/// The maximum number of znodes to write in one transaction.
 const BATCH_ZNODES_MAX: usize = 200;
 
-/// A batch ends at this many bytes: servers refuse requests of 1 MB.
+/// The size limit of a batch, which stays well below the server's default request limit of 1 MB.
 const BATCH_BYTES_MAX: usize = 200 << 10;
 
-/// A connection that is lost during a smaller create was not closed because of the request's size.
+/// The smallest data size for which a lost connection is attributed to an oversized request.
 const LARGE_BYTES_MIN: usize = 16 << 10;
 
-/// What happens to znodes that are there already.
+/// The action to take for a znode that already exists at the destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Existing {
-    /// It is an error.
+    /// Fail with an error.
     Refuse,
-    /// Their data and ACL are set.
+    /// Replace the znode's data and ACL.
     Overwrite,
-    /// They stay as they are.
+    /// Leave the znode unchanged.
     Skip,
 }
 
-/// How many znodes a copy has handled.
+/// The outcome of writing a subtree.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
-    /// Znodes that were created or set.
+    /// The number of znodes that were created or overwritten.
     pub written: u64,
-    /// Znodes that were left as they are.
+    /// The number of existing znodes that were left unchanged.
     pub skipped: u64,
     /// Whether a counter is so low that a sequential create can fail.
     pub has_low_counter: bool,
 }
 
-/// A znode that waits in the batch, with the version and the counter that it is created with.
+/// A znode queued for writing, with the initial version and counter to create it with.
 struct BatchEntry {
     path: String,
     node: Node,
-    /// Children follow it, and its ACL may forbid this session to create them.
+    /// Whether the znode has children to be written, and its ACL may prevent creating them.
     blocks_children: bool,
 }
 
 impl BatchEntry {
+    /// Returns whether the znode is written with an ordinary create rather than `restoreZnode`.
     fn is_plain(&self) -> bool {
         (self.node.version == 0 && self.node.counter == 0) || !self.can_be_restored()
     }
@@ -68,31 +71,32 @@ impl BatchEntry {
     }
 }
 
-/// How the ACL of an existing znode compares with its final ACL.
+/// The point at which an existing znode's ACL must be changed, relative to writing its data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AclChange {
     Unchanged,
     /// The data can be written before the ACL is set.
     AfterData,
-    /// The current ACL could reveal the new data.
+    /// The ACL must be restricted first, because the current ACL could reveal the new data.
     BeforeData,
 }
 
-/// Writes znodes to a session.
+/// A batching writer that recreates znodes through a session.
 pub struct Writer<'a> {
     /// The caller's session.
     caller: &'a Conn,
-    /// The session that writes. It becomes one with a login when an interim ACL needs that.
+    /// The session used for writes. It is switched to an authenticated session when an interim ACL
+    /// requires one.
     conn: &'a Conn,
     existing: Existing,
     with_acl: bool,
     with_versions: bool,
     counters: Counters,
-    /// Whether the server knows restoreZnode; `None` until that has been tried.
+    /// Whether the server supports `restoreZnode`, or `None` before the first attempt.
     can_restore: Option<bool>,
     batch: Vec<BatchEntry>,
     bytes: usize,
-    /// Whether `conn` has a login; `None` until one is needed.
+    /// Whether `conn` is authenticated, or `None` if no login has been needed yet.
     has_login: Option<bool>,
     /// The znodes whose versions have overflowed, which no server can restore.
     overflowed: Vec<String>,
@@ -102,7 +106,8 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Without `with_acl`, new znodes are open to everyone and existing ones keep their ACLs.
+    /// Creates a writer. If `with_acl` is false, new znodes are open to everyone and existing
+    /// znodes keep their ACLs.
     pub fn new(
         conn: &'a Conn,
         existing: Existing,
@@ -127,7 +132,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Adds a znode, with its full path.
+    /// Queues a znode to be written at the absolute `path`.
     pub fn put(&mut self, path: String, mut node: Node) -> Result<()> {
         if let Some(last) = self.batch.last_mut() {
             let is_parent = last.path == crate::base::reasons::parent(&path);
@@ -180,7 +185,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes what is left, unless `read` has failed, and sets the final ACLs in either case.
+    /// Writes the remaining znodes, unless `read_result` is an error. The final ACLs are set in
+    /// either case.
     pub fn finish(mut self, read_result: Result<()>) -> Result<Counts> {
         let written = read_result.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
         let deferred = std::mem::take(&mut self.deferred_acls);
@@ -190,7 +196,7 @@ impl<'a> Writer<'a> {
 
         match (written.and(acls_set), self.counts.written) {
             (Ok(()), _) if std::ptr::eq(self.conn, self.caller) => Ok(self.counts),
-            // The two sessions may be connected to different servers.
+            // Make the writes visible to the caller's session, which may use a different server.
             (Ok(()), _) => self.caller.sync("/").map(|()| self.counts),
             (Err(failure), 0) => Err(failure),
             (Err(failure), count) => {
@@ -209,8 +215,10 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// The root always exists, so it counts as new while it is empty and open. Its ACL is set last.
-    /// Returns false for a chroot that is missing, which is created like any other znode.
+    /// Writes the root znode, deferring its ACL until the end.
+    ///
+    /// The root always exists, so it is treated as new if it has no data and an open ACL. Returns
+    /// false if the root is a missing chroot, which must be created like any other znode.
     fn put_root(&mut self, node: &Node) -> Result<bool> {
         if self.conn.exists("/", false)?.is_none() {
             return Ok(false);
@@ -233,7 +241,7 @@ impl<'a> Writer<'a> {
         Ok(true)
     }
 
-    /// Writes the znodes that wait.
+    /// Writes the queued znodes.
     pub fn flush(&mut self) -> Result<()> {
         let batch = std::mem::take(&mut self.batch);
         self.bytes = 0;
@@ -257,7 +265,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Sends a restoreZnode for each entry at once, and then repeats the refused ones one by one.
+    /// Pipelines a `restoreZnode` request for each entry, and then retries rejected entries
+    /// individually.
     fn restore_all(&mut self, batch: &[BatchEntry]) -> Result<()> {
         let mut replies = Vec::new();
         for entry @ BatchEntry { path, node, .. } in batch {
@@ -289,7 +298,8 @@ impl<'a> Writer<'a> {
         self.counts.written += 1;
     }
 
-    /// For each znode that exists, how its ACL changes. Asks nothing if none may exist.
+    /// Returns the ACL change for each znode in `batch`, or `None` for a znode that does not exist.
+    /// The server is not queried if existing znodes are an error anyway.
     fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<AclChange>>> {
         if self.existing == Existing::Refuse {
             return Ok(vec![None; batch.len()]);
@@ -307,7 +317,8 @@ impl<'a> Writer<'a> {
         changes.collect()
     }
 
-    /// `current` is `None` if this session may not read the ACL.
+    /// Determines when an existing znode's ACL must change. `current` is `None` if the session may
+    /// not read the ACL.
     fn acl_change(&self, current: Option<&[Acl]>, node: &Node) -> AclChange {
         if !self.with_acl || current == Some(&node.acl) {
             AclChange::Unchanged
@@ -376,7 +387,8 @@ impl<'a> Writer<'a> {
 
         let needs_acl = match created {
             Ok(needs_acl) => needs_acl,
-            // The server checks the parent's ACL before it looks for the znode.
+            // The server checks the parent's ACL first, so a permission error can hide an existing
+            // znode.
             Err(failure) if !failure.is_exists() && !self.may_exist_despite(path, &failure) => {
                 return Err(failure);
             }
@@ -391,7 +403,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Creates a znode with its version and counter, or plainly where the server cannot do that.
+    /// Creates a znode with its version and counter. Falls back to an ordinary create if the server
+    /// does not support `restoreZnode`.
     fn create(&mut self, entry: &BatchEntry, acl: &[Acl]) -> Result<()> {
         let BatchEntry { path, node, .. } = entry;
         let data = node.data.as_deref();
@@ -406,7 +419,8 @@ impl<'a> Writer<'a> {
                     return Ok(());
                 }
             }
-            // Apache's server closes the connection now, and a request that is sent meanwhile is lost.
+            // ZooKeeper closes the connection after an unknown operation, so the next request may
+            // be lost. Use a harmless read to wait for the new connection.
             self.conn.exists("/", false).or_else(|_| self.conn.exists("/", false)).ok();
         }
         self.conn.create(path, data, acl, node.mode)?;
@@ -414,10 +428,10 @@ impl<'a> Writer<'a> {
     }
 
     fn was_too_large(&self, entry: &BatchEntry, failure: &Failure) -> bool {
-        // ZooKeeper closes the connection instead of answering, and may lose the next request too.
+        // ZooKeeper closes the connection instead of replying, so the next request may be lost too.
         let is_large = entry.node.data.as_ref().is_some_and(|data| data.len() >= LARGE_BYTES_MIN);
         let reconnects = || self.conn.sync("/").or_else(|_| self.conn.sync("/")).is_ok();
-        // A create that succeeded after all must not be mistaken for an older znode.
+        // If the create succeeded after all, a retry would mistake the znode for an existing one.
         let may_retry = || {
             self.existing == Existing::Overwrite || self.conn.exists(&entry.path, false) == Ok(None)
         };
@@ -426,15 +440,16 @@ impl<'a> Writer<'a> {
                 || is_large && failure.exit == exit::NOT_REACHED && reconnects() && may_retry())
     }
 
-    /// Creates a znode whose data fits only into a set request, which is shorter than a create request.
-    /// Returns whether the znode still needs its final ACL.
+    /// Creates an empty znode and then sets its data, because a set request has less overhead than
+    /// a create request. Returns whether the znode still needs its final ACL.
     fn create_then_set(&mut self, entry: &BatchEntry) -> Result<bool> {
         let BatchEntry { path, node, .. } = entry;
         let acl = self.with_own_entry(node.acl.clone(), AWAITS_DATA)?;
         let empty = Node { data: None, version: (node.version - 1).max(0), ..node.clone() };
         self.create(&BatchEntry { path: path.clone(), node: empty, blocks_children: false }, &acl)?;
         self.conn.set(path, node.data.as_deref(), -1).inspect_err(|_| {
-            // An empty znode must not pass for the copy. The first error is the one to report.
+            // Remove the empty znode so that it is not mistaken for a copy. Only the original error
+            // is reported.
             let _ = self.conn.delete(path, -1).or_else(|_| self.conn.delete(path, -1));
         })?;
         Ok(acl != node.acl)
@@ -444,8 +459,8 @@ impl<'a> Writer<'a> {
         failure.exit == exit::NO_AUTH && !matches!(self.conn.exists(path, false), Ok(None))
     }
 
-    /// Sets the data if it differs, so that an equal read-only znode is no error. Returns whether
-    /// the znode still needs its final ACL.
+    /// Overwrites an existing znode, and returns whether it still needs its final ACL. Identical
+    /// data is not rewritten, so that an unchanged read-only znode does not cause an error.
     fn overwrite(&mut self, path: &str, node: &Node) -> Result<bool> {
         let current = self.conn.get_acl(path).ok().map(|(acl, _)| acl);
         let change = self.acl_change(current.as_deref(), node);
@@ -461,7 +476,7 @@ impl<'a> Writer<'a> {
         self.conn.get(path, false).is_ok_and(|(data, _)| data == node.data)
     }
 
-    /// Sets the data of a znode whose `current` ACL would reveal it to too many clients.
+    /// Restricts a znode's ACL and then sets its data, which the `current` ACL would expose.
     fn restrict_and_set(
         &mut self,
         path: &str,
@@ -482,7 +497,8 @@ impl<'a> Writer<'a> {
         if !self.has_data(path, node)
             && let Err(failure) = self.conn.set(path, node.data.as_deref(), -1)
         {
-            // Without an answer from the server, the new data may be there.
+            // Restore the old ACL only if the server rejected the write. Without a reply, the new
+            // data may have been stored.
             let is_refused = failure.code.is_some();
             let is_restored =
                 is_refused && current.is_some_and(|acl| self.conn.set_acl(path, &acl, -1).is_ok());
@@ -499,7 +515,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// The ACL that a znode has until its children exist, if its own would not do.
+    /// Returns an interim ACL for a znode whose final ACL may prevent creating its children.
     fn initial_acl(&mut self, entry: &BatchEntry) -> Result<Option<Vec<Acl>>> {
         if !entry.blocks_children || entry.node.mode == Mode::Ephemeral || !self.log_in()? {
             return Ok(None);
@@ -511,9 +527,10 @@ impl<'a> Writer<'a> {
         entry.blocks_children && self.has_login == Some(true)
     }
 
-    /// Adds an entry for this session's login. An address would also admit the host's other users.
+    /// Adds an ACL entry for this session's login. An `ip` entry would be unsafe, because it would
+    /// also match other users on the same host.
     fn with_own_entry(&mut self, mut acl: Vec<Acl>, own_perms: i32) -> Result<Vec<Acl>> {
-        // After an interrupt the final ACLs must still be set, so no answer may be abandoned.
+        // The final ACLs must be set even after an interrupt, so waits must not be canceled.
         crate::base::interrupt::cut_waits(false);
         if self.log_in()? {
             acl.push(Acl::new(own_perms, "auth", ""));
@@ -521,7 +538,7 @@ impl<'a> Writer<'a> {
         Ok(acl)
     }
 
-    /// Switches to a session with a login, and returns whether there is one.
+    /// Switches to an authenticated session if possible, and returns whether that succeeded.
     fn log_in(&mut self) -> Result<bool> {
         if self.has_login.is_none() {
             let session = self.caller.logged_in()?;
@@ -532,7 +549,7 @@ impl<'a> Writer<'a> {
         Ok(self.has_login == Some(true))
     }
 
-    /// Sets ACLs by pipelined requests: a multi cannot hold them.
+    /// Sets ACLs with pipelined requests, because a multi cannot contain `setACL` operations.
     fn set_acls<'b>(&self, acls: impl Iterator<Item = (&'b str, &'b [Acl])>) -> Result<()> {
         let replies = acls
             .map(|(path, acl)| self.conn.start_set_acl(path, acl))
@@ -544,7 +561,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// zk-agent answers an oversized request with this code.
+/// Returns whether `failure` has the error code that zk-agent sends for an oversized request.
 fn is_too_large(failure: &Failure) -> bool {
     failure.code == Some(Code::CONNECTION_LOSS)
 }

@@ -1,4 +1,5 @@
-//! What the commands on one znode share: its data, version, stat and parents.
+//! Utilities for commands on a single znode, such as reading its data argument and creating its
+//! parents.
 
 use std::io::{IsTerminal, Read};
 
@@ -10,10 +11,10 @@ use crate::output::encoding::from_base64;
 use crate::output::printer::{Output, remark, stat_fields, stat_shown};
 use crate::session::context::Context;
 
-/// Largest data that is read from a file or standard input, in bytes. No server takes more.
+/// The maximum amount of data to read from a file or standard input. No server accepts more.
 const DATA_BYTES_MAX: u64 = 256 << 20;
 
-/// Where data comes from.
+/// The arguments that supply a znode's data.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Data {
     /// The data, or - to read it from standard input
@@ -32,8 +33,8 @@ pub fn version(text: &str) -> std::result::Result<i32, &'static str> {
 }
 
 impl Data {
-    /// The data; `None` when none was given. The shell reads its commands from standard input, so
-    /// there `-` is data.
+    /// Reads the data, or returns `None` if none was specified. In the shell, a data argument of
+    /// `-` is taken literally, because standard input supplies the commands.
     pub fn read(&self, in_shell: bool) -> Result<Option<Vec<u8>>> {
         let bytes = match (&self.data, &self.file) {
             (Some(text), _) if text == "-" && !in_shell => read_file(text)?,
@@ -50,7 +51,7 @@ impl Data {
     }
 }
 
-/// All of a file, or of standard input for `-`.
+/// Reads a whole file, or standard input if `name` is `-`.
 pub fn read_file(name: &str) -> Result<Vec<u8>> {
     let to_failure = |error: std::io::Error| {
         Failure::new(exit::FAILED, format!("file {name}: {error}; give a readable file"))
@@ -76,7 +77,7 @@ pub fn read_file(name: &str) -> Result<Vec<u8>> {
     }
 }
 
-/// Prints a stat as a record of its own.
+/// Prints a stat, in human-readable form if the output is a table.
 pub fn print_stat(ctx: &mut Context<'_>, stat: &zk_wire::Stat) -> Result<()> {
     let fields = match ctx.printer.output {
         Output::Table => stat_shown(stat),
@@ -91,7 +92,7 @@ pub fn create_parents(conn: &crate::session::conn::Conn, path: &str) -> Result<(
         match conn.create(&path[..end], Some(b""), &Acl::open(), Mode::Persistent) {
             Ok(_) => {}
             Err(failure) if failure.is_exists() => {}
-            // The parent may exist although this session may not create it.
+            // The parent may already exist even though this session is not allowed to create it.
             Err(failure) if failure.exit == exit::NO_AUTH => {
                 if conn.exists(&path[..end], false)?.is_none() {
                     return Err(failure);

@@ -1,4 +1,4 @@
-//! zkCli's commands on quotas, the configuration and the session.
+//! Implements the zkCli commands for quotas, the configuration and the session.
 
 use zk_wire::Acl;
 use zk_wire::ensemble::{Ensemble, Rules};
@@ -12,7 +12,7 @@ use crate::commands::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
 use crate::session::context::child;
 use crate::tree::walk;
 
-/// The znode with the ensemble's configuration.
+/// The znode that contains the ensemble's configuration.
 const CONFIG: &str = "/zookeeper/config";
 
 /// Parses the quota limit in option `name`. Returns `too_low` if the limit is less than `min`.
@@ -30,12 +30,12 @@ fn limit<T: std::str::FromStr + Into<i64> + Copy>(
     }
 }
 
-/// The limits in the options. The error is the message that zkCli prints instead of acting.
+/// Parses the limits for `setquota`. The error is the message that zkCli prints.
 fn limits(options: &Options) -> Result<Quota, &'static str> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
     let mut quota = Quota::none();
-    // zkCli always writes the hard limits, set or not.
+    // zkCli always writes the hard limits, even if they are not set.
     quota.set_count_hard(-1);
     quota.set_bytes_hard(-1);
     if let Some(number) = limit::<i32>(options, "n", 1, COUNT)? {
@@ -182,7 +182,7 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    /// Refuses a quota if an ancestor or a descendant has one.
+    /// Fails if an ancestor or a descendant of `znode` already has a quota.
     fn check_no_nested_quota(&mut self, znode: &str) -> Done {
         let own = quota_path(znode);
         let conn = self.conn();
@@ -323,7 +323,7 @@ impl Zkcli<'_> {
     }
 }
 
-/// The members that a dynamic configuration file names.
+/// Reads the membership from a dynamic configuration file.
 fn read_members(file: &str) -> Result<String, Stop> {
     let to_error =
         |error: String| Stop { said: format!("Error processing {file}{error}"), code: 1 };
@@ -333,7 +333,7 @@ fn read_members(file: &str) -> Result<String, Stop> {
     Ok(ensemble.map_err(|error| to_error(error.to_string()))?.to_string())
 }
 
-/// The version and the addresses for clients, as `config -c` prints them.
+/// Formats the membership version and the client addresses for `config -c`.
 fn format_client_config(config: &str) -> String {
     let mut version = "";
     let mut clients = Vec::new();

@@ -1,4 +1,4 @@
-//! zkCli's commands on znodes.
+//! Implements the zkCli commands that operate on znodes.
 
 use std::io::IsTerminal;
 
@@ -14,10 +14,10 @@ use crate::output::progress::Progress;
 use crate::session::context::child;
 use crate::tree::walk;
 
-/// The longest TTL, in ms: 40 bits.
+/// The maximum TTL, which must fit in 40 bits.
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 
-/// Parses an ACL as zkCli does: invalid parts are reported and skipped.
+/// Parses an ACL like zkCli, which reports invalid parts and skips them.
 fn parse_acl(text: &str) -> Vec<Acl> {
     let mut list = Vec::new();
     for entry in text.split(',') {
@@ -209,7 +209,8 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    /// Visits a subtree in zkCli's order: all children of a znode, then what is below each.
+    /// Traverses a subtree in zkCli's order, which visits all children of a znode before descending
+    /// into them.
     fn visit(
         &mut self,
         root: &str,

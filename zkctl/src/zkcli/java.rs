@@ -1,8 +1,8 @@
-//! The settings of Java's client for TLS and SASL: `-client-configuration FILE`, and `-D` options.
+//! Reads the Java client's TLS and SASL settings from `-client-configuration` and `-D` options.
 //!
-//! Unusable TLS settings are an error, because ignoring them would drop a protection. An unusable
-//! JAAS login only causes a warning: `JVMFLAGS` often names the server's file, which other users
-//! cannot read, and a client gains no permissions by not logging in.
+//! Unusable TLS settings are an error, because ignoring them would weaken security. An unusable
+//! JAAS login only causes a warning. `JVMFLAGS` often points to the server's JAAS file, which other
+//! users cannot read, and a client gains no permissions by skipping the login.
 
 use std::path::{Path, PathBuf};
 
@@ -17,16 +17,16 @@ use crate::base::{host, zoo_cfg};
 use crate::output::printer::remark;
 use crate::session::secure::{password, system_cas};
 
-/// The variables that zkCli.sh passes to Java, in its order.
+/// The environment variables that zkCli.sh passes to Java, in the same order.
 const JVM_FLAG_VARIABLES: [&str; 2] = ["CLIENT_JVMFLAGS", "JVMFLAGS"];
 
 const JAAS: &str = "java.security.auth.login.config";
 const KRB5_CONF: &str = "java.security.krb5.conf";
 
-/// The client's properties.
+/// The Java system properties, merged with the client configuration file.
 struct JavaProperties(Document);
 
-/// TLS and SASL as zkCli.sh would use them. The file wins over the options.
+/// Returns the TLS and SASL settings that zkCli.sh would use. The file overrides the `-D` options.
 pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
     let flags = JVM_FLAG_VARIABLES.map(|name| std::env::var(name).unwrap_or_default()).join(" ");
     let mut properties = Document::default();
@@ -114,7 +114,7 @@ impl JavaProperties {
         let name = named.as_deref().unwrap_or("Client");
         let section = match file.section(name) {
             Some(section) => section,
-            // The file may be that of a server.
+            // A server's JAAS file may have no `Client` section.
             None if named.is_none() => return Ok(None),
             None => {
                 return Err(invalid(format!(

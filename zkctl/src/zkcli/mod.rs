@@ -1,9 +1,11 @@
-//! `--format zkcli`: Apache's zkCli.sh 3.9, for scripts that know its output.
+//! Emulates ZooKeeper 3.9's zkCli.sh for scripts that depend on its output (`--format zkcli`).
 //!
-//! Parses lines and options as zkCli does, and prints the same bytes to standard output and
-//! standard error. Watch events are printed after each command. Differences: `version` names zkctl;
-//! where zkCli.sh dies with a stack trace this prints an error; the session is closed when the
-//! input ends. On a terminal it has zkCli's prompt, and the editing of zkctl's shell.
+//! This mode parses lines and options like zkCli, and prints the same bytes to standard output and
+//! standard error. Watch events are printed after each command. On a terminal, it shows zkCli's
+//! prompt but uses zkctl's line editor.
+//!
+//! Unlike zkCli.sh, it mentions zkctl in `version`, prints an error instead of crashing with a
+//! stack trace, and closes the session at the end of the input.
 
 mod options;
 mod text;
@@ -31,7 +33,7 @@ use options::{Options, Spec};
 /// How long to wait for events after the reply to a command.
 const EVENT_WAIT: Duration = Duration::from_millis(30);
 
-/// Each command with its usage line and its options.
+/// The name, usage line and options of each command.
 const COMMANDS: &[(&str, &str, Spec)] = &[
     (
         "addWatch",
@@ -88,7 +90,7 @@ const COMMANDS: &[(&str, &str, Spec)] = &[
     ("whoami", "", &[]),
 ];
 
-/// Why a command failed: the line for standard error, and zkCli's exit code.
+/// A failed command's error message and exit code, as zkCli would report them.
 #[derive(Debug)]
 pub struct Stop {
     said: String,
@@ -108,7 +110,7 @@ impl From<std::io::Error> for Stop {
     }
 }
 
-/// The session's watches, as Java's client tracks them.
+/// The watched paths, grouped in the same way as in the Java client.
 #[derive(Default)]
 struct Watches {
     data: BTreeSet<String>,
@@ -137,6 +139,7 @@ impl Watches {
     }
 }
 
+/// The state of the zkCli emulation.
 pub struct Zkcli<'a> {
     target: Target,
     conn: Option<Conn>,
@@ -147,15 +150,14 @@ pub struct Zkcli<'a> {
     out: &'a mut dyn Write,
 }
 
-/// What `zkCli.sh` was called with.
+/// The connection settings and command that zkCli mode was started with.
 pub struct Call {
-    /// Where to connect, and its limits.
     pub target: Target,
-    /// The command; if empty, commands are read from standard input.
+    /// The command and its arguments. If this is empty, commands are read from standard input.
     pub words: Vec<String>,
 }
 
-/// Runs to the end; the failure carries the exit code.
+/// Runs zkCli mode. If the last command fails, the returned failure carries its exit code.
 pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
     let Call { target, words } = call;
     let is_terminal = std::io::stdout().is_terminal();
@@ -189,7 +191,7 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
     }
 
     if let Some(conn) = cli.conn.take() {
-        // If this fails, the session expires.
+        // If closing fails, the session expires on its own.
         let _ = conn.close();
     }
     match cli.code {
@@ -234,7 +236,7 @@ impl Zkcli<'_> {
         self.tell(&text::watched("SyncConnected", "None", None, -1))
     }
 
-    /// Prints an event as its watcher does.
+    /// Prints an event in the format of zkCli's watcher.
     fn tell(&mut self, event: &str) -> Result<()> {
         if self.print_watches {
             writeln!(self.out, "\nWATCHER::\n\n{event}")?;
@@ -244,7 +246,7 @@ impl Zkcli<'_> {
 
     fn close(&mut self) -> Result<()> {
         if let Some(conn) = self.conn.take() {
-            // If this fails, the session expires.
+            // If closing fails, the session expires on its own.
             let _ = conn.close();
             self.tell(&text::watched("Closed", "None", None, -1))?;
         }
@@ -294,7 +296,7 @@ impl Zkcli<'_> {
     }
 
     fn redo(&mut self, number: &str) -> Done {
-        // The last entry is this redo.
+        // The last history entry is the `redo` command itself.
         let last = self.history.len().saturating_sub(1);
         let parsed = number.parse::<usize>().ok().filter(|number| *number < last);
         let Some(number) = parsed else { return stop("Command index out of range") };
@@ -392,7 +394,7 @@ impl Zkcli<'_> {
             "ls" | "get" | "stat" => self.parse_legacy_watch(name, spec, words, options)?,
             _ => options,
         };
-        // setquota wants one of its options before anything else.
+        // zkCli checks for a missing `setquota` option before it counts the arguments.
         if name == "setquota" && !["n", "b", "N", "B"].iter().any(|name| options.has(name)) {
             return stop(
                 "org.apache.commons.cli.MissingOptionException: Missing required option: [-n num \
@@ -433,7 +435,7 @@ impl Zkcli<'_> {
         }
     }
 
-    /// The forms of old versions: a third word meant a watch.
+    /// Handles the deprecated syntax in which an extra argument after the path sets a watch.
     fn parse_legacy_watch(
         &mut self,
         name: &str,
@@ -463,13 +465,13 @@ impl Zkcli<'_> {
         options::parse(spec, &words).or_else(stop)
     }
 
-    /// The session. `command` has checked that there is one.
+    /// Returns the session. Commands are dispatched only while a session is open.
     fn conn(&self) -> &Conn {
         self.conn.as_ref().expect("looked at before the command")
     }
 }
 
-/// zkCli's message for a failed call.
+/// Converts a failed request into the error that zkCli would report.
 fn said(path: &str, failure: &Failure) -> Stop {
     if failure.exit == exit::INTERRUPTED {
         return Stop { said: failure.what.clone(), code: exit::INTERRUPTED };
@@ -481,7 +483,7 @@ fn said(path: &str, failure: &Failure) -> Stop {
     Stop { said: text::wrapped(code, path), code: 1 }
 }
 
-/// Validates a path, with the messages of Java's client.
+/// Validates a path, using the Java client's error messages.
 fn path(path: &str) -> std::result::Result<&str, Stop> {
     match text::path_error(path) {
         None => Ok(path),

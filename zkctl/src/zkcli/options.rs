@@ -1,11 +1,13 @@
-//! Parses options as commons-cli does for zkCli.sh: anywhere in the line, one or more letters after
-//! one dash, combined letters (`-sw`), values after a space, attached (`-v3`) or after `=`. Errors
-//! have the texts of its exceptions.
+//! Parses options in the same way as Commons CLI, which zkCli.sh uses.
+//!
+//! Options start with a single dash, may appear anywhere in the line, and can be combined (`-sw`).
+//! A value follows a space or `=`, or is attached directly (`-v3`). Error messages match the
+//! exceptions of Commons CLI.
 
-/// An option: its name, and whether it has a value.
+/// A command's options, each given as its name and whether it takes a value.
 pub type Spec = &'static [(&'static str, bool)];
 
-/// A parsed command.
+/// The parsed options and arguments of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// The positional arguments, starting with the command's name.
@@ -14,12 +16,12 @@ pub struct Options {
 }
 
 impl Options {
-    /// Whether an option was there.
+    /// Returns whether the option was specified.
     pub fn has(&self, name: &str) -> bool {
         self.present.iter().any(|(present, _)| *present == name)
     }
 
-    /// The value of an option, the first if there are several.
+    /// Returns an option's value. If the option is repeated, the first value is returned.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.present
             .iter()
@@ -105,7 +107,7 @@ impl OptionParser {
             };
         }
 
-        // Combined letters; the rest after a letter that takes a value is that value.
+        // Parse combined options. If one of them takes a value, the rest of the word is that value.
         for (offset, c) in text.char_indices() {
             match self.find(&c.to_string()) {
                 Some((name, has_value)) => {
@@ -123,7 +125,7 @@ impl OptionParser {
     }
 }
 
-/// Reads the words of a command; the error is the text of the exception.
+/// Parses a command's options and arguments. The error is the text of the Java exception.
 pub fn parse(spec: Spec, words: &[String]) -> Result<Options, String> {
     let mut parser = OptionParser { spec, options: Options::default(), awaiting_value: None };
     let mut words = words.iter();
@@ -138,8 +140,8 @@ pub fn parse(spec: Spec, words: &[String]) -> Result<Options, String> {
     Ok(parser.options)
 }
 
-/// Splits a line as zkCli does: quotes of either kind around a whole word keep it together, and no
-/// other character is special.
+/// Splits a line like zkCli. Single or double quotes around a whole word preserve its whitespace,
+/// and no other character is special.
 pub fn split(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();

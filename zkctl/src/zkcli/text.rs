@@ -1,14 +1,14 @@
-//! Java's formats for dates, stats, hex dumps, events, exceptions and path errors.
+//! Formats dates, stats, hex dumps, events and errors exactly like the Java client.
 
 use zk_wire::watch::event;
 use zk_wire::{Acl, Code, Stat};
 
-/// `Date.toString`, in the local time zone.
+/// Formats a timestamp like Java's `Date.toString`, in the local time zone.
 pub fn date(ms: i64) -> String {
     crate::output::printer::date_as(ms, "%a %b %d %H:%M:%S %Z %Y")
 }
 
-/// A stat as `StatPrinter` prints it.
+/// Formats a stat like ZooKeeper's `StatPrinter`.
 pub fn stat(stat: &Stat) -> String {
     format!(
         "cZxid = 0x{:x}\nctime = {}\nmZxid = 0x{:x}\nmtime = {}\npZxid = 0x{:x}\ncversion = {}\n\
@@ -28,7 +28,7 @@ pub fn stat(stat: &Stat) -> String {
     )
 }
 
-/// The hex dump that netty makes.
+/// Formats a hex dump in Netty's layout.
 pub fn hex_dump(bytes: &[u8]) -> String {
     const EDGE: &str = "+-------------------------------------------------+";
     if bytes.is_empty() {
@@ -49,13 +49,13 @@ pub fn hex_dump(bytes: &[u8]) -> String {
     out
 }
 
-/// `WatchedEvent.toString` of a znode event or a session event.
+/// Formats a znode or session event like `WatchedEvent.toString`.
 pub fn watched(state: &str, kind: &str, path: Option<&str>, zxid: i64) -> String {
     let path = path.unwrap_or("null");
     format!("WatchedEvent state:{state} type:{kind} path:{path} zxid: {zxid}")
 }
 
-/// The name of an event's type.
+/// Returns the Java name of an event type.
 pub fn event_type(kind: i32) -> &'static str {
     match kind {
         event::CREATED => "NodeCreated",
@@ -66,14 +66,15 @@ pub fn event_type(kind: i32) -> &'static str {
     }
 }
 
-/// An ACL as getAcl prints it: an id in quotes, and the letters below.
+/// Formats an ACL entry for `getAcl`, with the identity on one line and the permissions on the
+/// next.
 pub fn acl(acl: &Acl) -> String {
     let scheme = acl.id.scheme();
     let id = acl.id.id();
     format!("'{scheme},'{id}\n: {}\n", zk_wire::perms::letters(acl.perms))
 }
 
-/// The message of a `KeeperException`.
+/// Returns the message of the `KeeperException` for an error code.
 pub fn exception(code: Code, path: &str) -> String {
     let name = match code {
         Code::SYSTEM_ERROR => "SystemError",
@@ -111,7 +112,7 @@ pub fn exception(code: Code, path: &str) -> String {
     }
 }
 
-/// zkCli's message for an error code.
+/// Returns the message that zkCli prints for an error code.
 pub fn wrapped(code: Code, path: &str) -> String {
     let prefix = match code {
         Code::NO_NODE => "Node does not exist: ",
@@ -140,7 +141,8 @@ pub fn wrapped(code: Code, path: &str) -> String {
     format!("{prefix}{path}")
 }
 
-/// The message of Java's client for an invalid path. Positions count UTF-16 units.
+/// Returns the Java client's error message if `path` is invalid. Positions are in UTF-16 code
+/// units.
 pub fn path_error(path: &str) -> Option<String> {
     let units: Vec<u16> = path.encode_utf16().collect();
     let unit = |c: char| c as u16;

@@ -1,4 +1,4 @@
-//! The address of an admin port: as it is written, and which ones a command uses by default.
+//! Parses admin port addresses, and chooses the default addresses for a command.
 
 use std::path::{Path, PathBuf};
 
@@ -6,31 +6,33 @@ use crate::base::failure::{Failure, Result};
 use crate::ensemble::client_addresses::joined;
 use crate::session::four_letter::host;
 
-/// The default of `admin.serverPort`.
+/// The default value of `admin.serverPort`.
 const DEFAULT_PORT: &str = "8080";
 
-/// The socket of `zk-agent.service`, and the client port that this service has by default.
+/// The admin socket of `zk-agent.service`.
 pub const SERVICE_SOCKET: &str = "/run/zk-agent/admin.sock";
+/// The default client port of `zk-agent.service`, as an address suffix.
 const SERVICE_CLIENT_PORT: &str = ":2181";
 
-/// Where an admin port listens.
+/// The address of a server's admin API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Address {
-    /// A unix socket.
+    /// A Unix socket.
     Socket(PathBuf),
     /// A TCP port.
     Port {
-        /// `host:port`.
+        /// The address as `host:port`.
         server: String,
         /// Whether the connection uses TLS.
         tls: bool,
-        /// The path that a proxy puts before the server's own; empty, or without `/` at its end.
+        /// The path prefix that a reverse proxy requires, without a trailing slash. It may be
+        /// empty.
         prefix: String,
     },
 }
 
 impl Address {
-    /// Parses a list that is separated by commas. `tls` applies to addresses without a scheme.
+    /// Parses a comma-separated list of addresses. `tls` applies to addresses without a scheme.
     pub fn list(text: &str, tls: bool) -> Result<Vec<Address>> {
         text.split(',').map(|item| Address::parse(item.trim(), tls)).collect()
     }
@@ -53,7 +55,7 @@ impl Address {
         };
 
         if rest.contains('@') {
-            // The text is not repeated: it holds a password.
+            // Leave the address out of the message, because it may contain a password.
             return Err(Failure::usage("admin port: give the user by --auth, not in the address"));
         }
         if !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
@@ -78,8 +80,10 @@ impl Address {
         Ok(Address::Port { server: format!("{name}:{port}"), tls, prefix })
     }
 
-    /// The default for these client addresses. The service's socket counts only if they name that
-    /// service, so that a command for another server never reaches this host's.
+    /// Returns the default admin addresses for the given client addresses.
+    ///
+    /// The local service's socket is used only if `servers` refers to that service. A command meant
+    /// for another server must never reach the local one.
     pub fn usual(servers: &[String], socket: &Path, tls: bool) -> Vec<Address> {
         if let [only] = servers
             && only.ends_with(SERVICE_CLIENT_PORT)

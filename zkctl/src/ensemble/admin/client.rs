@@ -1,7 +1,8 @@
-//! Requests to an admin port, each on a new connection, with errors that name cause and remedy.
+//! An HTTP client for the admin port, which opens a new connection for each request.
 //!
-//! A request never outlasts the time limit; for a download or an upload it limits each silence. A
-//! password is sent only by TLS, to a loopback address or on the unix socket. Redirects are not followed.
+//! The timeout covers the whole request, except that downloads and uploads apply it to each read or
+//! write. Passwords are sent only over TLS, to a loopback address or through the Unix socket.
+//! Redirects are not followed.
 
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -23,26 +24,25 @@ use crate::output::printer::printable;
 use crate::session::context::Context;
 use crate::session::{four_letter, secure};
 
-/// The variable with the default of `--admin`.
+/// The environment variable that provides the default for `--admin`.
 const ADMIN_ENV_VAR: &str = "ZKCTL_ADMIN";
 
-/// Most characters of a server's error that are shown.
+/// The maximum number of characters to show from a server's error message.
 const ERROR_CHARS_MAX: usize = 500;
 
-/// The client of one admin port.
+/// A client for one server's admin port.
 #[derive(Clone)]
 pub struct Client {
-    /// Where it listens.
     pub address: Address,
-    /// `user:password` of `--auth`, without control characters.
+    /// The `user:password` from `--auth`, which is known to contain no control characters.
     digest: Option<Vec<u8>>,
-    /// `user:password` of `--user`, if this port may receive it. See [`sasl_login`].
+    /// The `user:password` from `--user`, if it may be sent to this port. See [`sasl_login`].
     user: Option<Vec<u8>>,
     limit: Duration,
     names_address_in_errors: bool,
 }
 
-/// The head of a request.
+/// The values that make up an HTTP request line and its headers.
 #[derive(Clone)]
 struct RequestHead {
     method: &'static str,
@@ -51,13 +51,14 @@ struct RequestHead {
     body_bytes: u64,
 }
 
-/// A connection of any kind.
+/// A TCP, TLS or Unix socket connection.
 trait HttpStream: Read + Write {}
 
 impl<T: Read + Write> HttpStream for T {}
 
 impl Client {
-    /// A client for each admin port of the command; `all` as in [`servers`].
+    /// Returns a client for each admin port that the command targets. If `all` is true, the command
+    /// targets every member of the ensemble.
     pub fn each(ctx: &mut Context<'_>, all: bool) -> Result<Vec<Client>> {
         let tls = secure::security().has_tls();
         let default_admin = || ctx.usual_admin.clone().filter(|text| !text.trim().is_empty());
@@ -88,14 +89,14 @@ impl Client {
         Ok(addresses.into_iter().map(client).collect())
     }
 
-    /// The client of a unix socket.
+    /// Creates a client for a Unix socket.
     pub fn of_socket(path: &Path, limit: Duration) -> Client {
         let address = Address::Socket(path.to_owned());
         Client { address, digest: None, user: None, limit, names_address_in_errors: true }
             .with_limit(limit)
     }
 
-    /// The response to a GET, whatever its status.
+    /// Sends a GET request, and returns the response regardless of its status.
     pub fn get(&self, path: &str) -> Result<Response> {
         self.send(RequestHead {
             method: "GET",
@@ -105,7 +106,7 @@ impl Client {
         })
     }
 
-    /// The response to a GET without a login, whatever its status.
+    /// Sends an unauthenticated GET request, and returns the response regardless of its status.
     pub fn probe(&self, path: &str) -> Result<Response> {
         self.send(RequestHead {
             method: "GET",
@@ -115,7 +116,7 @@ impl Client {
         })
     }
 
-    /// The body of a successful response.
+    /// Sends a request and returns the response body. Any status other than 200 is an error.
     pub fn text(&self, method: &'static str, path: &str) -> Result<String> {
         let request =
             RequestHead { method, path: path.to_owned(), authenticates: true, body_bytes: 0 };
@@ -126,7 +127,8 @@ impl Client {
         }
     }
 
-    /// The JSON object of a successful response.
+    /// Sends a request and parses the response as a JSON object. Any status other than 200 is an
+    /// error.
     pub fn json(&self, method: &'static str, path: &str) -> Result<Value> {
         self.object(path, &self.text(method, path)?)
     }
@@ -136,7 +138,7 @@ impl Client {
         value.filter(Value::is_object).ok_or_else(|| self.unexpected(path))
     }
 
-    /// The same client with another time limit.
+    /// Sets the request timeout, which is at least one millisecond.
     pub fn with_limit(self, limit: Duration) -> Client {
         Client { limit: limit.max(Duration::from_millis(1)), ..self }
     }
@@ -146,7 +148,7 @@ impl Client {
         Client { names_address_in_errors: false, ..self }
     }
 
-    /// Copies the body of a successful response to `to`. Returns its header `last_zxid`.
+    /// Streams the body of a successful response to `writer`, and returns its `last_zxid` header.
     pub fn download(&self, path: &str, writer: &mut dyn Write) -> Result<Option<String>> {
         let request =
             RequestHead { method: "GET", path: path.into(), authenticates: true, body_bytes: 0 };
@@ -160,7 +162,8 @@ impl Client {
         Ok(head.last_zxid)
     }
 
-    /// Posts `body_bytes` of `body`, unless the server refuses them first. Returns its JSON object.
+    /// Posts `body_bytes` bytes from `body`, and returns the JSON response. The body is sent only
+    /// after the server has accepted the request headers.
     pub fn upload(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Value> {
         match self.post(path, body, body_bytes)? {
             Response { status: 200, body } => self.object(path, &body),
@@ -168,7 +171,7 @@ impl Client {
         }
     }
 
-    /// Like [`Self::upload`], but returns the response, whatever its status.
+    /// Posts like [`Self::upload`], but returns the response regardless of its status.
     pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Response> {
         let request =
             RequestHead { method: "POST", path: path.into(), authenticates: true, body_bytes };
@@ -183,14 +186,14 @@ impl Client {
         response.map_err(|error| self.connection_failure(&error))
     }
 
-    /// The failure for an answer that zk-agent does not give.
+    /// Creates the failure for a response that cannot have come from zk-agent.
     pub fn unexpected(&self, path: &str) -> Failure {
         let reason =
             format!("the answer to {path} is not zk-agent's; check the address of --admin");
         self.failure(exit::FAILED, &reason)
     }
 
-    /// The failure for a status other than 200.
+    /// Converts an error response into a failure.
     pub fn refused(&self, path: &str, response: &Response) -> Failure {
         let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
         let status = response.status;
@@ -219,8 +222,8 @@ impl Client {
         }
     }
 
-    /// A thread does the work, because sockets have no time limit for resolving a name, for
-    /// connecting to a unix socket, or for a whole handshake.
+    /// Sends a request on a separate thread to enforce the timeout. Socket timeouts do not cover
+    /// name resolution, connecting to a Unix socket, or a TLS handshake as a whole.
     fn send(&self, request: RequestHead) -> Result<Response> {
         let (sender, receiver) = std::sync::mpsc::channel();
         let client = self.clone();
@@ -244,11 +247,12 @@ impl Client {
         head.response(&mut reader)
     }
 
-    /// Sends the head of a request, and reads the head of the response through `wrap`.
+    /// Sends the request headers, and reads the response headers from the stream that `wrap`
+    /// returns.
     ///
-    /// A request carries only one identity. The password of `--auth` is preferred to that of
-    /// `--user`, which is preferred to the caller's address. With `--user`, a refused request is
-    /// repeated with the second choice, because an ACL may name that identity instead.
+    /// A request can carry only one identity. The order of preference is `--auth`, `--user`, and
+    /// then the client's IP address. If `--user` is set, a rejected request is retried with the
+    /// second choice, because the ACL may grant access to that identity instead.
     fn open<R: Read>(
         &self,
         request: &RequestHead,
@@ -267,7 +271,7 @@ impl Client {
         Ok((head, reader))
     }
 
-    /// Connects, and sends the head of a request.
+    /// Connects and sends the request headers.
     fn start(
         &self,
         request: &RequestHead,
@@ -362,10 +366,10 @@ impl RequestHead {
     }
 }
 
-/// Returns the SASL user's `user:password` for an admin port.
+/// Returns the SASL user's `user:password` if it may be sent to `address`.
 ///
 /// Any local user could be listening on the default port, so a port without TLS receives the
-/// password only if the operator has named that port. The socket needs no login.
+/// password only if the operator specified it explicitly. The Unix socket needs no login.
 fn sasl_login(sasl: Option<&Sasl>, address: &Address, is_named: bool) -> Option<Vec<u8>> {
     let Sasl::Digest { user, password } = sasl? else { return None };
     let Address::Port { tls, .. } = address else { return None };
@@ -374,7 +378,7 @@ fn sasl_login(sasl: Option<&Sasl>, address: &Address, is_named: bool) -> Option<
     ((*tls || is_named) && fits_in_header).then_some(login)
 }
 
-/// A stream that fails after a deadline, so that a slow sender keeps no thread alive.
+/// A reader that fails after a deadline, so that a slow server cannot keep a thread alive.
 struct DeadlineReader<S> {
     stream: S,
     deadline: Instant,
@@ -389,18 +393,18 @@ impl<S: Read> Read for DeadlineReader<S> {
     }
 }
 
-/// The rows of the servers that answered.
+/// Table rows collected from the admin ports of several servers.
 pub struct Rows {
-    /// Each begins with the server's address. No text in them has control characters.
+    /// The rows, each starting with the server's address. Control characters have been escaped.
     pub rows: Vec<Vec<Value>>,
-    /// One for each other server.
+    /// One failure for each server whose query failed.
     pub failures: Vec<Failure>,
-    /// For standard error.
+    /// Notices to print to standard error.
     pub remarks: Vec<String>,
 }
 
 impl Rows {
-    /// Asks all servers.
+    /// Runs `query` against all servers in parallel, and collects the results.
     pub fn of(
         clients: &[Client],
         query: impl Fn(&Client) -> Result<Vec<Vec<Value>>> + Sync,
@@ -420,8 +424,8 @@ impl Rows {
         collected
     }
 
-    /// Prints the rows, unless all of the servers failed. Returns the last failure, and prints the
-    /// others.
+    /// Prints the rows, unless every server failed. The last failure is returned, and any earlier
+    /// failures are printed.
     pub fn print(mut self, ctx: &mut Context<'_>, columns: &[&str]) -> Result<()> {
         for text in &self.remarks {
             crate::output::printer::remark(text);
@@ -439,7 +443,8 @@ impl Rows {
     }
 }
 
-/// The depth is bounded by the parser of JSON.
+/// Escapes control characters in all strings within `value`. The JSON parser's nesting limit bounds
+/// the recursion.
 fn escape_strings(value: Value) -> Value {
     match value {
         Value::String(text) => printable(&text).into(),

@@ -1,18 +1,17 @@
-//! Reads one response of HTTP/1.1 (RFC 9112), in bounded memory. It knows no sockets.
+//! Parses an HTTP/1.1 response (RFC 9112) from any reader, using bounded memory.
 
 use std::io::{self, BufRead, Read, Write};
 
-/// Longest head, and longest line before a chunk, in bytes. More is an error.
+/// The maximum size of the response headers, and of a chunk's size line.
 const HEAD_BYTES_MAX: u64 = 32 << 10;
 
-/// Longest body, in bytes. More is an error. The metrics of a server have less than 1 MiB.
+/// The maximum size of a body that is read into memory. A server's metrics take less than 1 MiB.
 const BODY_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The status code.
     pub status: u16,
-    /// The body; bytes that are not UTF-8 are replaced.
+    /// The body, with invalid UTF-8 replaced by U+FFFD.
     pub body: String,
 }
 
@@ -24,22 +23,21 @@ fn truncated() -> io::Error {
     invalid("the answer is incomplete")
 }
 
-/// The head of a response.
+/// The status and the relevant headers of a response.
 pub struct Head {
-    /// The status code.
     pub status: u16,
-    /// The header `last_zxid` of a snapshot.
+    /// The `last_zxid` header, which accompanies a snapshot.
     pub last_zxid: Option<String>,
     length: Option<u64>,
     is_chunked: bool,
 }
 
-/// Reads a response to its end. An answer that is not valid is an error of the kind `InvalidData`.
+/// Reads a complete response. A malformed response causes an `InvalidData` error.
 pub fn read(reader: &mut impl BufRead) -> io::Result<Response> {
     head(reader)?.response(reader)
 }
 
-/// Reads a head.
+/// Reads the status line and the headers.
 pub fn head(reader: &mut impl BufRead) -> io::Result<Head> {
     let mut head = reader.take(HEAD_BYTES_MAX);
     if head.fill_buf()?.is_empty() {
@@ -77,7 +75,7 @@ impl Head {
         Ok(Response { status: self.status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 
-    /// Copies the body, which may have `bytes_max`.
+    /// Copies the body to `writer`. Fails if the body is larger than `bytes_max`.
     pub fn copy_body(
         &self,
         reader: &mut impl BufRead,
@@ -96,7 +94,7 @@ impl Head {
     }
 }
 
-/// A line without its end. The caller limits `from`.
+/// Reads a line and strips its line ending. The caller must limit the length of `reader`.
 fn line(reader: &mut impl BufRead) -> io::Result<String> {
     let mut bytes = Vec::new();
     reader.read_until(b'\n', &mut bytes)?;
@@ -106,7 +104,7 @@ fn line(reader: &mut impl BufRead) -> io::Result<String> {
     }
 }
 
-/// Where a body goes, and how much of it has come.
+/// The destination of a response body, with a size limit.
 struct BodySink<'a> {
     writer: &'a mut dyn Write,
     bytes: u64,
@@ -133,7 +131,8 @@ impl BodySink<'_> {
     }
 }
 
-/// Apache's server and proxies send long answers in chunks.
+/// Copies a body with chunked transfer encoding, which ZooKeeper and proxies use for long
+/// responses.
 fn copy_chunks(reader: &mut impl BufRead, body: &mut BodySink<'_>) -> io::Result<()> {
     loop {
         let size = line(&mut reader.take(HEAD_BYTES_MAX))?;

@@ -1,6 +1,6 @@
-//! The client of a server's admin port. It needs no session, so it works without a quorum.
+//! A client for the admin API. It needs no session, so it works even without a quorum.
 //!
-//! Text from a server is printed without control characters.
+//! Control characters in text from the server are escaped before it is printed.
 
 pub mod address;
 pub mod http;

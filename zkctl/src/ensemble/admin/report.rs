@@ -1,7 +1,7 @@
-//! `/api/ensemble`: what a server knows of its ensemble, and the orders that change it.
+//! Queries and changes the ensemble through `/api/ensemble`.
 //!
-//! The local socket needs neither a certificate nor a login. It is used only where the command
-//! means its server, so that a command for another server never reaches this host's.
+//! The local socket needs neither a certificate nor a login. It is used only if the command targets
+//! the local server, so that a command meant for another server never reaches the wrong one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
@@ -24,27 +24,27 @@ use crate::session::four_letter::{fields, hex};
 
 const PATH: &str = "/api/ensemble";
 
-/// Pause before an order is repeated.
+/// The delay before a change request is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// An order that takes longer than an election says why.
+/// The time after which the user is told why a change is delayed. A normal election takes less.
 const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
 /// A server's view of its ensemble.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The server's id.
+    /// The ID of the reporting server.
     pub id: i64,
     pub serves: bool,
     pub leader: Option<i64>,
     pub zxid: i64,
-    /// The list in force; `None` on a standalone server.
+    /// The active membership, or `None` on a standalone server.
     pub list: Option<Ensemble>,
-    /// Another list is proposed.
+    /// Whether a membership change is in progress.
     pub is_changing: bool,
-    /// The servers that the leader knows to be up to date; `None` without a leader that reports it.
+    /// The servers that the leader considers up to date, or `None` if no leader has reported them.
     pub synced: Option<BTreeSet<i64>>,
-    /// Why the server's data cannot be trusted.
+    /// The reason why the server's data cannot be trusted, if any.
     pub trouble: Option<String>,
     pub warnings: Vec<String>,
     /// The voters that the server cannot connect to, with the cause.
@@ -82,7 +82,7 @@ impl Report {
         })
     }
 
-    /// The mode that a server has if it serves.
+    /// Returns the mode that server `id` has when it is serving.
     pub fn mode_of(&self, id: i64) -> ServerMode {
         match &self.list {
             None => ServerMode::Standalone,
@@ -96,8 +96,8 @@ impl Report {
 }
 
 impl Client {
-    /// The admin port of the one server that the command means: that of `--admin`, or else the
-    /// local socket if it answers.
+    /// Returns a client for the single server that the command targets. This uses `--admin` if it
+    /// is set, and otherwise the local socket if it responds.
     pub fn local(ctx: &mut Context<'_>) -> Result<Option<Client>> {
         if ctx.admin.is_some() {
             let mut clients = Client::each(ctx, false)?;
@@ -108,14 +108,15 @@ impl Client {
         Ok(Client::local_at(ctx, server))
     }
 
-    /// The local socket, if `server` is a client port of its server.
+    /// Returns a client for the local socket, if `server` is a client address of the local server.
     pub fn local_at(ctx: &Context<'_>, server: &str) -> Option<Client> {
         let client = Client::of_host(ctx)?;
         let settings = client.settings().ok()?;
         (server == SERVERS || listens_at(&settings, server)).then_some(client)
     }
 
-    /// The port of this host's server, if the command means its plain port and it has none.
+    /// Returns the local server's TLS port, if the command uses the default plaintext address but
+    /// the server accepts only TLS.
     pub fn only_tls_port(ctx: &Context<'_>) -> Option<String> {
         if ctx.target.servers != SERVERS || ctx.target.tls.is_some() {
             return None;
@@ -124,12 +125,15 @@ impl Client {
         Some(endpoints.tls_only()?.port.to_string())
     }
 
-    /// The server's effective settings, without passwords.
+    /// Fetches the server's effective settings, which exclude passwords.
     pub fn settings(&self) -> Result<String> {
         Ok(self.json("GET", "/api/settings")?["settings"].as_str().unwrap_or_default().to_owned())
     }
 
-    /// The socket of `--admin`, of the context, of `ZKCTL_ADMIN` or of the service, whatever `-s` is.
+    /// Returns a client for the local admin socket, regardless of `-s`.
+    ///
+    /// The path comes from `--admin`, the saved context or `ZKCTL_ADMIN`, and defaults to the
+    /// service's socket. Returns `None` if the configured address is not a single socket.
     pub fn of_host(ctx: &Context<'_>) -> Option<Client> {
         let named = ctx.admin.as_ref().or(ctx.usual_admin.as_ref());
         let Some(named) = named.filter(|text| !text.trim().is_empty()) else {
@@ -141,12 +145,12 @@ impl Client {
         }
     }
 
-    /// Whether this is the socket of `zk-agent.service`.
+    /// Returns whether this client uses the socket of `zk-agent.service`.
     pub fn is_of_service(&self) -> bool {
         self.address == Address::Socket(SERVICE_SOCKET.into())
     }
 
-    /// `None` from a server that lacks this part of the API.
+    /// Fetches the server's view of the ensemble. Returns `None` if the server lacks this endpoint.
     pub fn report(&self) -> Result<Option<Report>> {
         let response = self.get(PATH)?;
         match response.status {
@@ -156,7 +160,7 @@ impl Client {
         }
     }
 
-    /// The highest id in the server's file and in its report.
+    /// Returns the highest server ID in the server's configuration or in `report`.
     pub fn id_max(&self, report: &Report) -> Result<i64> {
         let keys = fields(&self.settings()?).into_keys();
         let configured = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
@@ -169,19 +173,20 @@ impl Client {
             .unwrap_or(0))
     }
 
-    /// Puts a list in force, unless another has replaced the one with its version.
+    /// Applies a new membership, provided that the active membership still has `list.version`.
     pub fn set_members(&self, list: &Ensemble, limit: Duration) -> Result<Report> {
         let text = list.to_string();
         let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
         self.request_change(&format!("{PATH}/members?version={:#x}", list.version), lines, limit)
     }
 
-    /// Has the leader hand over to a member.
+    /// Asks the leader to transfer leadership to server `id`.
     pub fn set_leader(&self, id: i64, limit: Duration) -> Result<Report> {
         self.request_change(&format!("{PATH}/leader?id={id}"), "", limit)
     }
 
-    /// Repeats an order while its outcome is unknown, as during an election.
+    /// Sends a change request, and retries while its outcome is unknown, such as during an
+    /// election.
     fn request_change(&self, path: &str, body: &str, limit: Duration) -> Result<Report> {
         let started = Instant::now();
         let client = self.clone().with_limit(limit);
@@ -206,13 +211,14 @@ impl Client {
     }
 }
 
-/// The report of [`Client::local`]; `None` if the command has to use the client port.
+/// Fetches the report from the server that [`AdminClient::local`] selects. Returns `None` if the
+/// command must use the client port instead.
 pub fn local_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
     let Some(client) = Client::local(ctx)? else { return Ok(None) };
     Ok(client.report()?.map(|report| (client, report)))
 }
 
-/// Whether `server` is a client port of this host's server with these effective settings.
+/// Returns whether the local server listens for clients at `server`, given its effective settings.
 fn listens_at(settings: &str, server: &str) -> bool {
     let Some((_, endpoints)) = zoo_cfg::reported(settings) else { return false };
     let resolved = |endpoint: &str| endpoint.to_socket_addrs().into_iter().flatten();

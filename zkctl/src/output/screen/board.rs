@@ -1,7 +1,7 @@
-//! A table of several servers, each of which is asked on its own.
+//! A live table that combines rows from several independently polled servers.
 //!
-//! Old numbers are never shown as current: a silent server loses its rows and gets a line below
-//! the table.
+//! Stale values are never shown as current. If a server stops responding, its rows are replaced and
+//! a notice appears below the table.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use super::terminal::Size;
 use crate::base::failure::Result;
 use crate::output::style::Tone;
 
-/// What one question to a server has found.
+/// The result of polling one server.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
     pub rows: Vec<Vec<Value>>,
-    /// A line for below the table.
+    /// A notice to show below the table.
     pub remark: Option<String>,
-    /// True if the server gave no answer.
+    /// Whether the server failed to respond.
     pub is_unreached: bool,
 }
 
@@ -28,12 +28,12 @@ struct PolledServer {
     server: String,
     poller: Poller<Found>,
     latest: Found,
-    /// The rows to show while the server is silent.
+    /// The rows to show while the server is not responding.
     placeholder_rows: Vec<Vec<Value>>,
     silent_s: Option<u64>,
 }
 
-/// The table with its sources.
+/// A table that is kept up to date by polling servers.
 pub struct Board {
     /// The rows of all servers.
     pub grid: Grid,
@@ -42,12 +42,12 @@ pub struct Board {
 }
 
 impl Board {
-    /// A board without servers, which are asked again after each `pause`.
+    /// Creates an empty table. Servers that are added later are polled every `interval`.
     pub fn new(grid: Grid, interval: Duration) -> Board {
         Board { grid, interval, sources: Vec::new() }
     }
 
-    /// Starts asking a server.
+    /// Starts polling a server in the background.
     pub fn add(
         &mut self,
         server: &str,
@@ -69,7 +69,7 @@ impl Board {
         Ok(())
     }
 
-    /// How often the slowest server has been asked.
+    /// Returns the number of polls that the slowest server has completed.
     pub fn rounds(&self) -> u64 {
         self.sources.iter().map(|source| source.poller.rounds()).min().unwrap_or(0)
     }
@@ -94,7 +94,7 @@ impl Board {
         }
     }
 
-    /// The table with the newest answers, and the remarks below it.
+    /// Renders the latest results, followed by any notices.
     pub fn lines(&mut self, size: Size) -> Vec<Line> {
         self.refresh();
         let remarks = self.sources.iter().filter_map(|source| match source.hung_seconds() {
@@ -112,7 +112,8 @@ impl Board {
 }
 
 impl PolledServer {
-    /// The seconds of silence, unless the last result already has the reason for it.
+    /// Returns how long the server has been unresponsive, unless the latest result already reports
+    /// it as unreachable.
     fn hung_seconds(&self) -> Option<u64> {
         if self.latest.is_unreached { None } else { self.silent_s }
     }

@@ -1,4 +1,4 @@
-//! A table that fits a screen: columns are left out, and keys sort and scroll the rows.
+//! A sortable, scrollable table that hides columns to fit the screen.
 
 use std::cmp::Ordering;
 
@@ -10,23 +10,25 @@ use super::terminal::Size;
 use crate::output::printer::{cell, printable};
 use crate::output::style::{Tone, clipped, grouped, padded, width};
 
-/// Blanks between two columns.
+/// The number of spaces between columns.
 const GAP: usize = 2;
 
-/// Long texts are cut to this width before a column is left out.
+/// The width to which long text is truncated before any column is hidden.
 const TEXT_COLUMNS_MIN: usize = 22;
 
-/// A column's name, and its rank: if the screen is too narrow, the highest ranks are left out.
+/// A column's name and rank. On a narrow screen, the columns with the highest rank are hidden
+/// first.
 pub type Column = (&'static str, u8);
 
-/// Rows, with their order and the part that is visible.
+/// A table with a sort order and a scroll position.
 pub struct Grid {
     columns: Vec<Column>,
-    /// Always sorted.
+    /// The rows, which are always kept sorted.
     rows: Vec<Vec<Value>>,
-    /// Widths only grow, so that columns do not jump with each refresh.
+    /// The column widths. They never shrink, so that the layout stays stable between refreshes.
     widths: Vec<usize>,
-    /// The column that sorts. It is never left out, so that every column can be seen.
+    /// The index of the sort column. It is never hidden, so the user can reveal any column by
+    /// sorting on it.
     sorted_by: usize,
     is_reversed: bool,
     first_row: usize,
@@ -40,7 +42,7 @@ fn format_cell(value: &Value) -> String {
     }
 }
 
-/// Large numbers and early letters come first, absent values last.
+/// Orders numbers descending and text ascending, or the reverse. Null values always come last.
 fn compare_cells(left: &Value, right: &Value, is_reversed: bool) -> Ordering {
     let ordering = match (left, right) {
         (Value::Null, _) | (_, Value::Null) => return left.is_null().cmp(&right.is_null()),
@@ -55,18 +57,18 @@ fn compare_cells(left: &Value, right: &Value, is_reversed: bool) -> Ordering {
 }
 
 impl Grid {
-    /// The keys, for the last line of a screen.
+    /// The key bindings to show at the bottom of the screen.
     pub const KEYS: [(&str, &str); 3] = [("←→", "sort"), ("r", "reverse"), ("↑↓", "scroll")];
 
-    /// A table without rows, sorted by the column `sorted_by`.
+    /// Creates an empty table that is sorted by the column at index `sorted_by`.
     pub fn new(columns: &[Column], sorted_by: usize) -> Grid {
-        // One more for the mark of the column that sorts.
+        // Reserve one character for the sort indicator.
         let widths = columns.iter().map(|(name, _)| width(name) + 1).collect();
         let columns = columns.to_vec();
         Grid { columns, rows: Vec::new(), widths, sorted_by, is_reversed: false, first_row: 0 }
     }
 
-    /// Replaces the rows. Short ones are filled with absent values.
+    /// Replaces the rows, padding short rows with null values.
     pub fn fill(&mut self, rows: Vec<Vec<Value>>) {
         self.rows = rows;
         for row in &mut self.rows {
@@ -81,12 +83,11 @@ impl Grid {
         self.rows.sort_by(|left, right| compare_cells(&left[column], &right[column], is_reversed));
     }
 
-    /// The number of rows.
     pub fn count(&self) -> usize {
         self.rows.len()
     }
 
-    /// Sorts or scrolls; `page` rows are visible.
+    /// Handles a key that sorts or scrolls the table. `page` is the number of visible rows.
     pub fn on_key(&mut self, key: Key, page: usize) {
         let count = self.columns.len();
         match key {
@@ -108,7 +109,7 @@ impl Grid {
         self.sort();
     }
 
-    /// The columns that fit, each with its width.
+    /// Returns the index and width of each column that fits on the screen.
     fn layout(&self, screen_width: usize) -> Vec<(usize, usize)> {
         let min_width = |index: usize| self.widths[index].min(TEXT_COLUMNS_MIN);
         let mut by_rank: Vec<usize> = (0..self.columns.len()).collect();
@@ -134,7 +135,7 @@ impl Grid {
         visible
     }
 
-    /// The heading and the visible rows.
+    /// Renders the heading and the visible rows.
     pub fn lines(&mut self, size: Size) -> Vec<Line> {
         let page = size.rows.saturating_sub(1);
         self.first_row = self.first_row.min(self.rows.len().saturating_sub(page));

@@ -1,6 +1,6 @@
-//! Keys, from the bytes that terminals send for them.
+//! Decodes key presses from terminal input.
 
-/// Longest escape sequence, in bytes. A longer one is dropped.
+/// The maximum length of an escape sequence. Longer sequences are discarded.
 const SEQUENCE_BYTES_MAX: usize = 32;
 
 const ESCAPE: u8 = 0x1b;
@@ -27,7 +27,8 @@ pub enum Key {
 }
 
 impl Key {
-    /// The position after this key, in a list of `count` entries of which `page` are visible.
+    /// Returns the new position after this key is pressed in a list of `count` entries, of which
+    /// `page` are visible.
     pub fn moved(self, position: usize, count: usize, page: usize) -> usize {
         let target = match self {
             Key::Up | Key::Char('k') => position.saturating_sub(1),
@@ -42,8 +43,10 @@ impl Key {
     }
 }
 
-/// Removes the complete keys from `bytes`. `is_idle` means that nothing has followed in time: only
-/// that distinguishes the Escape key from the start of a sequence.
+/// Removes all complete key presses from `bytes` and returns them.
+///
+/// `is_idle` means that no more input arrived in time. This is the only way to tell the Escape key
+/// from the start of an escape sequence.
 pub fn take(bytes: &mut Vec<u8>, is_idle: bool) -> Vec<Key> {
     let mut keys = Vec::new();
     let mut consumed = 0;
@@ -61,7 +64,8 @@ pub fn take(bytes: &mut Vec<u8>, is_idle: bool) -> Vec<Key> {
     keys
 }
 
-/// The first key, if it is a known one, and its length; `None` if its bytes are incomplete.
+/// Decodes the first key press, and returns the key (if recognized) and its length in bytes.
+/// Returns `None` if the input is incomplete.
 fn decode(bytes: &[u8]) -> Option<(Option<Key>, usize)> {
     let key = match *bytes {
         [] | [ESCAPE] => return None,

@@ -1,19 +1,20 @@
-//! A line of a full screen. All text reaches the screen through it, without control characters.
+//! Styled lines for full-screen views. All text passes through this module, which escapes control
+//! characters.
 
 use crate::output::printer::printable;
 use crate::output::style::{Tone, clipped, width};
 
-/// Pieces of text with their tones.
+/// A line made up of spans of styled text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Line(Vec<(Tone, String)>);
 
 impl Line {
-    /// A line of one piece.
+    /// Creates a line with a single span.
     pub fn of(tone: Tone, text: &str) -> Line {
         Line::default().and(tone, text)
     }
 
-    /// Appends a piece.
+    /// Appends a span of styled text.
     pub fn and(mut self, tone: Tone, text: &str) -> Line {
         self.0.push((tone, printable(text)));
         self
@@ -25,12 +26,12 @@ impl Line {
         self
     }
 
-    /// The columns that the line takes.
+    /// Returns the display width in terminal columns.
     pub fn width(&self) -> usize {
         self.0.iter().map(|(_, text)| width(text)).sum()
     }
 
-    /// The line in at most `columns`.
+    /// Truncates the line to a width of at most `columns`.
     pub fn clipped(&self, columns: usize) -> Line {
         let mut spans = Vec::new();
         let mut remaining = columns;
@@ -44,24 +45,25 @@ impl Line {
         Line(spans)
     }
 
-    /// The line in exactly `columns`.
+    /// Truncates or pads the line to a width of exactly `columns`.
     pub fn fitted(&self, columns: usize) -> Line {
         let line = self.clipped(columns);
         let padding = " ".repeat(columns.saturating_sub(line.width()));
         line.and(Tone::Plain, &padding)
     }
 
-    /// The text without tones.
+    /// Returns the text without styling.
     pub fn plain(&self) -> String {
         self.0.iter().map(|(_, text)| text.as_str()).collect()
     }
 
-    /// The text with control sequences for its tones.
+    /// Returns the text with the escape sequences for its styles.
     pub fn painted(&self, colors: bool) -> String {
         self.0.iter().map(|(tone, text)| tone.paint(text, colors)).collect()
     }
 
-    /// Keys with their meanings. The last ones are left out if they do not fit into `columns`.
+    /// Builds a help line from keys and their descriptions, stopping at the first that does not
+    /// fit.
     pub fn of_keys(keys: &[(&str, &str)], columns: usize) -> Line {
         let mut line = Line::default();
         for (key, meaning) in keys {
@@ -73,7 +75,7 @@ impl Line {
         Line::trimmed(line)
     }
 
-    /// The line without the blanks at the end of its last piece.
+    /// Removes trailing whitespace from the last span.
     pub fn trimmed(mut self) -> Line {
         if let Some((_, last)) = self.0.last_mut() {
             last.truncate(last.trim_end().len());

@@ -1,5 +1,6 @@
-//! What `top` and `ui` share: a full screen with keys, tables that fit it, and data that is fetched
-//! in the background, so that a server that hangs never blocks the keyboard.
+//! Full-screen terminal components for `top` and `ui`.
+//!
+//! Data is fetched in the background, so that an unresponsive server never blocks keyboard input.
 
 mod keys;
 mod line;

@@ -1,4 +1,4 @@
-//! Repeats a question to a server on a thread of its own, and notices when no answer comes.
+//! Polls a server on a background thread, and detects when it stops responding.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -6,18 +6,19 @@ use std::time::{Duration, Instant};
 
 use crate::base::failure::{Failure, Result, exit};
 
-/// A server that takes longer counts as silent.
+/// The response time after which a server is considered unresponsive.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 struct PollState<T> {
-    /// Only the newest result is kept.
+    /// The latest result, which replaces any earlier result that was not taken.
     result: Option<T>,
-    /// When the first question since the last answer was asked.
+    /// The start time of the first poll since the server last responded.
     waiting_since: Option<Instant>,
     rounds: u64,
 }
 
-/// The thread ends after this is dropped, once its current question has returned.
+/// A handle to a polling thread. When the handle is dropped, the thread exits after its current
+/// poll.
 pub struct Poller<T> {
     shared: Arc<Mutex<PollState<T>>>,
     wake: SyncSender<()>,
@@ -28,7 +29,8 @@ fn locked<T>(shared: &Mutex<PollState<T>>) -> MutexGuard<'_, PollState<T>> {
 }
 
 impl<T: Send + 'static> Poller<T> {
-    /// Calls `ask` now and after each `pause`. It returns a result, and whether the server answered.
+    /// Calls `poll` immediately, and again after each `interval`. `poll` returns its result and
+    /// whether the server responded.
     pub fn start(
         interval: Duration,
         mut poll: impl FnMut() -> (T, bool) + Send + 'static,
@@ -62,23 +64,23 @@ impl<T: Send + 'static> Poller<T> {
         Ok(Poller { shared, wake })
     }
 
-    /// Ends the current or the next pause.
+    /// Requests another poll without waiting for the interval to elapse.
     pub fn hurry(&self) {
-        // If the queue is full, the thread is woken already.
+        // If the channel is full, a wakeup is already pending.
         let _ = self.wake.try_send(());
     }
 
-    /// The newest result, unless it was taken before.
+    /// Returns the latest result, unless it has already been taken.
     pub fn take_result(&self) -> Option<T> {
         locked(&self.shared).result.take()
     }
 
-    /// How often `ask` has returned.
+    /// Returns the number of completed polls.
     pub fn rounds(&self) -> u64 {
         locked(&self.shared).rounds
     }
 
-    /// For how many seconds the server has not answered, if that is unusually long.
+    /// Returns the number of seconds spent waiting for a response, if the server is unresponsive.
     pub fn silent_s(&self) -> Option<u64> {
         let waited = locked(&self.shared).waiting_since?.elapsed();
         (waited >= UNRESPONSIVE_AFTER).then_some(waited.as_secs())

@@ -1,7 +1,7 @@
-//! The terminal as a full screen: its modes, its size, its keys, and drawing.
+//! Manages the terminal in full-screen mode, including keyboard input and drawing.
 //!
-//! The terminal is restored when the screen is dropped, before a signal ends the process, and for
-//! as long as the process is suspended.
+//! The terminal is restored when the screen is dropped, before a signal terminates the process, and
+//! while the process is suspended.
 
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,19 +18,20 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt;
 use crate::output::style::has_colours;
 
-/// Switches to the alternate screen, without a cursor and without wrapping; and back.
+/// The escape sequences that switch to the alternate screen, hide the cursor and disable wrapping.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+/// The escape sequences that undo [`ENTER`].
 const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
-/// The size of a terminal that reports none.
+/// The size to assume if the terminal does not report one.
 const DEFAULT_SIZE: Size = Size { columns: 80, rows: 24 };
 
-/// Signals whose default action waits until the terminal is restored. SIGINT and SIGTERM set the
-/// flag of [`interrupt`] instead.
+/// The state of signals whose default action is deferred until the terminal has been restored.
+/// SIGINT and SIGTERM are handled by [`interrupt`] instead.
 struct DeferredSignals {
-    /// True while no screen is open: the signals then act at once.
+    /// Whether signals take effect immediately, which is the case while no screen is open.
     act_immediately: Arc<AtomicBool>,
-    /// The last signal, or 0.
+    /// The most recent deferred signal, or 0 if there is none.
     pending: Arc<AtomicUsize>,
 }
 
@@ -47,21 +48,19 @@ static DEFERRED: LazyLock<DeferredSignals> = LazyLock::new(|| {
     DeferredSignals { act_immediately, pending }
 });
 
-/// The size of a screen or of a part of it.
+/// The size of a screen area in character cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Size {
-    /// The width.
     pub columns: usize,
-    /// The height.
     pub rows: usize,
 }
 
-/// A full screen on standard output.
+/// A guard that keeps the terminal on standard output in full-screen mode.
 pub struct Screen {
-    /// The modes to restore; `None` if keys are not read.
+    /// The terminal modes to restore, or `None` if keyboard input is not being read.
     modes: Option<Termios>,
     colors: bool,
-    /// The start of a key whose other bytes have not arrived.
+    /// The bytes received so far for an incomplete key press.
     partial_input: Vec<u8>,
     /// The lines that are currently on the screen.
     drawn_lines: Vec<String>,
@@ -80,14 +79,15 @@ fn send(text: &str) -> Result<()> {
 }
 
 impl Screen {
-    /// Whether standard input is a keyboard. Reading it in the background would stop the process.
+    /// Returns whether standard input is a terminal and this process is in the foreground. A
+    /// background process would be stopped if it read from the terminal.
     pub fn has_keys() -> bool {
         let stdin = std::io::stdin();
         let owner = nix::unistd::tcgetpgrp(&stdin).ok();
         stdin.is_terminal() && owner.is_none_or(|group| group == nix::unistd::getpgrp())
     }
 
-    /// Takes over the terminal.
+    /// Switches the terminal to full-screen mode.
     pub fn open() -> Result<Screen> {
         let colors = has_colours(&std::io::stdout());
         let mut screen = Screen {
@@ -119,9 +119,10 @@ impl Screen {
         send(ENTER)
     }
 
-    /// Restores the terminal, and then lets a deferred signal act.
+    /// Restores the terminal, and then performs the default action of any deferred signal.
     fn leave(&mut self) {
-        // These calls fail if the terminal is gone, and then nothing is left to restore.
+        // These calls fail if the terminal has been closed, in which case there is nothing to
+        // restore.
         let _ = send(LEAVE);
         if let Some(modes) = self.modes.take() {
             let _ = termios::tcsetattr(std::io::stdin(), SetArg::TCSANOW, &modes);
@@ -132,7 +133,6 @@ impl Screen {
         }
     }
 
-    /// The current size.
     pub fn size(&self) -> Size {
         match terminal_size::terminal_size_of(std::io::stdout()) {
             Some((columns, rows)) => Size { columns: columns.0.into(), rows: rows.0.into() },
@@ -140,14 +140,15 @@ impl Screen {
         }
     }
 
-    /// Waits briefly for keys. Ctrl-Z is handled here; the end of the input is Ctrl-C.
+    /// Waits briefly for key presses. Ctrl-Z and Ctrl-L are handled here, and end of input is
+    /// reported as Ctrl-C.
     pub fn keys(&mut self) -> Result<Vec<Key>> {
         let mut bytes = [0; 1024];
         let mut count = 0;
         if self.modes.is_none() {
             std::thread::sleep(interrupt::SLICE);
         } else if interrupt::has_input() {
-            // The buffer of `Stdin` would hide input from `has_input`.
+            // Bypass the buffer of `Stdin`, because `has_input` cannot see buffered bytes.
             count = match nix::unistd::read(std::io::stdin(), &mut bytes) {
                 Ok(0) | Err(Errno::EIO) => return Ok(vec![Key::Control('c')]),
                 Err(Errno::EINTR | Errno::EAGAIN) => 0,
@@ -170,7 +171,7 @@ impl Screen {
         Ok(keys)
     }
 
-    /// Shows `lines`, which were laid out for `size`. Only changed lines are sent.
+    /// Draws `lines`, which were laid out for `size`. Only lines that have changed are rewritten.
     pub fn draw(&mut self, lines: &[Line], size: Size) -> Result<()> {
         let painted = |row: usize| match lines.get(row) {
             Some(line) => line.clipped(size.columns).painted(self.colors),
