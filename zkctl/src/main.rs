@@ -29,7 +29,7 @@ fn main() -> ExitCode {
         std::env::args_os().map(OsString::into_string).collect::<std::result::Result<Vec<_>, _>>()
     else {
         output::printer::complain(
-            "an argument is not UTF-8; give other data with --file or --base64",
+            "an argument is not UTF-8; pass binary data with --file or --base64",
         );
         return ExitCode::from(base::failure::exit::USAGE);
     };
@@ -94,7 +94,7 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         && let Some(port) = ensemble::admin::Client::only_tls_port(&ctx)
     {
         output::printer::remark(&format!(
-            "this host's server serves only TLS; give -s HOST:{port}, --ca and --cert"
+            "this host's server accepts only TLS connections; use -s HOST:{port}, --ca and --cert"
         ));
     }
 

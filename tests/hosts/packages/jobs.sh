@@ -169,7 +169,7 @@ secure_the_ensemble() {
     job 'Require a login' "$ACCESS_DENIED"
     job 'Close the plaintext port'
     prints zk1 'ss -Hltn sport = 2181' ''
-    on zk1 'zkctl health 2>&1 | grep "serves only TLS"'
+    on zk1 'zkctl health 2>&1 | grep "accepts only TLS"'
     prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
     host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
     code_blocks docs/SECURITY.md python | host_exec zk1 tee /srv/example.py > /dev/null
@@ -194,7 +194,7 @@ set_up_contexts() {
     on zk1 'zkctl context set all --servers zk2:2281,zk1:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
     hold_lock zk1
     on zk1 "zkctl --context all sessions --end $holder"
-    on zk1 'zkctl --context all top hosts 2>&1 | grep -e "give --admin /run/zk-agent/admin.sock"'
+    on zk1 'zkctl --context all top hosts 2>&1 | grep -e "use --admin /run/zk-agent/admin.sock"'
 
     # The remaining procedures begin with empty standalone servers.
     steps 'Start over' '/cluster init/d'

@@ -20,7 +20,7 @@ pub fn millis(text: &str) -> Result<i64, String> {
     if (ms - ms.round()).abs() < 1e-3 {
         Ok(ms.round() as i64)
     } else {
-        Err("give whole milliseconds".to_owned())
+        Err("expected a whole number of milliseconds".to_owned())
     }
 }
 
@@ -36,9 +36,9 @@ fn parse(text: &str, bare_ms: f64, bare_unit: &str) -> Result<f64, String> {
     match ms {
         Some(ms) if ms > MS_MAX => Err("the duration is too long".to_owned()),
         Some(ms) if ms >= 0.0 => Ok(ms.abs()),
-        _ => {
-            Err(format!("give a duration such as 500ms, 5s, 2m or 1h, or a number of {bare_unit}"))
-        }
+        _ => Err(format!(
+            "expected a duration such as 500ms, 5s, 2m or 1h, or a number of {bare_unit}"
+        )),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! An error message is one line that names the operation and the value, and suggests a fix. Scripts
 //! rely on the exit codes, so the meaning of a code must never change. The messages for server
-//! errors are defined in [`reasons`].
+//! errors are defined in `error_messages`.
 
 use zk_wire::Code;
 use zk_wire::path::PathError;
@@ -153,7 +153,7 @@ impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Failure {
         match error.kind() {
             std::io::ErrorKind::BrokenPipe => Failure::new(exit::PIPE, ""),
-            _ => Failure::new(exit::FAILED, format!("standard output: {error}")),
+            _ => Failure::new(exit::FAILED, format!("cannot write to standard output: {error}")),
         }
     }
 }
@@ -172,7 +172,7 @@ mod tests {
     fn a_failure_names_the_value_and_the_remedy() {
         let failure = Failure::of("get", "/a/b", &Error::Server(Code::NO_NODE));
         assert_eq!(failure.exit, exit::NO_NODE);
-        assert_eq!(failure.what, "get /a/b: no such znode; see what is there: zkctl ls /a");
+        assert_eq!(failure.what, "get /a/b: no such znode; list its parent with: zkctl ls /a");
         let failure = Failure::of("set", "/a", &Error::ConnectionLoss { maybe_executed: true });
         assert_eq!(failure.exit, exit::NOT_REACHED);
         assert!(failure.what.starts_with("set /a: "), "{failure}");

@@ -97,8 +97,7 @@ pub fn agent() -> Result<PathBuf> {
     let candidates = std::env::split_paths(&path).map(|dir| dir.join("zk-agent"));
     let executable = sibling.into_iter().chain(candidates).find(|path| path.is_file());
     executable.ok_or_else(|| {
-        let message =
-            "zk-agent is neither beside zkctl nor in the PATH; install the package zk-agent";
+        let message = "cannot find zk-agent next to zkctl or in PATH; install the zk-agent package";
         Failure::new(exit::FAILED, message)
     })
 }
@@ -181,7 +180,7 @@ impl Process {
         let child = command.spawn();
         let child =
             child.map_err(|error| Failure::new(exit::FAILED, format!("{name}: {error}")))?;
-        let pid = i32::try_from(child.id()).expect("ids of processes are positive");
+        let pid = i32::try_from(child.id()).expect("process IDs fit in an i32");
         Ok(Process { pid, start_time: start_time(pid).unwrap_or_default() })
     }
 
@@ -248,8 +247,9 @@ pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Ve
     let mut reserve = |port: u16| -> Result<u16> {
         let listener = bind(port).or_else(|_| bind(0));
         let listener = listener.and_then(|listener| Ok((listener.local_addr()?.port(), listener)));
-        let (port, listener) =
-            listener.map_err(|error| Failure::new(exit::FAILED, format!("127.0.0.1: {error}")))?;
+        let (port, listener) = listener.map_err(|error| {
+            Failure::new(exit::FAILED, format!("cannot find a free port on 127.0.0.1: {error}"))
+        })?;
         listeners.push(listener);
         Ok(port)
     };

@@ -66,7 +66,7 @@ pub fn listen_to_all() -> Result<()> {
 }
 
 fn handler_failure(error: std::io::Error) -> Failure {
-    Failure::new(exit::FAILED, format!("signals: {error}"))
+    Failure::new(exit::FAILED, format!("cannot install a signal handler: {error}"))
 }
 
 pub fn flag() -> Arc<AtomicBool> {
@@ -125,13 +125,13 @@ pub fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Re
             let _ = sender.send(work());
         })
         .map_err(|error| Failure::new(exit::FAILED, format!("cannot start a thread: {error}")))?;
-    Ok(receive(&receiver)?.expect("the work does not panic"))
+    Ok(receive(&receiver)?.expect("the worker thread does not panic"))
 }
 
 /// Waits up to [`POLL_INTERVAL`] for standard input to become readable, and returns whether it did.
 pub fn has_input() -> bool {
     let stdin = std::io::stdin();
-    let limit = PollTimeout::try_from(SLICE).expect("the slice is short");
+    let limit = PollTimeout::try_from(SLICE).expect("the poll interval fits in a poll timeout");
     match poll(&mut [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)], limit) {
         Ok(ready) => ready > 0,
         // Let the caller's read report any error other than `EINTR`.

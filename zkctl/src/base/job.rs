@@ -37,7 +37,7 @@ impl Job {
         process.args(&command[1..]).envs(envs.iter().map(|(name, value)| (name, value)));
         let child = process.spawn().map_err(|error| {
             let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
-            Failure::new(code, format!("command {:?}: {error}", command[0]))
+            Failure::new(code, format!("cannot run command {:?}: {error}", command[0]))
         })?;
         Ok(Job { child, unrelated })
     }

@@ -67,7 +67,9 @@ pub fn each_line(
 /// Parses a line as a JSON object, rejecting fields that are not in `known`.
 pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
     if line.starts_with('[') {
-        return Err(Failure::usage("a JSON array; write one object per line (jq -c '.[]')"));
+        return Err(Failure::usage(
+            "expected an object but found a JSON array; write one object per line (jq -c '.[]')",
+        ));
     }
     if !line.starts_with('{') {
         let message = r#"not a JSON object; a line looks like {"path":"/a","data":"text"}"#;
@@ -76,7 +78,7 @@ pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
 
     let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
         if error.is_eof() {
-            return Failure::usage("the object does not end; write it on one line (jq -c .)");
+            return Failure::usage("the JSON object is incomplete; write it on one line (jq -c .)");
         }
         // Drop the parser's line number, which is always 1.
         let text = error.to_string();
@@ -108,14 +110,16 @@ pub fn text<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a
     match object.get(name) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(_) => Err(Failure::usage(format!("the field {name} is no string; put it in quotes"))),
+        Some(_) => {
+            Err(Failure::usage(format!("the field {name} is not a string; put it in quotes")))
+        }
     }
 }
 
 /// Returns the value of an integer field, or `None` if the field is missing.
 pub fn integer(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
     let not_an_integer =
-        || Failure::usage(format!("the field {name} is no integer; write only digits"));
+        || Failure::usage(format!("the field {name} is not an integer; write only digits"));
     object.get(name).map(|value| value.as_i64().ok_or_else(not_an_integer)).transpose()
 }
 

@@ -30,7 +30,8 @@ impl Password {
         };
         if password.is_empty() || password.contains(char::is_control) {
             return Err(Failure::usage(
-                "the password is empty, or has control characters; give one line of UTF-8",
+                "the password is empty or contains control characters; enter a single line of \
+                 UTF-8 text",
             ));
         }
         Ok(password)
@@ -51,7 +52,7 @@ fn prompt_twice() -> Result<String> {
         eprint!("{prompt}: ");
         read_line()
     };
-    let entries = ask("Password").and_then(|first| Ok((first, ask("Once more")?)));
+    let entries = ask("Password").and_then(|first| Ok((first, ask("Repeat password")?)));
     tcsetattr(stdin(), SetArg::TCSANOW, &original).map_err(std::io::Error::from)?;
 
     match entries? {
@@ -65,6 +66,6 @@ pub fn user_name(text: &str) -> std::result::Result<String, String> {
     if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
         Ok(text.to_owned())
     } else {
-        Err("give letters of ASCII, digits, dots, dashes and underscores".to_owned())
+        Err("use only ASCII letters, digits, dots, dashes and underscores".to_owned())
     }
 }

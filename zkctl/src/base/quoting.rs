@@ -17,7 +17,9 @@ pub fn split(line: &str) -> Result<Vec<String>> {
         match (c, quote) {
             ('\\', None | Some('"')) => {
                 let next = chars.next().ok_or_else(|| {
-                    Failure::usage("the line ends with a backslash; write \\\\ for one")
+                    Failure::usage(
+                        "the line ends with a backslash; write \\\\ for a literal backslash",
+                    )
                 })?;
                 word.get_or_insert_default().push(next);
             }
@@ -32,7 +34,9 @@ pub fn split(line: &str) -> Result<Vec<String>> {
         }
     }
     match quote {
-        Some(open) => Err(Failure::usage(format!("no closing {open}; write \\{open} for one"))),
+        Some(open) => {
+            Err(Failure::usage(format!("no closing {open}; write \\{open} for a literal quote")))
+        }
         None => {
             words.extend(word);
             Ok(words)

@@ -67,21 +67,23 @@ impl Reader {
     /// file is readable.
     pub fn trouble(&self, path: &Path) -> Result<Option<String>> {
         if !path.is_absolute() {
-            let problem =
-                "it is relative, and zk-agent starts in another folder; write the whole path";
+            let problem = "the path is relative, but zk-agent runs in a different directory; use \
+                           an absolute path";
             return Ok(Some(problem.to_owned()));
         }
         let resolved = match path.canonicalize() {
             Ok(resolved) => resolved,
-            Err(error) => return Ok(Some(format!("{}: {error}; correct it", path.display()))),
+            Err(error) => {
+                return Ok(Some(format!("{}: {error}; correct the path", path.display())));
+            }
         };
 
         let name = &self.user.name;
         let hidden = HIDDEN_DIRS.iter().find(|dir| self.by_unit && resolved.starts_with(dir));
         if let Some(dir) = hidden {
             return Ok(Some(format!(
-                "the unit of zk-agent hides {dir}; install -g {name} -m 640 {} /etc/zk-agent/, and \
-                 name that file",
+                "zk-agent's systemd unit hides {dir}; run install -g {name} -m 640 {} \
+                 /etc/zk-agent/, and configure the path of that copy",
                 sh_path(path)
             )));
         }
@@ -135,11 +137,11 @@ mod tests {
         let mut reader = Reader { user, by_unit: false, theirs: None };
         assert_eq!(reader.trouble(&key).unwrap(), None);
         let problem = reader.trouble(Path::new("none.pem")).unwrap().unwrap();
-        assert!(problem.contains("write the whole path"), "{problem}");
+        assert!(problem.contains("use an absolute path"), "{problem}");
         reader.by_unit = true;
         let hidden = tempfile::NamedTempFile::new_in("/tmp").unwrap();
         let problem = reader.trouble(hidden.path()).unwrap().unwrap();
-        assert!(problem.starts_with("the unit of zk-agent hides /tmp;"), "{problem}");
+        assert!(problem.starts_with("zk-agent's systemd unit hides /tmp;"), "{problem}");
         assert_eq!(sh_path(Path::new("/a b'c")), "'/a b'\"'\"'c'");
     }
 }

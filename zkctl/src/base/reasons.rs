@@ -37,39 +37,44 @@ pub fn of_code(operation: &str, path: &str, code: Code) -> String {
             );
         }
         Code::NO_NODE => {
-            return format!("no such znode; see what is there: zkctl ls {parent_path}");
+            return format!("no such znode; list its parent with: zkctl ls {parent_path}");
         }
         Code::BAD_VERSION => {
-            return format!("the version differs; see the current one: zkctl stat {path}");
+            return format!(
+                "the version does not match; check the current version with: zkctl stat {path}"
+            );
         }
         Code::BAD_ARGUMENTS if is_servers_own(path) => {
             return format!("{SERVERS_OWN} belongs to the server and cannot be changed this way");
         }
-        Code::NODE_EXISTS => "the znode exists already; use set, or rm it first",
-        Code::NO_AUTH => "not permitted; give an identity that may do it with --auth",
+        Code::NODE_EXISTS => "the znode already exists; use set, or rm it first",
+        Code::NO_AUTH => "not permitted; use --auth to add an identity that has permission",
         Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
             "the server requires a login: --user NAME --password-file FILE (--user NAME:PASSWORD \
-             is only for digest ACLs), or an identity of its enforce.auth.schemes"
+             is only for digest ACLs), or an identity whose scheme is listed in \
+             enforce.auth.schemes"
         }
         Code::NOT_EMPTY => "the znode has children; rm -R deletes them too",
         Code::NO_CHILDREN_FOR_EPHEMERALS => "its parent is ephemeral and cannot have children",
-        Code::INVALID_ACL => "the server refuses this ACL; check its schemes and ids",
+        Code::INVALID_ACL => "the server rejected this ACL; check its schemes and IDs",
         Code::QUOTA_EXCEEDED => "a hard quota is exceeded; see zkctl quota list",
-        Code::UNIMPLEMENTED => "the server does not know this operation, or it is switched off",
+        Code::UNIMPLEMENTED => "the server does not support this operation, or has it disabled",
         Code::RECONFIG_DISABLED => {
-            "reconfiguration is switched off; set reconfigEnabled=true on the servers"
+            "reconfiguration is disabled; set reconfigEnabled=true on the servers"
         }
         Code::RECONFIG_IN_PROGRESS => "another reconfiguration is running; try again",
         Code::NEW_CONFIG_NO_QUORUM => "the new members would have no quorum; start them first",
-        Code::NO_WATCHER => "this session has no such watch there",
-        Code::NOT_READ_ONLY => "the server has no quorum and only reads; see zkctl health",
+        Code::NO_WATCHER => "this session has no such watch on that znode",
+        Code::NOT_READ_ONLY => "the server has no quorum and is read-only; see zkctl health",
         Code::THROTTLED_OP => "the server is overloaded and dropped the request; try again",
-        Code::BAD_ARGUMENTS => "the server refuses the arguments; check them with --help",
+        Code::BAD_ARGUMENTS => "the server rejected the arguments; check them with --help",
         Code::SYSTEM_ERROR => {
-            "the server could not do it, for example because its disk is full or its memory limit \
-             is near; see zkctl health and its log"
+            "the server could not process the request, for example because its disk is full or it \
+             is close to its memory limit; see zkctl health and the server's log"
         }
-        code => return format!("the server refused it with {code}; see the server's log"),
+        code => {
+            return format!("the server rejected the request with {code}; see the server's log");
+        }
     };
     message.to_owned()
 }
@@ -88,19 +93,21 @@ pub fn of_client_error(error: &zkclient::Error) -> String {
 }
 
 /// The explanation for a server that resets new connections. It follows the server's address.
-pub const AT_LIMIT: &str = "closes new connections at once: this host may have maxClientCnxns of \
-    them, or the port needs TLS (--ca); the server's log has the reason";
+pub const AT_LIMIT: &str = "closes new connections immediately: this host may have reached \
+                            maxClientCnxns, or the port may require TLS (--ca); see the server's \
+                            log for the reason";
 
 /// The message for a `set` on a znode that does not exist.
-pub const NOTHING_TO_SET: &str = "no such znode; set -p creates it, and its parents";
+pub const NOTHING_TO_SET: &str = "no such znode; set -p creates it and its parents";
 
 pub const EXPIRED: &str = "the session has expired; its ephemeral znodes and watches are gone";
 
 /// Describes a request that exceeded the server's size limit.
 pub fn too_large(bytes: usize) -> String {
     format!(
-        "{bytes} bytes are more than the server accepts (jute.maxbuffer, {REQUEST_BYTES_MAX} by \
-         default, for the whole request); send less, or raise it on all servers and clients"
+        "{bytes} bytes is more than the server accepts (jute.maxbuffer limits the whole request, \
+         to {REQUEST_BYTES_MAX} bytes by default); send less data, or raise the limit on all \
+         servers and clients"
     )
 }
 
@@ -111,19 +118,19 @@ pub fn long_list(path: &str, names: &[String]) -> Option<String> {
         return None;
     }
     Some(format!(
-        "the names below {path} take {bytes} bytes, and most clients cannot list more than 1 MB; \
-             delete children, or raise jute.maxbuffer on the clients"
+        "the child list of {path} takes {bytes} bytes, and most clients cannot list more than \
+         1 MB; delete children, or raise jute.maxbuffer on the clients"
     ))
 }
 
 /// Explains why the server rejected a TTL znode, if `code` is related to the TTL.
 pub fn of_ttl(ttl_ms: i64, code: Code) -> Option<String> {
     match code {
-        Code::BAD_ARGUMENTS => {
-            Some(format!("the TTL {ttl_ms} ms is out of range; give 1 ms or more, up to 34 years"))
-        }
+        Code::BAD_ARGUMENTS => Some(format!(
+            "the TTL {ttl_ms} ms is out of range; it must be between 1 ms and 34 years"
+        )),
         Code::UNIMPLEMENTED => {
-            Some("TTLs are switched off; set extendedTypesEnabled=true on all servers".to_owned())
+            Some("TTL znodes are disabled; set extendedTypesEnabled=true on all servers".to_owned())
         }
         _ => None,
     }
@@ -151,7 +158,7 @@ pub fn not_permitted(acl_path: &str, acl: Option<&str>, users: &[String]) -> Str
     } else if acl.is_some_and(|acl| acl.contains("sasl:")) {
         format!("{denial}; log in with --user NAME --password-file FILE")
     } else if users.is_empty() {
-        format!("{denial}; give an identity, such as --auth digest:USER:PASSWORD")
+        format!("{denial}; authenticate with an option such as --auth digest:USER:PASSWORD")
     } else {
         let users = users.join(", ");
         format!("{denial} for {users}; check the password, or use another --user or --auth")
@@ -172,7 +179,7 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
             Some(format!("the server has no scheme {scheme:?}; use {}", SCHEMES.join(", ")))
         }
         ("world", id) if id != "anyone" => {
-            Some(format!("the scheme world has no id {id:?}; write world:anyone"))
+            Some(format!("{id:?} is not a valid ID for the world scheme; write world:anyone"))
         }
         ("ip", id) if !is_address(id) => {
             Some(format!("{id:?} is not an IP address; write 10.0.0.1, or 10.0.0.0/8"))
@@ -187,8 +194,8 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
     let message = if has_scheme("auth") {
         "auth:: means the identities of this session, and it has none; add --auth"
     } else if has_scheme("sasl") {
-        "the server refuses this ACL; the scheme sasl needs users: run zkctl user add, and \
-         restart it"
+        "the server rejected this ACL, because the sasl scheme requires SASL users; run zkctl \
+         user add and restart the server"
     } else {
         return None;
     };
@@ -198,9 +205,12 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
 /// Explains why the server rejected an identity. The message never includes the credentials.
 pub fn of_identity(scheme: &str) -> String {
     match scheme {
-        "digest" => "the server refuses it; write --auth digest:USER:PASSWORD".to_owned(),
-        _ if SCHEMES.contains(&scheme) => "the server refuses this identity".to_owned(),
-        _ => format!("the server has no such scheme; for a user write digest:{scheme}:PASSWORD"),
+        "digest" => "the server rejected the credentials; use the form --auth digest:USER:PASSWORD"
+            .to_owned(),
+        _ if SCHEMES.contains(&scheme) => "the server rejected this identity".to_owned(),
+        _ => format!(
+            "the server has no such scheme; to log in as a user, write digest:{scheme}:PASSWORD"
+        ),
     }
 }
 
@@ -212,7 +222,7 @@ pub fn of_list(servers: &str) -> Option<String> {
     let hosts = servers.split('/').next().unwrap_or(servers);
     let has_other_separator = |part: &str| part.trim().contains([' ', '\t', ';']);
     if hosts.split(',').any(has_other_separator) {
-        return Some("separate servers by commas: a:2181,b:2181".to_owned());
+        return Some("separate servers with commas: a:2181,b:2181".to_owned());
     }
     None
 }
@@ -220,7 +230,7 @@ pub fn of_list(servers: &str) -> Option<String> {
 /// Describes a failed attempt to connect to `server`.
 pub fn of_connect(server: &str, error: &Error) -> String {
     match error.kind() {
-        ErrorKind::ConnectionRefused => format!("nothing listens on {server}"),
+        ErrorKind::ConnectionRefused => format!("nothing is listening on {server}"),
         ErrorKind::TimedOut | ErrorKind::WouldBlock => format!("{server} does not answer"),
         _ if error.raw_os_error().is_none() => format!("{server}: {error}"),
         _ => format!("{server}: {}", error.to_string().to_lowercase()),
@@ -231,8 +241,8 @@ pub fn of_connect(server: &str, error: &Error) -> String {
 /// servers.
 pub fn other_servers(option: &str) -> String {
     format!(
-        "check that a server runs (systemctl status zk-agent; zkctl demo up starts one), or name \
-         another with {option}"
+        "check that the server is running (systemctl status zk-agent), start one with zkctl demo \
+         up, or select another with {option}"
     )
 }
 

@@ -117,8 +117,9 @@ const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
 pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
     match seconds {
         Some(seconds) if !(0.0..=TIMEOUT_SECONDS_MAX).contains(&seconds) => {
-            let message =
-                format!("--timeout {seconds}: give seconds from 0 to {TIMEOUT_SECONDS_MAX}");
+            let message = format!(
+                "--timeout {seconds}: the value must be between 0 and {TIMEOUT_SECONDS_MAX} seconds"
+            );
             Err(Failure::usage(message))
         }
         seconds => Ok(seconds.map(std::time::Duration::from_secs_f64)),
@@ -127,7 +128,7 @@ pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
 
 fn session_timeout(text: &str) -> std::result::Result<i32, String> {
     let ms = i32::try_from(duration::millis(text)?).ok().filter(|ms| *ms > 0);
-    ms.ok_or_else(|| "give a duration from 1ms to 24d".to_owned())
+    ms.ok_or_else(|| "expected a duration from 1ms to 24d".to_owned())
 }
 
 impl Globals {

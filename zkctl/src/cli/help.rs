@@ -24,7 +24,7 @@ pub fn grouped(root: Command, usage: &'static str) -> Command {
     for (heading, names) in GROUPS {
         text.push_str(&format!("{heading}:\n"));
         for name in names.split(' ') {
-            let command = root.find_subcommand(name).expect("the groups name commands");
+            let command = root.find_subcommand(name).expect("GROUPS lists only existing commands");
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
             let aliases = command.get_all_aliases().collect::<Vec<_>>().join(", ");
             let also = if aliases.is_empty() { aliases } else { format!(" (also: {aliases})") };

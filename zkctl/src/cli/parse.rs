@@ -111,7 +111,7 @@ fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Opt
         (Some(CommandLine), _) => context::chosen(name),
         (_, Some(CommandLine)) => Ok(None),
         (Some(EnvVariable), Some(EnvVariable)) => Err(Failure::usage(
-            "both ZKCTL_CONTEXT and ZKCTL_SERVERS are set; unset one, or give --context or -s",
+            "both ZKCTL_CONTEXT and ZKCTL_SERVERS are set; unset one, or use --context or -s",
         )),
         (Some(EnvVariable), _) => context::chosen(name),
         (_, Some(EnvVariable)) => Ok(None),
@@ -228,10 +228,13 @@ fn explain_error(
             format!("{}: a command is missing\n\n{}", path.join(" "), text.trim_end())
         }
         _ if is_unknown && is_shell && find_option(&Cli::command(), word).is_some() => {
-            format!("{word} is given when the shell starts; see also connect and addauth")
+            format!(
+                "{word} can only be set when the shell starts; inside the shell, use connect \
+                 or addauth"
+            )
         }
         _ if is_unknown && (word == "-s" || is_host) => {
-            "after the command, write --servers for -s".to_owned()
+            "after the command name, use --servers instead of -s".to_owned()
         }
         // Drop clap's tip, which suggests passing the misspelled option as a value.
         _ if is_unknown && word.trim_start_matches('-').starts_with(char::is_alphabetic) => {
@@ -249,7 +252,7 @@ fn explain_error(
 /// Rewrites clap's error message, keeping the usage line and only the tips that apply.
 fn reword_clap_error(text: &str, command: &clap::Command, help: &str) -> String {
     let text = text.strip_prefix("error: ").unwrap_or(text);
-    let text = text.replace("invalid digit found in string", "give a whole number");
+    let text = text.replace("invalid digit found in string", "expected a whole number");
     // The tip about `--` is useful only for znode data and child commands, which may start with a
     // dash.
     let has_data = command.get_positionals().any(|arg| arg.get_id() == "data" || arg.is_last_set());

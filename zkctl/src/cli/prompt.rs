@@ -45,7 +45,7 @@ pub fn is_interactive() -> bool {
 }
 
 fn terminal_failure(error: ReadlineError) -> Failure {
-    Failure::new(exit::FAILED, format!("terminal: {error}"))
+    Failure::new(exit::FAILED, format!("terminal error: {error}"))
 }
 
 fn history_file() -> Option<PathBuf> {
@@ -84,12 +84,13 @@ impl Prompt {
         client: Option<Client>,
         cwd: &str,
     ) -> Result<Option<String>> {
-        let completer = self.0.helper_mut().expect("open has set it");
+        let completer =
+            self.0.helper_mut().expect("the completer is set when the editor is created");
         completer.client = client;
         completer.cwd = cwd.to_owned();
         let read = self.0.readline(&printable(text));
         // Drop the completer's client, which would otherwise keep a lost session open.
-        self.0.helper_mut().expect("open has set it").client = None;
+        self.0.helper_mut().expect("the completer is set when the editor is created").client = None;
 
         let line = match read {
             Ok(line) => line,
@@ -109,7 +110,7 @@ impl Drop for Prompt {
         if let Some(file) = history_file()
             && let Err(error) = self.0.save_history(&file)
         {
-            complain(&format!("history {}: {error}", file.display()));
+            complain(&format!("cannot save the history to {}: {error}", file.display()));
         }
     }
 }

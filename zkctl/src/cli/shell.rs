@@ -77,7 +77,10 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
     // If the terminal cannot print above the prompt, events are queued until a line is entered.
     let printer = prompt.above().map(|printer| Arc::new(Mutex::new(printer)));
     let servers = &ctx.target.servers;
-    eprintln!("Connected to {servers}. help lists the commands, Tab completes, exit leaves.");
+    eprintln!(
+        "Connected to {servers}. Type help to list the commands, press Tab to complete, and \
+         type exit to leave."
+    );
 
     loop {
         shell.tap(ctx, printer.as_ref())?;

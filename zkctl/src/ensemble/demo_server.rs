@@ -33,7 +33,8 @@ pub fn socket_problem(ctx: &Context<'_>) -> Option<String> {
     let socket = socket_path(ctx)?;
     let problem = path_problem(&socket)?;
     Some(format!(
-        "the demo has no admin socket, because the path {} {problem}; start a demo with another --dir",
+        "the demo has no admin socket, because the path {} {problem}; start a demo with another \
+         --dir",
         socket.display()
     ))
 }

@@ -33,7 +33,10 @@ pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<See
         return Ok((named, Vec::new()));
     }
     if quorum_is_lost(&named, limit(ctx)) {
-        eprintln!("zkctl: the members are unknown without a quorum; asking only the servers of -s");
+        eprintln!(
+            "zkctl: the members are unknown without a quorum; querying only the servers \
+             listed in -s"
+        );
         return Ok((named, Vec::new()));
     }
     let members = Survey::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());

@@ -22,7 +22,7 @@ pub fn named<'a>(ctx: &'a Context<'_>) -> &'a str {
 /// Returns the failure for running an ensemble command against a standalone server.
 pub fn standalone(ctx: &Context<'_>) -> Failure {
     let servers = named(ctx);
-    let remedy = "set up an ensemble with cluster init, or name a member with -s";
+    let remedy = "set up an ensemble with cluster init, or select a member with -s";
     Failure::new(exit::NO, format!("{servers} is standalone; {remedy}"))
 }
 

@@ -287,8 +287,8 @@ fn attribute_reply(
 
     let reason = match (reply.status.mode(), reply.member(ensemble)) {
         (Some(ServerMode::Standalone), _) => "is a standalone server".to_owned(),
-        (_, Some(other)) => format!("is server {other}; name each member's client port in -s"),
-        _ if is_anonymous => "opens no session, so its id is unknown".to_owned(),
+        (_, Some(other)) => format!("is server {other}; list each member's client port in -s"),
+        _ if is_anonymous => "does not accept sessions, so its ID is unknown".to_owned(),
         _ => "is another server".to_owned(),
     };
     let status = Status::Silent(NoAnswer::Other(format!("{address} {reason}")));
@@ -304,7 +304,10 @@ pub fn serving(members: &[Seen]) -> BTreeSet<i64> {
 pub fn in_parallel<T: Sync, R: Send>(items: &[T], query: impl Fn(&T) -> R + Sync) -> Vec<R> {
     std::thread::scope(|scope| {
         let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| query(item))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("query threads do not panic"))
+            .collect()
     })
 }
 

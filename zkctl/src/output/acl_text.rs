@@ -62,8 +62,8 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
     match digests.find(|(_, digest)| *digest != MASKED_DIGEST && !is_digest(digest)) {
         None => Ok(list),
         Some((user, _)) => Err(Failure::usage(format!(
-            "acl digest:{user}: this needs the password's hash, not the password; give --auth \
-             digest:{user}:PASSWORD and the ACL auth::cdrwa, and the server fills it in"
+            "acl digest:{user}: this needs the password's hash, not the password; to let the \
+             server compute it, use --auth digest:{user}:PASSWORD with the ACL auth::cdrwa"
         ))),
     }
 }

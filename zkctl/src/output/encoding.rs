@@ -35,7 +35,7 @@ pub fn to_base64(bytes: &[u8]) -> String {
 pub fn from_base64(text: &str) -> Result<Vec<u8>, Failure> {
     STANDARD
         .decode(text.trim())
-        .map_err(|error| Failure::usage(format!("{text:?} is no base64: {error}")))
+        .map_err(|error| Failure::usage(format!("{text:?} is not valid base64: {error}")))
 }
 
 /// Formats a hex dump. Each line shows an offset, followed by 16 bytes in hex and in ASCII.

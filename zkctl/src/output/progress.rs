@@ -24,7 +24,7 @@ impl Progress {
         };
         bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(8));
 
-        let style = ProgressStyle::with_template(template).expect("the form is right");
+        let style = ProgressStyle::with_template(template).expect("the progress template is valid");
         bar.set_style(style.with_key(
             "count",
             |state: &ProgressState, out: &mut dyn std::fmt::Write| {

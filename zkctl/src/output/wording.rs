@@ -79,6 +79,10 @@ mod tests {
         let headings = for_people(&["role", "mode", "health", "last_op", "client"], &mut rows);
         assert_eq!(headings, ["voter", "role", "health", "last_op", "client"]);
         assert_eq!(rows[0], ["yes", "leader", "healthy", "getData", "well"]);
-        assert_eq!(for_people(&["server", "role"], &mut []), ["server", "role"], "that of top");
+        assert_eq!(
+            for_people(&["server", "role"], &mut []),
+            ["server", "role"],
+            "the headings of top stay unchanged"
+        );
     }
 }

@@ -575,7 +575,7 @@ mod tests {
             tls: None,
             sasl: None,
         };
-        let failure = Conn::open(&target).err().expect("nothing listens there");
+        let failure = Conn::open(&target).err().expect("nothing is listening on port 1");
         assert_eq!(failure.exit, exit::NOT_REACHED);
         assert!(failure.what.contains("127.0.0.1:1") && failure.what.contains("ZKCTL_SERVERS"));
     }

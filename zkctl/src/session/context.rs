@@ -77,7 +77,9 @@ impl<'a> Context<'a> {
     pub fn close(&mut self) -> Result<()> {
         match self.conn.take().map(Rc::try_unwrap) {
             Some(Ok(conn)) => conn.close(),
-            Some(Err(_)) => unreachable!("a command that has returned keeps no session"),
+            Some(Err(_)) => {
+                unreachable!("a finished command still holds a reference to the session")
+            }
             None => Ok(()),
         }
     }

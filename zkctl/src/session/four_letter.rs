@@ -77,12 +77,12 @@ impl std::error::Error for NoAnswer {}
 
 /// Returns a message that explains how to allow a forbidden word.
 pub fn remedy(word: &str) -> String {
-    format!("{word} is forbidden there; add it to 4lw.commands.whitelist of the server")
+    format!("{word} is forbidden on this server; add it to 4lw.commands.whitelist")
 }
 
 /// Connects to a server, trying each of its addresses in turn.
 pub fn connect(server: &str, timeout: Duration) -> std::io::Result<TcpStream> {
-    let mut last_error = std::io::Error::other("the name has no address");
+    let mut last_error = std::io::Error::other("the host name does not resolve to any address");
     let unknown_host = |error: std::io::Error| match error.kind() {
         ErrorKind::InvalidInput => error,
         _ => std::io::Error::other(NoAnswer::UnknownHost(host(server).to_owned())),
@@ -157,7 +157,8 @@ fn ask_with(security: &Security, address: &str, word: &str, timeout: Duration) -
             Answer::NotServing
         }
         Ok(text) if text.is_empty() => {
-            let reason = "it closed without an answer; a port for TLS needs --ca";
+            let reason = "the server closed the connection without responding; if the port uses \
+                          TLS, add --ca";
             Answer::Unreached(NoAnswer::Other(reason.to_owned()))
         }
         Ok(text) => Answer::Text(text),

@@ -33,7 +33,8 @@ fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
     std::thread::scope(|scope| {
         let threads: Vec<_> =
             servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
-        let on_panic = |_| Answer::Unreached(NoAnswer::Other("it could not be asked".to_owned()));
+        let on_panic =
+            |_| Answer::Unreached(NoAnswer::Other("the query thread panicked".to_owned()));
         threads.into_iter().map(|thread| thread.join().unwrap_or_else(on_panic)).collect()
     })
 }
@@ -68,13 +69,14 @@ fn is_lost_now(servers: &[String], limit: Duration) -> bool {
 
 fn reason(answer: &Answer) -> String {
     match answer {
-        answer if has_no_quorum(answer) => "runs but has no quorum".to_owned(),
+        answer if has_no_quorum(answer) => "is running but has no quorum".to_owned(),
         Answer::Text(text) if ServerStatus::parse(text).is_disk_full => {
-            format!("runs, but {DISK_IS_FULL}")
+            format!("is running, but {DISK_IS_FULL}")
         }
         Answer::Unreached(NoAnswer::Reset(_)) => AT_LIMIT.to_owned(),
         Answer::Unreached(cause) => format!("was not reached ({cause})"),
-        _ => "runs but opens no session; its log has the reason, such as a full disk".to_owned(),
+        _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
+            .to_owned(),
     }
 }
 
@@ -94,8 +96,8 @@ mod tests {
     fn each_state_has_its_words() {
         let text = |text: &str| Answer::Text(text.to_owned());
         for (answer, words) in [
-            (Answer::NotServing, "runs but has no quorum"),
-            (text("Zxid: 0x1\nMode: read-only\n"), "runs but has no quorum"),
+            (Answer::NotServing, "is running but has no quorum"),
+            (text("Zxid: 0x1\nMode: read-only\n"), "is running but has no quorum"),
             (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
             (text("Mode: standalone\n"), "its log has the reason"),
             (Answer::Forbidden, "its log has the reason"),

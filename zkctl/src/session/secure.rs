@@ -95,7 +95,7 @@ impl Secure {
 
         let opened = Security::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
             SecurityError::StoreLocked(error) if self.ca.is_some() => Failure::usage(format!(
-                "{error}; give it by --key-password-file or --ca-password-file"
+                "{error}; supply the password with --key-password-file or --ca-password-file"
             )),
             other => Failure::usage(other.into_error().to_string()),
         })?;
@@ -114,10 +114,10 @@ impl Secure {
         let ca = match &self.ca {
             Some(ca) => ca.clone(),
             None if self.tls => system_cas().ok_or_else(|| {
-                Failure::usage("--tls: this system has no CA bundle; name one with --ca")
+                Failure::usage("--tls: this system has no CA bundle; specify one with --ca")
             })?,
             None if self.cert.is_some() => {
-                return Err(Failure::usage("--cert needs TLS; give --ca or --tls too"));
+                return Err(Failure::usage("--cert needs TLS; add --ca or --tls"));
             }
             None => return Ok(None),
         };
@@ -149,7 +149,7 @@ impl Secure {
         }
         if self.password_file.is_none() {
             return Err(Failure::usage(
-                "--user needs a password: add --password-file FILE for SASL, or give NAME:PASSWORD \
+                "--user needs a password: add --password-file FILE for SASL, or use NAME:PASSWORD \
                  for digest ACLs",
             ));
         }

@@ -118,7 +118,8 @@ pub fn transfer(
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;
     if args.to_servers.is_none() && is_inside(&source, &target) {
-        let message = format!("{target} is inside {source}: the copy would copy itself");
+        let message =
+            format!("{target} is inside {source}: a subtree cannot be copied into itself");
         return Err(Failure::usage(message));
     }
 

@@ -139,12 +139,17 @@ impl Counters {
         }
 
         name(raised, "sequence counters were raised by creating and deleting a child", "");
-        let message = "sequence counters are lower than in the source, so a sequential create may repeat \
-                    a number or fail";
-        name(low, message, "; copy to a new path on zk-agent, whose leader has this version too");
-        let message =
-            "the input has numbered children but no counter, so a sequential create may fail below";
-        name(unknown, message, "; export again with this version, or add the field counter");
+        let message = "sequence counters are lower than in the source, so a sequential create may \
+                       repeat a number or fail";
+        name(
+            low,
+            message,
+            "; to preserve them, copy to a new path on an ensemble whose servers all run this \
+             version of zk-agent",
+        );
+        let message = "the input has numbered children but no counter, so a sequential create \
+                       may fail under these znodes";
+        name(unknown, message, "; export again with this version, or add a counter field");
         Ok(may_fail)
     }
 }

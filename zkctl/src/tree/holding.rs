@@ -123,9 +123,11 @@ fn run(
             let reason = if is_lost {
                 "its session has ended, or its znode was deleted"
             } else {
-                "no server answers, see zkctl health"
+                "no server is responding (see zkctl health)"
             };
-            let message = format!("{root}: lost, the command was ended; {reason}");
+            let message = format!(
+                "{root}: lost the lock or leadership, so the command was terminated; {reason}"
+            );
             return Err(Failure::new(exit::FAILED, message));
         }
         std::thread::sleep(POLL_INTERVAL);
@@ -164,7 +166,7 @@ pub fn hold(
 pub fn place(ctx: &Context<'_>, argument: &str) -> Result<String> {
     let root = ctx.path(argument)?;
     if root == "/" {
-        return Err(Failure::usage("path /: the root cannot be a lock; name a znode below it"));
+        return Err(Failure::usage("path /: the root cannot be a lock; specify a znode below it"));
     }
     Ok(root)
 }

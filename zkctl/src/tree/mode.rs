@@ -16,7 +16,9 @@ pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
         ("ephemeral", None) => Mode::Ephemeral,
         ("ephemeral-sequential", None) => Mode::EphemeralSequential,
         ("container", None) => Mode::Container,
-        ("ttl", None) => return Err(Failure::usage("mode ttl needs the field ttl, in ms")),
+        ("ttl", None) => {
+            return Err(Failure::usage("mode ttl requires a ttl field, in milliseconds"));
+        }
         ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
             return Err(Failure::usage(format!("mode {name} cannot have a ttl; leave it out")));
         }

@@ -137,8 +137,8 @@ fn read_batch(
 pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
     if acl_text::has_hidden(acl) {
         return Err(Failure::usage(format!(
-            "the ACL of {path} has x in place of a digest, because it was read without the \
-             permission a; read it with an identity that has it, or give --no-acl"
+            "the ACL of {path} has x in place of a digest, because it was read without admin \
+             permission; read it with an identity that has that permission, or use --no-acl"
         )));
     }
     Ok(())
@@ -194,7 +194,10 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
     let integer_field = |name: &str, min: i32| -> Result<i32> {
         let number = lines::integer(&object, name)?.unwrap_or(0);
         i32::try_from(number).ok().filter(|number| *number >= min).ok_or_else(|| {
-            Failure::usage(format!("the field {name} is {number}; give {min} to {}", i32::MAX))
+            Failure::usage(format!(
+                "the field {name} is {number}; it must be between {min} and {}",
+                i32::MAX
+            ))
         })
     };
     let data = take_data(&object)?;

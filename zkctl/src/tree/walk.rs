@@ -89,9 +89,9 @@ impl Denied {
     pub fn check(self, verb: &str) -> Result<()> {
         match (self.first, self.count) {
             (None, _) => Ok(()),
-            (Some(first), 1) => Err(first.within(format!("{verb}: 1 znode may not be read"))),
+            (Some(first), 1) => Err(first.within(format!("{verb}: 1 znode could not be read"))),
             (Some(first), count) => {
-                Err(first.within(format!("{verb}: {count} znodes may not be read; the first")))
+                Err(first.within(format!("{verb}: {count} znodes could not be read; first error")))
             }
         }
     }
@@ -142,7 +142,7 @@ fn walk(
         }
 
         let Some(UnvisitedZnode { path, depth, reply }) = stack.pop() else { return Ok(()) };
-        let reply = reply.expect("the next one was asked for just now");
+        let reply = reply.expect("the top of the stack has just been prefetched");
         let (children, stat) = match reply.wait() {
             Ok((mut children, stat)) => {
                 children.sort();
@@ -209,7 +209,7 @@ pub fn delete_versions(
             batch.iter().rev().map(|path| Write::Delete(path, version_of(path))).collect();
         let outcomes = conn.multi(&writes)?;
         if outcomes.iter().all(|outcome| *outcome == Outcome::Deleted) {
-            deleted += batch.len() as u64
+            deleted += batch.len() as u64;
         } else {
             for path in batch.iter().rev() {
                 match conn.delete(path, version_of(path)) {

@@ -161,7 +161,8 @@ impl<'a> Writer<'a> {
             self.log_in()?;
             if !std::ptr::eq(self.conn, self.caller) {
                 return Err(Failure::usage(format!(
-                    "the ACL of {path} has the scheme auth, which needs a login; give --auth or --user"
+                    "the ACL of {path} uses the auth scheme, which needs a login; add --auth or \
+                     --user"
                 )));
             }
         }
@@ -207,7 +208,10 @@ impl<'a> Writer<'a> {
 
     fn settle_counters(&mut self) -> Result<()> {
         if self.with_versions && self.can_restore == Some(false) {
-            remark("versions are not kept; that needs zk-agent, with a leader of this version");
+            remark(
+                "versions are not kept, because the server or its leader does not run a \
+                 recent enough zk-agent",
+            );
         }
         let message = "versions that have overflowed cannot be restored, and start again at 0";
         counters::name(std::mem::take(&mut self.overflowed), message, "");
@@ -488,7 +492,8 @@ impl<'a> Writer<'a> {
         let restricted = self.with_own_entry(restricted, perms::ALL)?;
         if self.has_login == Some(false) {
             let message = format!(
-                "{path} must be closed before it is overwritten; log in with --user or --cert"
+                "the ACL of {path} must be restricted before its data is overwritten, which \
+                 requires authentication; log in with --user or --cert"
             );
             return Err(Failure::new(exit::NO_AUTH, message));
         }
@@ -567,7 +572,9 @@ fn is_too_large(failure: &Failure) -> bool {
 }
 
 fn already_exists(path: &str) -> Failure {
-    let message =
-        format!("{path} exists already; --skip keeps such znodes, --overwrite replaces them");
+    let message = format!(
+        "{path} already exists; use --skip to keep existing znodes, or --overwrite to \
+         replace them"
+    );
     Failure::new(exit::EXISTS, message)
 }

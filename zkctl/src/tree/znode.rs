@@ -29,7 +29,7 @@ pub struct Data {
 
 /// Parses the version of a znode or of its ACL.
 pub fn version(text: &str) -> std::result::Result<i32, &'static str> {
-    text.parse().map_err(|_| "give a number, as in -v 3; zkctl stat shows the current version")
+    text.parse().map_err(|_| "expected a number, as in -v 3; zkctl stat shows the current version")
 }
 
 impl Data {
@@ -44,7 +44,8 @@ impl Data {
         };
         if self.base64 {
             let text = String::from_utf8(bytes);
-            from_base64(&text.map_err(|_| Failure::usage("the data is no base64"))?).map(Some)
+            from_base64(&text.map_err(|_| Failure::usage("the data is not valid base64"))?)
+                .map(Some)
         } else {
             Ok(Some(bytes))
         }
@@ -54,11 +55,11 @@ impl Data {
 /// Reads a whole file, or standard input if `name` is `-`.
 pub fn read_file(name: &str) -> Result<Vec<u8>> {
     let to_failure = |error: std::io::Error| {
-        Failure::new(exit::FAILED, format!("file {name}: {error}; give a readable file"))
+        Failure::new(exit::FAILED, format!("file {name}: {error}; specify a readable file"))
     };
     let mut bytes = Vec::new();
     if name == "-" && std::io::stdin().is_terminal() {
-        remark("reading standard input; Ctrl-D ends it");
+        remark("reading standard input; press Ctrl-D to finish");
     }
 
     let read = match name {

@@ -75,7 +75,7 @@ impl JavaProperties {
             unsupported.iter().find(|key| self.get(key).is_some() && !self.has_value(key, "false"))
         {
             let reason =
-                "zkctl fetches no revocation lists and loads no Java class; remove the setting";
+                "zkctl cannot fetch revocation lists or load Java classes; remove the setting";
             return Err(Failure::usage(format!("zookeeper.{key}: {reason}")));
         }
 
@@ -127,7 +127,9 @@ impl JavaProperties {
         if section.mechanism() == Some(Mechanism::Gssapi) {
             let krb5_conf = self.0.path(KRB5_CONF);
             if krb5_conf.is_some() && krb5_conf != std::env::var("KRB5_CONFIG").ok() {
-                eprintln!("zkctl: {KRB5_CONF} has no effect; name that file in $KRB5_CONFIG");
+                eprintln!(
+                    "zkctl: {KRB5_CONF} has no effect; set $KRB5_CONFIG to that file instead"
+                );
             }
             let service = self.get("server.principal").or_else(|| self.get("sasl.client.username"));
             let has_keytab =

@@ -431,7 +431,7 @@ impl Zkcli<'_> {
                 let version = env!("CARGO_PKG_VERSION");
                 Ok(writeln!(self.out, "ZooKeeper CLI version: 3.9.5-zkctl-{version}")?)
             }
-            other => unreachable!("{other} stands in the table and was done before"),
+            other => unreachable!("{other} is listed in COMMANDS but has no handler"),
         }
     }
 
@@ -467,7 +467,7 @@ impl Zkcli<'_> {
 
     /// Returns the session. Commands are dispatched only while a session is open.
     fn conn(&self) -> &Conn {
-        self.conn.as_ref().expect("looked at before the command")
+        self.conn.as_ref().expect("commands are dispatched only while connected")
     }
 }
 

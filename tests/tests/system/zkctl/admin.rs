@@ -226,8 +226,8 @@ fn strange_answers_are_errors_or_printed_harmlessly() {
     }
     for (answer, exit, words) in [
         (http(503, r#"{"error":"a\u001bb"}"#), 1, "a\\u001bb"),
-        (http(200, "{}"), 1, "not zk-agent's"),
-        (http(404, "<html>"), 1, "only zk-agent has this"),
+        (http(200, "{}"), 1, "did not come from zk-agent"),
+        (http(404, "<html>"), 1, "exists only on zk-agent"),
         ("imok\n".to_owned(), 7, "not HTTP"),
     ] {
         let ran = answered_with(&answer, &["top", "paths"]);

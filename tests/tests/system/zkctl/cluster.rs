@@ -145,7 +145,10 @@ fn without_a_quorum(ensemble: &Ensemble) {
     let two = &ensemble.servers[1];
     let ran = zkctl(two.address(), &["get", "/", "--timeout", RUNS_OUT]);
     assert_eq!(ran.exit, 8, "{ran:?}");
-    assert!(ran.error.contains(&format!("{} runs but has no quorum", two.address())), "{ran:?}");
+    assert!(
+        ran.error.contains(&format!("{} is running but has no quorum", two.address())),
+        "{ran:?}"
+    );
     let ran = zkctl(two.address(), &["health", "--all", "--timeout", RUNS_OUT]);
     assert!(ran.exit == 12 && ran.out.contains("no quorum"), "{ran:?}");
     // The settings of this host name no such ensemble.

@@ -58,7 +58,7 @@ fn forms(server: &Server) {
     assert!(good(server, &["get", "/d/bin", "--as", "json"]).contains("  \"a\": [\n"));
     good(server, &["set", "/d/bin", "no json"]);
     assert!(bad(server, 1, &["get", "/d/bin", "--as", "json"]).contains("is no JSON"));
-    assert!(bad(server, 2, &["set", "/d/bin", "-b", "%"]).contains("is no base64"));
+    assert!(bad(server, 2, &["set", "/d/bin", "-b", "%"]).contains("is not valid base64"));
     assert!(bad(server, 1, &["set", "/d/bin", "-f", "/no/such"]).contains("/no/such"));
 }
 

@@ -60,8 +60,8 @@ fn synonyms_and_options_after_the_command() {
     assert!(bad(&server, 2, &["quota", "lst"]).ends_with("did you mean list?\n"));
     assert!(!refused(run("stat -x /a"), 2, "'-x'").contains("-- -x"));
     refused(run("ls /a -s /b"), 2, "'/b'");
-    refused(run("du -s"), 2, "write --servers");
-    refused(run("ls / -s localhost"), 2, "write --servers");
+    refused(run("du -s"), 2, "use --servers");
+    refused(run("ls / -s localhost"), 2, "use --servers");
     assert!(good(&server, &["help", "put"]).contains("Set the data of a znode"));
 }
 

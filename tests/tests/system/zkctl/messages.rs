@@ -34,9 +34,9 @@ fn mistakes_with_znodes() {
         ("get /a//b", 2, &["//", "/a/b"]),
         ("get /a/none", 3, &["no such znode", "zkctl ls /a"]),
         ("create /x/y", 3, &["parent /x does not exist", "-p"]),
-        ("create /a", 4, &["exists already", "set"]),
+        ("create /a", 4, &["already exists", "set"]),
         ("rm /a", 11, &["has children", "rm -R"]),
-        ("set /a x -v 9", 5, &["version differs", "zkctl stat /a"]),
+        ("set /a x -v 9", 5, &["version does not match", "zkctl stat /a"]),
         ("set /a x -v abc", 2, &["a number, as in -v 3"]),
         ("set /ro y", 6, &["ACL of /ro (world:anyone:r)", "--auth digest:USER:PASSWORD"]),
         ("create /ro/child", 6, &["ACL of /ro ("]),
@@ -49,7 +49,7 @@ fn mistakes_with_znodes() {
         ("create /n x world:anyone:q", 2, &["unknown permission 'q'"]),
         ("create /n x digest:ann:secret:r", 2, &["not the password", "auth::cdrwa"]),
         ("rm /zookeeper", 1, &["belongs to the server"]),
-        ("create /n -t 0", 1, &["1 ms or more"]),
+        ("create /n -t 0", 1, &["between 1 ms and"]),
         ("create /n -t soon", 2, &["such as 500ms"]),
         ("create /n -f /no/such", 1, &["/no/such", "readable file"]),
         ("create -e /n", 0, &["ends with this command"]),
@@ -71,13 +71,13 @@ fn mistakes_with_servers() {
     let server = server(Kind::Ours);
     let (up, down) = (server.address(), free_address());
     for (servers, exit, words) in [
-        (format!("{down}"), 7, &["nothing listens on", "systemctl status zk-agent", "-s"][..]),
+        (format!("{down}"), 7, &["nothing is listening on", "systemctl status zk-agent", "-s"][..]),
         // The empty label fails without a name server.
         ("no..such.invalid".to_owned(), 7, &["unknown host no..such.invalid"]),
         ("127.0.0.1:abc".to_owned(), 2, &["1 to 65535"]),
         (format!("http://{up}"), 2, &["leave out http://"]),
-        (format!("{up} {up}"), 2, &["by commas"]),
-        (format!("{up};{up}"), 2, &["by commas"]),
+        (format!("{up} {up}"), 2, &["with commas"]),
+        (format!("{up};{up}"), 2, &["with commas"]),
         (format!("{up}/none"), 3, &["the chroot /none does not exist", "create -p /none"]),
     ] {
         for command in ["ls", "tree"] {
@@ -85,7 +85,7 @@ fn mistakes_with_servers() {
         }
     }
     let ran = zkctl(up, &["cp", "/", "/", "--to-servers", &down.to_string()]);
-    names(&ran, 7, &["name another with --to-servers"]);
+    names(&ran, 7, &["select another with --to-servers"]);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn mistakes_in_files() {
         (r#"{"path":"/b","colour":"1"}"#, &["the fields are", "acl"]),
         (r#"{"path":"/b","data":5}"#, &["put it in quotes"]),
         (r#"{"path":"/b","mode":"ephemral"}"#, &["unknown mode \"ephemral\""]),
-        (r#"{"path":"/b","ttl":"5"}"#, &["ttl is no integer"]),
+        (r#"{"path":"/b","ttl":"5"}"#, &["ttl is not an integer"]),
         (r#"{"path":"/b",}"#, &["at column", "trailing comma"]),
         (r#"{"data":"1"}"#, &["path is missing"]),
         (r#"[{"path":"/b"}]"#, &["a JSON array", "jq -c"]),

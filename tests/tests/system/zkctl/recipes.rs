@@ -54,7 +54,7 @@ fn a_lock_that_is_taken_away_ends_its_command() {
     good(&server, &["delete", &format!("/l/{}", name.trim())]);
     let ran = ended(holder);
     assert_eq!(ran.exit, 1, "{ran:?}");
-    assert!(ran.error.contains("the command was ended"), "{ran:?}");
+    assert!(ran.error.contains("the command was terminated"), "{ran:?}");
 }
 
 #[test]

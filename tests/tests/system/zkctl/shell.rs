@@ -64,7 +64,7 @@ fn paths_are_completed_and_lines_remembered() {
     good(&server, &["create", "/completed", "found"]);
     good(&server, &["create", "/completed/below", "deeper"]);
     let mut shell = Terminal::run(&format!("exec {} --timeout 10m", zkctl_at(&server)));
-    shell.expect("help lists the commands");
+    shell.expect("help to list the commands");
     for (line, text) in [("?\r", "Subtrees:"), ("help ls\r", "--long"), ("ls -h\r", "--long")] {
         shell.expect("/> ");
         shell.press(line);

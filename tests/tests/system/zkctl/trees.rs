@@ -108,7 +108,7 @@ fn archives(server: &Server) {
 fn copies(server: &Server) {
     assert_eq!(good(server, &["cp", "/t", "/copy"]), "written\t4\nskipped\t0\n");
     assert_eq!(good(server, &["diff", "/t", "/copy", "-o", "json"]), "[]\n");
-    assert!(bad(server, 2, &["cp", "/t", "/t/a/x"]).contains("copy itself"));
+    assert!(bad(server, 2, &["cp", "/t", "/t/a/x"]).contains("copied into itself"));
     bad(server, 4, &["cp", "/t", "/copy"]);
     bad(server, 3, &["cp", "/none", "/copy2"]);
     good(server, &["create", "/copy/new", "n"]);

@@ -40,8 +40,8 @@ impl Address {
     fn parse(text: &str, has_tls: bool) -> Result<Address> {
         let invalid = |reason: &str| {
             Failure::usage(format!(
-                "admin port {text:?}: {reason}; give host:port, http(s)://host:port, or the path of \
-                 the socket"
+                "admin port {text:?}: {reason}; expected host:port, http(s)://host:port, or the \
+                 path of the socket"
             ))
         };
         let (rest, tls, default_port) = match text.split_once("://") {
@@ -56,10 +56,12 @@ impl Address {
 
         if rest.contains('@') {
             // Leave the address out of the message, because it may contain a password.
-            return Err(Failure::usage("admin port: give the user by --auth, not in the address"));
+            return Err(Failure::usage(
+                "admin port: pass credentials with --auth, not in the address",
+            ));
         }
         if !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
-            return Err(invalid("it has a character that no address has"));
+            return Err(invalid("the address contains an invalid character"));
         }
         if tls && !has_tls {
             return Err(Failure::usage(format!("admin port {text}: https needs --ca or --tls")));
@@ -71,7 +73,7 @@ impl Address {
             _ => (server, default_port),
         };
         if name.is_empty() || name.contains(':') && !name.starts_with('[') {
-            return Err(invalid("no host, or an IPv6 address without brackets"));
+            return Err(invalid("the host is missing, or is an IPv6 address without brackets"));
         }
         if !port.parse::<u16>().is_ok_and(|port| port > 0) {
             return Err(invalid("the port is not a number from 1 to 65535"));

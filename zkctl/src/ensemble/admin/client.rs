@@ -67,7 +67,8 @@ impl Client {
         let addresses = match named {
             Some(_) if all => {
                 let message = format!(
-                    "--all: name each member in --admin, the context or {ADMIN_ENV_VAR} instead"
+                    "--all cannot be combined with an admin address; list each member in --admin, \
+                     the context or {ADMIN_ENV_VAR} instead"
                 );
                 return Err(Failure::usage(message));
             }
@@ -78,7 +79,9 @@ impl Client {
         let digest = ctx.target.auth.iter().find(|(scheme, _)| scheme == "digest");
         let digest = digest.map(|(_, credential)| credential.clone());
         if digest.iter().flatten().any(u8::is_ascii_control) {
-            return Err(Failure::usage("--auth: HTTP cannot carry control characters"));
+            return Err(Failure::usage(
+                "--auth: credentials with control characters cannot be sent over HTTP",
+            ));
         }
 
         let limit = limit(ctx).max(Duration::from_millis(1));
@@ -189,7 +192,7 @@ impl Client {
     /// Creates the failure for a response that cannot have come from zk-agent.
     pub fn unexpected(&self, path: &str) -> Failure {
         let reason =
-            format!("the answer to {path} is not zk-agent's; check the address of --admin");
+            format!("the response to {path} did not come from zk-agent; check the --admin address");
         self.failure(exit::FAILED, &reason)
     }
 
@@ -207,7 +210,7 @@ impl Client {
                 "; use --user with --admin, or --auth, --cert, or the server's unix socket",
             ),
             404 if is_no_session(&reason) => (exit::FAILED, ""),
-            404 => (exit::FAILED, "; only zk-agent has this, on its admin port"),
+            404 => (exit::FAILED, "; this endpoint exists only on zk-agent's admin port"),
             _ => (exit::FAILED, ""),
         };
         let path = path.split('?').next().unwrap_or(path);
@@ -307,24 +310,27 @@ impl Client {
             (ErrorKind::PermissionDenied, Address::Socket(_)) => {
                 (exit::NO_AUTH, "run zkctl as root or as the server's user")
             }
-            (_, Address::Socket(_)) => {
-                (exit::NOT_REACHED, "check that the server runs, and its agent.adminSocket")
-            }
+            (_, Address::Socket(_)) => (
+                exit::NOT_REACHED,
+                "check that the server is running and that this path matches agent.adminSocket",
+            ),
             (ErrorKind::ConnectionRefused, _) if Path::new(SERVICE_SOCKET).exists() => (
                 exit::NOT_REACHED,
-                "for this host's server give --admin /run/zk-agent/admin.sock; for another, set \
-                 admin.enableServer=true in its zoo.cfg, and admin.serverAddress",
+                "for the local server, use --admin /run/zk-agent/admin.sock; for another server, \
+                 set admin.enableServer=true and admin.serverAddress in its zoo.cfg",
             ),
             (ErrorKind::ConnectionRefused, _) => (
                 exit::NOT_REACHED,
-                "if the server runs, set admin.enableServer=true in zoo.cfg (for other hosts also \
-                 admin.serverAddress), or name the port or socket with --admin",
+                "if the server is running, set admin.enableServer=true in zoo.cfg (and \
+                 admin.serverAddress for remote access), or specify the port or socket with \
+                 --admin",
             ),
-            (_, Address::Port { tls: true, .. }) => {
-                (exit::NOT_REACHED, "for an admin port without TLS give --admin http://HOST:PORT")
-            }
+            (_, Address::Port { tls: true, .. }) => (
+                exit::NOT_REACHED,
+                "if the admin port does not use TLS, use --admin http://HOST:PORT",
+            ),
             (_, Address::Port { tls: false, .. }) => {
-                (exit::NOT_REACHED, "check the address of --admin; a port with TLS needs --ca")
+                (exit::NOT_REACHED, "check the --admin address; a port with TLS needs --ca")
             }
         };
         self.failure(code, &format!("{error}; {remedy}"))

@@ -20,7 +20,7 @@ fn invalid(reason: &str) -> io::Error {
 }
 
 fn truncated() -> io::Error {
-    invalid("the answer is incomplete")
+    invalid("the response is incomplete")
 }
 
 /// The status and the relevant headers of a response.
@@ -41,7 +41,7 @@ pub fn read(reader: &mut impl BufRead) -> io::Result<Response> {
 pub fn head(reader: &mut impl BufRead) -> io::Result<Head> {
     let mut head = reader.take(HEAD_BYTES_MAX);
     if head.fill_buf()?.is_empty() {
-        return Err(invalid("it closed the connection without an answer"));
+        return Err(invalid("the server closed the connection without responding"));
     }
     let status = match line(&mut head) {
         Ok(line) if line.starts_with("HTTP/1.") => {
@@ -50,14 +50,19 @@ pub fn head(reader: &mut impl BufRead) -> io::Result<Head> {
         Err(error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
         _ => None,
     };
-    let status = status.ok_or_else(|| invalid("the answer is not HTTP"))?;
+    let status = status.ok_or_else(|| invalid("the response is not HTTP"))?;
 
     let mut length = None;
     let mut is_chunked = false;
     let mut last_zxid = None;
     while let Some((name, value)) = line(&mut head)?.split_once(':') {
         if name.eq_ignore_ascii_case("content-length") {
-            length = Some(value.trim().parse().map_err(|_| invalid("its length is no number"))?);
+            length = Some(
+                value
+                    .trim()
+                    .parse()
+                    .map_err(|_| invalid("the Content-Length header is not a number"))?,
+            );
         } else if name.eq_ignore_ascii_case("transfer-encoding") {
             is_chunked = value.trim().eq_ignore_ascii_case("chunked");
         } else if name.eq_ignore_ascii_case("last_zxid") {
@@ -100,7 +105,7 @@ fn line(reader: &mut impl BufRead) -> io::Result<String> {
     reader.read_until(b'\n', &mut bytes)?;
     match bytes.last() {
         Some(b'\n') => Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned()),
-        _ => Err(invalid("the answer is incomplete, or its head is too long")),
+        _ => Err(invalid("the response is incomplete, or its headers are too long")),
     }
 }
 
@@ -115,7 +120,7 @@ impl BodySink<'_> {
     fn count(&mut self, more_bytes: u64) -> io::Result<()> {
         self.bytes = self.bytes.saturating_add(more_bytes);
         if self.bytes > self.bytes_max {
-            Err(invalid(&format!("the answer has more than {} MiB", self.bytes_max >> 20)))
+            Err(invalid(&format!("the response contains more than {} MiB", self.bytes_max >> 20)))
         } else {
             Ok(())
         }
@@ -137,12 +142,14 @@ fn copy_chunks(reader: &mut impl BufRead, body: &mut BodySink<'_>) -> io::Result
     loop {
         let size = line(&mut reader.take(HEAD_BYTES_MAX))?;
         let size = size.split(';').next().unwrap_or_default();
-        match u64::from_str_radix(size, 16).map_err(|_| invalid("a chunk has no size"))? {
+        match u64::from_str_radix(size, 16)
+            .map_err(|_| invalid("a response chunk has an invalid size"))?
+        {
             0 => return Ok(()),
             bytes => body.append(reader, bytes)?,
         }
         if !line(&mut reader.take(2))?.is_empty() {
-            return Err(invalid("a chunk is longer than its size"));
+            return Err(invalid("a response chunk is longer than its declared size"));
         }
     }
 }

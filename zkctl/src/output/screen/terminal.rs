@@ -69,7 +69,7 @@ pub struct Screen {
 }
 
 fn terminal_failure(error: Errno) -> Failure {
-    Failure::new(exit::FAILED, format!("terminal: {}", error.desc()))
+    Failure::new(exit::FAILED, format!("terminal error: {}", error.desc()))
 }
 
 fn send(text: &str) -> Result<()> {
@@ -129,7 +129,7 @@ impl Screen {
         }
         DEFERRED.act_immediately.store(true, Ordering::SeqCst);
         if let signal @ 1.. = DEFERRED.pending.swap(0, Ordering::SeqCst) {
-            emulate_default_handler(signal as i32).expect("the signal is a known one");
+            emulate_default_handler(signal as i32).expect("deferred signals have a default action");
         }
     }
 
