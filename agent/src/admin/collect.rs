@@ -21,9 +21,9 @@ use crate::net::Clients;
 use crate::sys::limits;
 
 /// Quotas that are copied by one query.
-const QUOTAS_PER_PIECE: usize = 32;
+const QUOTAS_PER_BATCH: usize = 32;
 /// The same for namespaces. Each has two histograms, of up to 8 KiB in use.
-const NAMESPACES_PER_PIECE: usize = 8;
+const NAMESPACES_PER_BATCH: usize = 8;
 const PER_NAMESPACE: [Metric; 2] = [Metric::read_per_namespace, Metric::write_per_namespace];
 /// Operations by Apache's names for their counters.
 const OPS: [(&str, &[Op]); 22] = [
@@ -51,17 +51,17 @@ const OPS: [(&str, &[Op]); 22] = [
     ("who_am_i", &[Op::WHO_AM_I]),
 ];
 
-type Values = Vec<(Metric, Value)>;
+type MetricValues = Vec<(Metric, Value)>;
 
 /// Asks the loop.
 ///
 /// # Errors
 /// When it does not answer.
 pub fn all(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
-    let mut metrics = queries.ask(begin)?;
+    let mut metrics = queries.ask(scalar_metrics)?;
     let values = &mut metrics.values;
     values.extend(queries.ask(summaries)?);
-    values.extend(queries.ask(summaries_of_writes)?);
+    values.extend(queries.ask(write_summaries)?);
     values.extend(PER_NAMESPACE.into_iter().zip(namespaces(queries)?));
     values.extend(quota_gauges(&quotas(queries)?));
     values.insert(Metric::open_file_descriptor_count, Value::Int(limits::open_files() as i64));
@@ -71,18 +71,21 @@ pub fn all(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
 
 /// The same in one piece and without open files, for the word `mntr`, which the loop answers.
 pub fn of_view(view: &mut View<'_>) -> Metrics {
-    let mut metrics = begin(view);
+    let mut metrics = scalar_metrics(view);
     metrics.values.extend(all_summaries(view));
     metrics.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
     metrics
 }
 
 /// With the counters and gauges.
-fn begin(view: &mut View<'_>) -> Metrics {
+fn scalar_metrics(view: &mut View<'_>) -> Metrics {
     let mut metrics = of_gauges(view.core, view.clients, view.info, view.now.mono_ms);
-    metrics.values.extend(counters(view).into_iter().chain(own_numbers(view)));
-    metrics.checks =
-        health::of_view(view).into_iter().map(|it| (it.name, it.failure.is_none())).collect();
+    metrics.values.extend(counters(view));
+    metrics.values.extend(agent_values(view));
+    metrics.checks = health::of_view(view)
+        .into_iter()
+        .map(|check| (check.name, check.failure.is_none()))
+        .collect();
     metrics
 }
 
@@ -106,15 +109,22 @@ pub fn reset(view: &mut View<'_>) {
     if view.info.has_metrics_port {
         return;
     }
+
     let mut baseline = Baseline::default();
     for (name, value) in counters(view).into_iter().chain(all_summaries(view)) {
         match value {
-            Value::Int(number) => _ = baseline.counts.insert((name, String::new()), number),
-            Value::Keyed(all) => {
-                baseline.counts.extend(all.into_iter().map(|(key, n)| ((name, key), n)))
+            Value::Int(number) => {
+                baseline.counts.insert((name, String::new()), number);
             }
-            Value::Summary(all, _) => {
-                baseline.distributions.extend(all.into_iter().map(|(key, it)| ((name, key), it)))
+            Value::Keyed(counts) => {
+                for (key, count) in counts {
+                    baseline.counts.insert((name, key), count);
+                }
+            }
+            Value::Summary(distributions, _) => {
+                for (key, distribution) in distributions {
+                    baseline.distributions.insert((name, key), distribution);
+                }
             }
             Value::Decimal(_) => {}
         }
@@ -122,22 +132,25 @@ pub fn reset(view: &mut View<'_>) {
     view.info.baseline = Arc::new(baseline);
 }
 
-fn all_summaries(view: &mut View<'_>) -> Values {
-    let mut all = summaries(view);
-    all.extend(summaries_of_writes(view));
+fn all_summaries(view: &mut View<'_>) -> MetricValues {
+    let mut values = summaries(view);
+    values.extend(write_summaries(view));
     let namespaces = [&view.meters.traffic.read_bytes, &view.meters.traffic.write_bytes];
-    all.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(Value::by_key)));
-    all
+    values.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(Value::by_key)));
+    values
 }
 
-fn ints<const COUNT: usize>(all: [(Metric, i64); COUNT]) -> Values {
-    all.into_iter().map(|(name, number)| (name, Value::Int(number))).collect()
+fn int_values<const COUNT: usize>(values: [(Metric, i64); COUNT]) -> MetricValues {
+    values.into_iter().map(|(name, number)| (name, Value::Int(number))).collect()
 }
 
-fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Values {
-    let (status, role, replies) = (core.status(), core.role(), core.measures().replies);
-    let (stats, counters) = (&status.stats, &clients.counters);
-    let mut all = ints([
+fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> MetricValues {
+    let status = core.status();
+    let role = core.role();
+    let replies = core.measures().replies;
+    let stats = &status.stats;
+    let counters = &clients.counters;
+    let mut values = int_values([
         (Metric::approximate_data_size, status.content_bytes as i64),
         (Metric::auth_failed_count, stats.auth_failed as i64),
         (Metric::ephemerals_count, status.ephemerals as i64),
@@ -159,31 +172,38 @@ fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Va
         (Metric::watch_count, (status.data_watches + status.child_watches) as i64),
         (Metric::znode_count, status.znodes as i64),
     ]);
-    all.push((
+    values.push((
         Metric::avg_latency,
         Value::Decimal(mean(stats.total_latency_ms as f64, stats.count)),
     ));
-    all.push((Metric::connection_drop_probability, Value::Decimal(clients.drop_probability)));
-    if let Some(info) = info.ensemble.as_ref().filter(|_| role != ServerRole::ReadOnly) {
+    values.push((Metric::connection_drop_probability, Value::Decimal(clients.drop_probability)));
+
+    if let Some(info) = &info.ensemble
+        && role != ServerRole::ReadOnly
+    {
         let metrics = ensemble::metrics(&role, info, now_ms);
-        all.extend(metrics.into_iter().map(|(name, number)| (name, Value::Int(number))));
+        values.extend(metrics.into_iter().map(|(name, number)| (name, Value::Int(number))));
     }
     if role == ServerRole::Following {
         // Observers connect only to the leader.
-        all.push((Metric::synced_observers, Value::Int(0)));
+        values.push((Metric::synced_observers, Value::Int(0)));
     }
     if role == ServerRole::Observing {
         let leader = core.overview().and_then(|overview| overview.leader);
-        all.push((Metric::observer_master_id, Value::Int(leader.unwrap_or(-1))));
+        values.push((Metric::observer_master_id, Value::Int(leader.unwrap_or(-1))));
     }
-    all
+    values
 }
 
-fn counters(view: &mut View<'_>) -> Values {
+fn counters(view: &mut View<'_>) -> MetricValues {
     let expired = view.core.status().stats.sessions_expired;
-    let (measures, meters, net) = (view.core.measures(), &*view.meters, &view.clients.counters);
-    let (counts, commits) = (&measures.counts, &meters.commits);
-    let plain = [
+    let measures = view.core.measures();
+    let meters = &*view.meters;
+    let net = &view.clients.counters;
+    let counts = &measures.counts;
+    let commits = &meters.commits;
+
+    let unlabeled = [
         (Metric::bytes_received_count, net.bytes_received),
         (Metric::cnxn_closed_without_zk_server_running, counts.connects_unserved),
         (Metric::commit_count, commits.led.committed),
@@ -215,28 +235,31 @@ fn counters(view: &mut View<'_>) -> Values {
         (Metric::unsuccessful_handshake, view.info.secured.failed_handshakes()),
         (Metric::watch_bytes, counts.watch_bytes),
     ];
-    let mut all = ints(plain.map(|(name, count)| (name, count as i64)));
+    let mut values = int_values(unlabeled.map(|(name, count)| (name, count as i64)));
     let refusals = measures.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
-    all.push((Metric::quota_exceeded_error_per_namespace, Value::Keyed(refusals.collect())));
-    let of = |ops: &[Op]| ops.iter().map(|op| meters.traffic.of(*op)).sum::<u64>();
+    values.push((Metric::quota_exceeded_error_per_namespace, Value::Keyed(refusals.collect())));
+
+    let requests_for = |ops: &[Op]| ops.iter().map(|op| meters.traffic.of(*op)).sum::<u64>();
     let sessions = ("create_session", counts.connects - counts.resumes - counts.connects_unserved);
-    let ops = OPS.iter().map(|(name, ops)| (*name, of(ops))).chain([sessions]);
-    all.push((
+    let ops = OPS.iter().map(|(name, ops)| (*name, requests_for(ops))).chain([sessions]);
+    values.push((
         Metric::zk_agent_requests_total,
         Value::Keyed(ops.map(|(op, count)| (op.to_owned(), count as i64)).collect()),
     ));
-    all
+    values
 }
 
-fn own_numbers(view: &mut View<'_>) -> Values {
-    let ([znodes, data, index], history) =
-        (view.core.tree().memory_bytes(), view.core.history_bytes());
-    let ((input, output), log_queue) = (view.clients.buffered_bytes(), view.disk.queued_bytes());
+fn agent_values(view: &mut View<'_>) -> MetricValues {
+    let [znodes, data, index] = view.core.tree().memory_bytes();
+    let history = view.core.history_bytes();
+    let (input, output) = view.clients.buffered_bytes();
+    let log_queue = view.disk.queued_bytes();
     let kinds = ["znodes", "data", "index", "history", "input", "output", "log_queue"];
     let memory = kinds.iter().zip([znodes, data, index, history, input, output, log_queue]);
     let memory = memory.map(|(kind, bytes)| ((*kind).to_owned(), bytes as i64));
+
     let info = view.info.ensemble.as_ref();
-    let mut all = ints([
+    let mut values = int_values([
         (Metric::zk_agent_server_id, info.map_or(0, |info| info.me)),
         (Metric::zk_agent_epoch, info.map_or(0, |info| info.epoch)),
         (Metric::zk_agent_log_queue_bytes, log_queue as i64),
@@ -251,23 +274,30 @@ fn own_numbers(view: &mut View<'_>) -> Values {
         (Metric::zk_agent_long_lists_total, view.meters.long_lists.warnings as i64),
         (Metric::zk_agent_snapshot_failures_total, view.meters.snapshots.failures as i64),
     ]);
-    let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));
-    all.push((Metric::zk_agent_client_refusals_total, Value::Keyed(refusals.collect())));
+
+    let refusals =
+        view.clients.refusals.counts().map(|(cause, count)| (cause.to_owned(), count as i64));
+    values.push((Metric::zk_agent_client_refusals_total, Value::Keyed(refusals.collect())));
+
     let counts = view.core.measures().counts;
     let held = [("released", counts.held_released), ("closed", counts.held_closed)];
     let held = held.map(|(result, count)| (result.to_owned(), count as i64));
-    all.push((Metric::zk_agent_held_connections_total, Value::Keyed(held.into())));
-    all.push((Metric::zk_agent_memory_bytes, Value::Keyed(memory.collect())));
-    all
+    values.push((Metric::zk_agent_held_connections_total, Value::Keyed(held.into())));
+    values.push((Metric::zk_agent_memory_bytes, Value::Keyed(memory.collect())));
+    values
 }
 
-fn summaries(view: &mut View<'_>) -> Values {
-    let (measures, meters) = (view.core.measures(), &*view.meters);
-    let (phases, started) = (&meters.phases, &meters.started);
+fn summaries(view: &mut View<'_>) -> MetricValues {
+    let measures = view.core.measures();
+    let meters = &*view.meters;
+    let phases = &meters.phases;
+    let started = &meters.started;
     let [created, deleted, changed, children] = measures.watchers.each_ref().map(Value::of);
-    let once = |value: i64| Value::Summary(vec![(String::new(), Distribution::of_one(value))], 1.0);
+    let single_sample =
+        |value: i64| Value::Summary(vec![(String::new(), Distribution::of_one(value))], 1.0);
+
     vec![
-        (Metric::dbinittime, once(started.took_ms)),
+        (Metric::dbinittime, single_sample(started.took_ms)),
         (Metric::election_time, Value::of(&phases.election_ms)),
         (Metric::follower_sync_time, Value::of(&phases.follower_sync_ms)),
         (Metric::fsynctime, Value::of_us(&meters.sync_us)),
@@ -280,9 +310,9 @@ fn summaries(view: &mut View<'_>) -> Values {
         (Metric::observer_sync_time, Value::of(&phases.observer_sync_ms)),
         (Metric::readlatency, Value::of_us(&meters.read_us)),
         (Metric::snapshottime, Value::of(&meters.snapshots.took_ms)),
-        (Metric::startup_snap_load_time, once(started.snapshot_ms)),
-        (Metric::startup_txns_load_time, once(started.took_ms - started.snapshot_ms)),
-        (Metric::startup_txns_loaded, once(started.txns as i64)),
+        (Metric::startup_snap_load_time, single_sample(started.snapshot_ms)),
+        (Metric::startup_txns_load_time, single_sample(started.took_ms - started.snapshot_ms)),
+        (Metric::startup_txns_loaded, single_sample(started.txns as i64)),
         (Metric::unavailable_time, Value::of(&phases.unavailable_ms)),
         (Metric::zk_agent_loop_turn_seconds, Value::of_us(&meters.turn_us)),
         (Metric::zk_agent_hold_seconds, Value::of_us(&measures.hold_us)),
@@ -291,15 +321,16 @@ fn summaries(view: &mut View<'_>) -> Values {
 }
 
 /// A query of its own, so that neither copies many wide histograms.
-fn summaries_of_writes(view: &mut View<'_>) -> Values {
-    let (measures, commits) = (view.core.measures(), &view.meters.commits);
-    let of_queues = |part: fn(&Queue) -> &Histogram| {
-        Value::by_key(measures.queues.iter().map(|(sid, queue)| (sid, part(queue))))
+fn write_summaries(view: &mut View<'_>) -> MetricValues {
+    let measures = view.core.measures();
+    let commits = &view.meters.commits;
+    let per_learner = |select: fn(&Queue) -> &Histogram| {
+        Value::by_key(measures.queues.iter().map(|(sid, queue)| (sid, select(queue))))
     };
     vec![
         (Metric::ack_latency, Value::by_key(&measures.ack_ms)),
-        (Metric::learner_handler_qp_size, of_queues(|queue| &queue.packets)),
-        (Metric::learner_handler_qp_time_ms, of_queues(|queue| &queue.wait_ms)),
+        (Metric::learner_handler_qp_size, per_learner(|queue| &queue.packets)),
+        (Metric::learner_handler_qp_time_ms, per_learner(|queue| &queue.wait_ms)),
         (Metric::propagation_latency, Value::of(&measures.propagation_ms)),
         (Metric::quorum_ack_latency, Value::of_us(&commits.led_us)),
         (Metric::sync_processor_batch_size, Value::of(&commits.batch_txns)),
@@ -314,24 +345,40 @@ fn summaries_of_writes(view: &mut View<'_>) -> Values {
 
 /// The bytes of reads, and those of writes, by namespace.
 fn namespaces(queries: &QueryHandle) -> Result<[Value; 2], Unanswered> {
-    let piece = |after: [String; 2], view: &mut View<'_>| {
-        let (traffic, mut next) = (&view.meters.traffic, after.clone());
-        let found = [0, 1].map(|at| {
-            let later = [&traffic.read_bytes, &traffic.write_bytes][at]
-                .range::<String, _>((Bound::Excluded(&after[at]), Bound::Unbounded));
-            let copies = later.map(|(name, sizes)| (name.clone(), sizes.distribution()));
-            let copies: Vec<_> = copies.take(NAMESPACES_PER_PIECE).collect();
-            copies.last().into_iter().for_each(|(name, _)| next[at].clone_from(name));
-            copies
-        });
-        let has_more = found.iter().any(|copies| copies.len() == NAMESPACES_PER_PIECE);
-        (found, has_more.then_some(next))
+    let next_batch = |after: [String; 2], view: &mut View<'_>| {
+        let traffic = &view.meters.traffic;
+        let reads = namespaces_after(&traffic.read_bytes, &after[0]);
+        let writes = namespaces_after(&traffic.write_bytes, &after[1]);
+        let batches = [reads, writes];
+
+        let mut next = after;
+        for (cursor, batch) in next.iter_mut().zip(&batches) {
+            if let Some((name, _)) = batch.last() {
+                cursor.clone_from(name);
+            }
+        }
+        let has_more = batches.iter().any(|batch| batch.len() == NAMESPACES_PER_BATCH);
+        (batches, has_more.then_some(next))
     };
-    let mut all = [Vec::new(), Vec::new()];
-    queries.in_pieces(Default::default(), piece, |found| {
-        all.iter_mut().zip(found).for_each(|(all, found)| all.extend(found));
+
+    let mut reads = Vec::new();
+    let mut writes = Vec::new();
+    queries.in_pieces(Default::default(), next_batch, |[read_batch, write_batch]| {
+        reads.extend(read_batch);
+        writes.extend(write_batch);
     })?;
-    Ok(all.map(|all| Value::Summary(all, 1.0)))
+    Ok([Value::Summary(reads, 1.0), Value::Summary(writes, 1.0)])
+}
+
+fn namespaces_after(
+    histograms: &BTreeMap<String, Histogram>,
+    after: &str,
+) -> Vec<(String, Distribution)> {
+    histograms
+        .range::<str, _>((Bound::Excluded(after), Bound::Unbounded))
+        .take(NAMESPACES_PER_BATCH)
+        .map(|(name, sizes)| (name.clone(), sizes.distribution()))
+        .collect()
 }
 
 /// A subtree with its limits and its usage.
@@ -342,23 +389,23 @@ pub type Quota = (String, Track, Track);
 /// # Errors
 /// When the loop does not answer.
 pub fn quotas(queries: &QueryHandle) -> Result<Vec<Quota>, Unanswered> {
-    let piece = |after: String, view: &mut View<'_>| {
-        let found = quotas_after(view, &after, QUOTAS_PER_PIECE);
-        let next = found.get(QUOTAS_PER_PIECE - 1).map(|last| last.0.clone());
-        (found, next)
+    let next_batch = |after: String, view: &mut View<'_>| {
+        let batch = quotas_after(view, &after, QUOTAS_PER_BATCH);
+        let next = batch.get(QUOTAS_PER_BATCH - 1).map(|last| last.0.clone());
+        (batch, next)
     };
-    let mut all = Vec::new();
-    queries.in_pieces(String::new(), piece, |found| all.extend(found))?;
-    Ok(all)
+    let mut quotas = Vec::new();
+    queries.in_pieces(String::new(), next_batch, |batch| quotas.extend(batch))?;
+    Ok(quotas)
 }
 
 fn quotas_after(view: &View<'_>, after: &str, count: usize) -> Vec<Quota> {
-    let later = view.core.tree().quotas_after(after).take(count);
-    later.map(|(path, limits, usage)| (path.to_owned(), limits, usage)).collect()
+    let remaining = view.core.tree().quotas_after(after).take(count);
+    remaining.map(|(path, limits, usage)| (path.to_owned(), limits, usage)).collect()
 }
 
 /// The sums of each namespace. A hard limit counts instead of a soft one.
-fn quota_gauges(quotas: &[Quota]) -> Values {
+fn quota_gauges(quotas: &[Quota]) -> MetricValues {
     let sum = |value: &dyn Fn(&Quota) -> i64| {
         let mut sums: BTreeMap<String, i64> = BTreeMap::new();
         for quota in quotas.iter().filter(|quota| value(quota) >= 0) {
@@ -368,18 +415,19 @@ fn quota_gauges(quotas: &[Quota]) -> Values {
         }
         Value::Keyed(sums.into_iter().collect())
     };
+
     let limit =
         |limits: &Track, hard, soft| limits.get(if limits.get(hard) < 0 { soft } else { hard });
     vec![
         (
             Metric::quota_count_limit_per_namespace,
-            sum(&|it| limit(&it.1, "countHardLimit", "count")),
+            sum(&|quota| limit(&quota.1, "countHardLimit", "count")),
         ),
         (
             Metric::quota_bytes_limit_per_namespace,
-            sum(&|it| limit(&it.1, "byteHardLimit", "bytes")),
+            sum(&|quota| limit(&quota.1, "byteHardLimit", "bytes")),
         ),
-        (Metric::quota_count_usage_per_namespace, sum(&|it| it.2.get("count"))),
-        (Metric::quota_bytes_usage_per_namespace, sum(&|it| it.2.get("bytes"))),
+        (Metric::quota_count_usage_per_namespace, sum(&|quota| quota.2.get("count"))),
+        (Metric::quota_bytes_usage_per_namespace, sum(&|quota| quota.2.get("bytes"))),
     ]
 }

@@ -46,11 +46,14 @@ impl EnsembleInfo {
         epoch: i64,
         now_ms: i64,
     ) -> Option<EnsembleInfo> {
-        let (ensemble, peers) = (core.ensemble.as_ref()?, peers?);
+        let ensemble = core.ensemble.as_ref()?;
+        let peers = peers?;
+
         let mut limits = String::new();
         let _ = writeln!(limits, "initLimit={}", ensemble.init_ticks);
         let _ = writeln!(limits, "syncLimit={}", ensemble.sync_ticks);
         limits.push_str("electionAlg=3\n");
+
         let mut info = EnsembleInfo {
             me: ensemble.me,
             epoch,
@@ -62,33 +65,35 @@ impl EnsembleInfo {
             since_ms: now_ms,
             repairs: 0,
         };
-        info.describe(&ensemble.members, &peers.election, &peers.quorum);
+        info.update_membership(&ensemble.members, &peers.election, &peers.quorum);
         Some(info)
     }
 
     /// Another configuration is in force.
     pub fn set_members(&mut self, members: &Members) {
         match members.servers.get(&self.me) {
-            Some(own) => self.describe(members, &own.election, &own.quorum),
-            None => self.describe(members, &[], &[]),
+            Some(own) => self.update_membership(members, &own.election, &own.quorum),
+            None => self.update_membership(members, &[], &[]),
         }
     }
 
-    fn describe(&mut self, members: &Members, election: &[HostPort], quorum: &[HostPort]) {
-        let ports = |places: &[HostPort]| {
-            let ports: Vec<String> = places.iter().map(|(_, port)| port.to_string()).collect();
+    fn update_membership(&mut self, members: &Members, election: &[HostPort], quorum: &[HostPort]) {
+        let ports = |addresses: &[HostPort]| {
+            let ports: Vec<String> = addresses.iter().map(|(_, port)| port.to_string()).collect();
             ports.join("|")
         };
+
         self.voters = members.voters().count();
         let others = members.servers.iter().filter(|(id, _)| **id != self.me);
         let others = others.filter(|(id, _)| members.is_voter(**id));
         self.other_voters = others.map(|(id, server)| (*id, server.election.clone())).collect();
+
         let conf = &mut self.conf;
         conf.clone_from(&self.limits);
         let _ = writeln!(conf, "electionPort={}", ports(election));
         let _ = writeln!(conf, "quorumPort={}", ports(quorum));
-        let observes = !members.is_voter(self.me);
-        let _ = writeln!(conf, "peerType={}", i32::from(observes));
+        let is_observer = !members.is_voter(self.me);
+        let _ = writeln!(conf, "peerType={}", i32::from(is_observer));
         conf.push_str(MEMBERSHIP);
         conf.push_str(&members.text);
     }
@@ -96,16 +101,18 @@ impl EnsembleInfo {
     /// Which other voters cannot be reached, and why.
     pub fn unreachable(&self, core: &Replica, peers: &Peers) -> String {
         // A server that has connected by itself is not dialed again, so its last failure stays.
-        let linked = core.overview().map(|it| it.linked).unwrap_or_default();
-        let mut away = Vec::new();
-        for (id, places) in self.other_voters.iter().filter(|(id, _)| !linked.contains(id)) {
-            if let Some(why) = places.iter().find_map(|place| peers.why_unreachable(place)) {
-                away.push(format!("server {id} ({why})"));
+        let linked = core.overview().map(|overview| overview.linked).unwrap_or_default();
+        let mut failures = Vec::new();
+        for (id, addresses) in self.other_voters.iter().filter(|(id, _)| !linked.contains(id)) {
+            if let Some(cause) = addresses.iter().find_map(|address| peers.why_unreachable(address))
+            {
+                failures.push(format!("server {id} ({cause})"));
             }
         }
-        match away.is_empty() {
-            true => "the others accept connections, so see the log".to_owned(),
-            false => away.join(", "),
+        if failures.is_empty() {
+            "the others accept connections, so see the log".to_owned()
+        } else {
+            failures.join(", ")
         }
     }
 
@@ -122,9 +129,9 @@ impl EnsembleInfo {
 
 /// The gauges of the ensemble.
 pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(Metric, i64)> {
-    let mut out = vec![(Metric::quorum_size, info.voters as i64)];
+    let mut gauges = vec![(Metric::quorum_size, info.voters as i64)];
     if let ServerRole::Leading(leading) = role {
-        out.extend([
+        gauges.extend([
             (Metric::learners, leading.learners as i64),
             (Metric::synced_followers, leading.synced_followers as i64),
             (Metric::synced_non_voting_followers, leading.synced_non_voting as i64),
@@ -136,7 +143,7 @@ pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(Metr
             (Metric::min_proposal_size, info.proposals.min),
         ]);
     }
-    out
+    gauges
 }
 
 /// `zk_peer_state` of `mntr`; `None` for a standalone or read-only server.
@@ -152,11 +159,12 @@ pub fn peer_state(role: &ServerRole) -> Option<&'static str> {
 
 /// The role, for the status line of the service manager.
 pub fn role_line(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> String {
-    let (epoch, apart_s) = (info.epoch, (now_ms - info.since_ms) / 1000);
+    let epoch = info.epoch;
+    let elapsed_s = (now_ms - info.since_ms) / 1000;
     match role {
         ServerRole::Standalone => "standalone".to_owned(),
-        ServerRole::Looking => format!("NO QUORUM for {apart_s} s"),
-        ServerRole::ReadOnly => format!("NO QUORUM for {apart_s} s, serving readers"),
+        ServerRole::Looking => format!("NO QUORUM for {elapsed_s} s"),
+        ServerRole::ReadOnly => format!("NO QUORUM for {elapsed_s} s, serving readers"),
         ServerRole::Leading(leading) => format!(
             "leading epoch {}, {}/{} followers synced",
             leading.epoch,
@@ -189,10 +197,10 @@ mod tests {
         let leading = LeadingStatus { epoch: 7, synced_followers: 2, ..LeadingStatus::default() };
         let leading = ServerRole::Leading(leading);
         assert_eq!(metrics(&ServerRole::Following, &info, 2000), [(Metric::quorum_size, 3)]);
-        let all = metrics(&leading, &info, 2500);
+        let gauges = metrics(&leading, &info, 2500);
         assert!(
-            all.contains(&(Metric::synced_followers, 2))
-                && all.contains(&(Metric::leader_uptime, 1500))
+            gauges.contains(&(Metric::synced_followers, 2))
+                && gauges.contains(&(Metric::leader_uptime, 1500))
         );
         let line = |role, now_ms| role_line(role, &info, now_ms);
         assert_eq!(line(&leading, 0), "leading epoch 7, 2/2 followers synced");

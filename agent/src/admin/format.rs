@@ -12,13 +12,13 @@ use crate::net::clients::conn::Conn;
 use crate::sys::date::Date;
 
 /// An answer holds its text this many times: as a copy, and in a buffer that grows by doubling.
-const COPIES: usize = 3;
+const TEXT_MEMORY_FACTOR: usize = 3;
 /// The bytes that a value of an answer takes beside its text.
-const VALUE_BYTES: usize = 96;
+const VALUE_OVERHEAD_BYTES: usize = 96;
 
 /// Estimates the memory needed to build an answer from `values` values with this much text in all.
 pub fn building_bytes(values: usize, text_bytes: usize) -> usize {
-    values * VALUE_BYTES + text_bytes * COPIES
+    values * VALUE_OVERHEAD_BYTES + text_bytes * TEXT_MEMORY_FACTOR
 }
 
 /// The mean as Apache prints it: up to four decimals, rounded half up, at least one.
@@ -26,7 +26,9 @@ pub fn average(total_ms: i64, count: u64) -> String {
     if count == 0 {
         return "0.0".to_owned();
     }
-    let (total, count) = (total_ms as u128, u128::from(count));
+
+    let total = total_ms as u128;
+    let count = u128::from(count);
     let ten_thousandths = (total * 20_000 + count) / (count * 2);
     let fraction = format!("{:04}", ten_thousandths % 10_000);
     let fraction = fraction.trim_end_matches('0');
@@ -49,7 +51,8 @@ pub fn peer(address: SocketAddr) -> String {
     match address.ip() {
         IpAddr::V4(ip) => format!("/{ip}:{}", address.port()),
         IpAddr::V6(ip) => {
-            let groups: Vec<String> = ip.segments().iter().map(|g| format!("{g:x}")).collect();
+            let groups: Vec<String> =
+                ip.segments().iter().map(|group| format!("{group:x}")).collect();
             format!("/[{}]:{}", groups.join(":"), address.port())
         }
     }
@@ -73,8 +76,10 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
         conn.received,
         status.as_ref().map_or(0, |status| status.stats.sent)
     );
-    if let Some(ConnStatus { session, timeout_ms, stats, .. }) =
-        status.filter(|status| full && status.session != 0)
+
+    if full
+        && let Some(ConnStatus { session, timeout_ms, stats, .. }) = status
+        && session != 0
     {
         let _ = write!(
             out,
@@ -99,8 +104,12 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
         );
     }
     out.push(')');
+
     // After the bracket, so that patterns for Apache's lines still match.
-    if let Some(protocol) = conn.place.tls().filter(|protocol| full && !protocol.is_empty()) {
+    if full
+        && let Some(protocol) = conn.place.tls()
+        && !protocol.is_empty()
+    {
         let _ = write!(out, " tls={protocol}");
         if let Some(Ok(subject)) = conn.place.certificate().map(certificate::subject) {
             let _ = write!(out, " subject={}", certificate::printable(&subject));

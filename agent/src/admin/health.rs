@@ -29,21 +29,11 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
     let check = |name, is_vital, failure| Check { name, is_vital, failure };
     let busy_ms = view.disk.busy_ms();
     let log = (busy_ms > STUCK_MS).then(|| format!("a write has not returned for {busy_ms} ms"));
-    let role = view.core.role();
-    let apart = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
-    let quorum =
-        view.info.ensemble.as_ref().zip(view.peers).filter(|_| apart).map(|(info, peers)| {
-            let apart_s = (view.now.mono_ms - info.since_ms) / 1000;
-            let notes = view.core.warnings(view.now).into_iter().map(|note| format!("; {note}"));
-            format!(
-                "no quorum for {apart_s} s: {}{}",
-                info.unreachable(view.core, peers),
-                String::from_iter(notes)
-            )
-        });
     let remedy = view.disk.snapshots.kept().obstacles.as_deref().unwrap_or("free some space");
-    let full = format!("the log's disk is full, and writes are refused; {remedy}");
-    let trouble = |kind| view.core.trouble().filter(|(of, _)| *of == kind).map(|(_, why)| why);
+    let disk_full = format!("the log's disk is full, and writes are refused; {remedy}");
+    let trouble =
+        |kind| view.core.trouble().filter(|(actual, _)| *actual == kind).map(|(_, reason)| reason);
+
     vec![
         check("loop", true, None),
         check("log", true, log),
@@ -51,21 +41,37 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
         check("history", false, trouble(Trouble::Diverged)),
         check("repair", false, trouble(Trouble::Repairing)),
         check("tree", false, trouble(Trouble::WrongTree)),
-        check("quorum", false, quorum),
-        check("disk", false, (!view.core.status().disk_has_room).then_some(full)),
+        check("quorum", false, quorum_failure(view)),
+        check("disk", false, (!view.core.status().disk_has_room).then_some(disk_full)),
         check("running", false, view.is_stopping.then(|| "the server is stopping".to_owned())),
     ]
 }
 
+fn quorum_failure(view: &View<'_>) -> Option<String> {
+    if !matches!(view.core.role(), ServerRole::Looking | ServerRole::ReadOnly) {
+        return None;
+    }
+
+    let ensemble = view.info.ensemble.as_ref()?;
+    let elapsed_s = (view.now.mono_ms - ensemble.since_ms) / 1000;
+    let unreachable = ensemble.unreachable(view.core, view.peers?);
+    let mut message = format!("no quorum for {elapsed_s} s: {unreachable}");
+    for warning in view.core.warnings(view.now) {
+        message.push_str("; ");
+        message.push_str(&warning);
+    }
+    Some(message)
+}
+
 /// All checks that can be made now.
 pub fn checks(queries: &QueryHandle) -> Vec<Check> {
-    queries.ask_at_once(|view| of_view(view)).unwrap_or_else(|why| {
-        let (name, is_vital) = match why {
+    queries.ask_at_once(|view| of_view(view)).unwrap_or_else(|error| {
+        let (name, is_vital) = match error {
             Unanswered::Starting => ("started", false),
             // The loop itself loads the state again after a cut of the log, which may take long.
-            Unanswered::Stalled(ms) => ("loop", ms > STUCK_MS),
+            Unanswered::Stalled(stalled_ms) => ("loop", stalled_ms > STUCK_MS),
             Unanswered::Ended => ("running", false),
         };
-        vec![Check { name, is_vital, failure: Some(why.to_string()) }]
+        vec![Check { name, is_vital, failure: Some(error.to_string()) }]
     })
 }

@@ -57,7 +57,7 @@ impl Info {
 
     /// From the settings, and the address that was bound.
     pub fn new(settings: &Settings, address: SocketAddr, epoch: i64, now: Now) -> Info {
-        let version_2 = |dir: &std::path::Path| {
+        let reported_path = |dir: &std::path::Path| {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             dir.join("version-2").display().to_string()
         };
@@ -65,12 +65,13 @@ impl Info {
         Info {
             address,
             secure_address: None,
-            data_dir: version_2(&settings.data_dir),
-            log_dir: version_2(&settings.log_dir),
+            data_dir: reported_path(&settings.data_dir),
+            log_dir: reported_path(&settings.log_dir),
             tick_ms: settings.core.tick_ms,
-            timeouts_ms: {
-                (settings.core.session_timeout_min_ms, settings.core.session_timeout_max_ms)
-            },
+            timeouts_ms: (
+                settings.core.session_timeout_min_ms,
+                settings.core.session_timeout_max_ms,
+            ),
             backlog: settings.backlog.unwrap_or(-1),
             started_ms: now.mono_ms,
             trace_mask: Info::TRACE_MASK,
@@ -78,8 +79,10 @@ impl Info {
             secured: Secured::new(settings),
             has_metrics_port: settings.admin.metrics_port.is_some(),
             baseline: Arc::default(),
-            quorum_tls: peers.and_then(|it| it.tls.as_ref()).is_some_and(|tls| tls.dials),
-            quorum_sasl: peers.and_then(|it| it.sasl.as_ref()).is_some_and(|sasl| sasl.insists),
+            quorum_tls: peers.and_then(|peers| peers.tls.as_ref()).is_some_and(|tls| tls.dials),
+            quorum_sasl: peers
+                .and_then(|peers| peers.sasl.as_ref())
+                .is_some_and(|sasl| sasl.insists),
             directory: DirectoryId::read(&Folders::new(&settings.data_dir, None)),
             last_backup_ms: None,
         }

@@ -18,9 +18,9 @@ const QUERIES_MAX: usize = 128;
 /// The loop turns at least once a second. After this long without a turn it counts as stalled, in ms.
 const STALLED_MS: i64 = 3000;
 /// After a query, the next one waits this many times as long as it took: 1 % of the loop's time.
-const REST_TIMES: u32 = 100;
+const PAUSE_FACTOR: u32 = 100;
 /// How much unused time a pace saves up.
-const SAVED_MAX: Duration = Duration::from_millis(500);
+const BURST_MAX: Duration = Duration::from_millis(500);
 
 /// A query with the way back for its answer.
 pub type Query = Box<dyn FnOnce(&mut View<'_>) + Send>;
@@ -63,23 +63,24 @@ pub struct Pace {
 impl Default for Pace {
     fn default() -> Pace {
         let now = Instant::now();
-        Pace { free_at: Mutex::new(now.checked_sub(SAVED_MAX).unwrap_or(now)) }
+        Pace { free_at: Mutex::new(now.checked_sub(BURST_MAX).unwrap_or(now)) }
     }
 }
 
 impl Pace {
     /// Waits until earlier work is paid for, and books `cost`.
     pub fn wait(&self, cost: Duration) {
-        std::thread::sleep(self.book(cost).saturating_duration_since(Instant::now()));
+        std::thread::sleep(self.reserve(cost).saturating_duration_since(Instant::now()));
     }
 
     /// Books `cost`, and returns when the work before it is paid for.
-    fn book(&self, cost: Duration) -> Instant {
-        let (mut free_at, now) = (lock(&self.free_at), Instant::now());
-        let at = (*free_at).max(now.checked_sub(SAVED_MAX).unwrap_or(now));
+    fn reserve(&self, cost: Duration) -> Instant {
+        let mut free_at = lock(&self.free_at);
+        let now = Instant::now();
+        let start = (*free_at).max(now.checked_sub(BURST_MAX).unwrap_or(now));
         // Time in which the loop was descheduled must not keep operators waiting for long.
-        *free_at = at + cost.min(SAVED_MAX);
-        at
+        *free_at = start + cost.min(BURST_MAX);
+        start
     }
 }
 
@@ -88,7 +89,7 @@ impl Pace {
 pub struct QueryQueue {
     queries: Receiver<Query>,
     /// When the loop last turned, `Now::mono_ms`; 0 before the first turn.
-    turned_ms: Arc<AtomicI64>,
+    last_turn_ms: Arc<AtomicI64>,
     /// The last turn had a query, so another one may be waiting.
     pub may_have_more: bool,
 }
@@ -96,24 +97,29 @@ pub struct QueryQueue {
 /// The side of the admin port.
 pub struct QueryHandle {
     queries: SyncSender<Query>,
-    turned_ms: Arc<AtomicI64>,
+    last_turn_ms: Arc<AtomicI64>,
     wake: Wake,
     pace: Pace,
 }
 
 /// Both sides.
 pub fn open(wake: &Wake) -> (QueryQueue, QueryHandle) {
-    let ((sender, queries), turned_ms) = (sync_channel(QUERIES_MAX), Arc::default());
-    let (wake, pace) = (Arc::clone(wake), Pace::default());
-    let handle = QueryHandle { queries: sender, turned_ms: Arc::clone(&turned_ms), wake, pace };
-    (QueryQueue { queries, turned_ms, may_have_more: false }, handle)
+    let (sender, queries) = sync_channel(QUERIES_MAX);
+    let last_turn_ms = Arc::default();
+    let handle = QueryHandle {
+        queries: sender,
+        last_turn_ms: Arc::clone(&last_turn_ms),
+        wake: Arc::clone(wake),
+        pace: Pace::default(),
+    };
+    (QueryQueue { queries, last_turn_ms, may_have_more: false }, handle)
 }
 
 impl QueryQueue {
     /// Notes a turn, and takes the next query.
     #[inline]
     pub fn next(&mut self, now_ms: i64) -> Option<Query> {
-        self.turned_ms.store(now_ms.max(1), Relaxed);
+        self.last_turn_ms.store(now_ms.max(1), Relaxed);
         let query = self.queries.try_recv().ok();
         self.may_have_more = query.is_some();
         query
@@ -130,11 +136,11 @@ impl QueryHandle {
         query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
         self.pace.wait(Duration::ZERO);
-        let (answer, took) = self.ask_at_once(|view| {
-            let began = Instant::now();
-            (query(view), began.elapsed())
+        let (answer, elapsed) = self.ask_at_once(|view| {
+            let started = Instant::now();
+            (query(view), started.elapsed())
         })?;
-        self.pace.book(took * REST_TIMES);
+        self.pace.reserve(elapsed * PAUSE_FACTOR);
         Ok(answer)
     }
 
@@ -145,15 +151,15 @@ impl QueryHandle {
     pub fn in_pieces<C: Send + 'static, T: Send + 'static>(
         &self,
         first: C,
-        piece: impl Fn(C, &mut View<'_>) -> (T, Option<C>) + Clone + Send + 'static,
-        mut take: impl FnMut(T),
+        next_batch: impl Fn(C, &mut View<'_>) -> (T, Option<C>) + Clone + Send + 'static,
+        mut on_batch: impl FnMut(T),
     ) -> Result<(), Unanswered> {
         let mut next = Some(first);
         while let Some(cursor) = next {
-            let piece = piece.clone();
-            let answer = self.ask(move |view| piece(cursor, view))?;
-            take(answer.0);
-            next = answer.1;
+            let next_batch = next_batch.clone();
+            let (batch, next_cursor) = self.ask(move |view| next_batch(cursor, view))?;
+            on_batch(batch);
+            next = next_cursor;
         }
         Ok(())
     }
@@ -194,19 +200,24 @@ impl QueryHandle {
     ) -> Receiver<T> {
         let (reply, answer) = sync_channel(1);
         // If either side is gone, the receiver reports that.
-        let _ = self.queries.send(Box::new(move |view| drop(reply.try_send(query(view)))));
+        let _ = self.queries.send(Box::new(move |view| {
+            let _ = reply.try_send(query(view));
+        }));
         (self.wake)();
         answer
     }
 
     fn check_loop(&self) -> Result<(), Unanswered> {
-        match self.turned_ms.load(Relaxed) {
-            0 => Err(Unanswered::Starting),
-            turned_ms => match clock::mono_us() / 1000 - turned_ms {
-                ms @ STALLED_MS.. => Err(Unanswered::Stalled(ms)),
-                _ => Ok(()),
-            },
+        let last_turn_ms = self.last_turn_ms.load(Relaxed);
+        if last_turn_ms == 0 {
+            return Err(Unanswered::Starting);
         }
+
+        let elapsed_ms = clock::mono_us() / 1000 - last_turn_ms;
+        if elapsed_ms >= STALLED_MS {
+            return Err(Unanswered::Stalled(elapsed_ms));
+        }
+        Ok(())
     }
 }
 
@@ -227,10 +238,11 @@ mod tests {
 
     #[test]
     fn a_pace_gives_each_caller_a_later_time_and_saves_little() {
-        let (pace, cost) = (Pace::default(), Duration::from_millis(400));
-        let began = Instant::now();
-        let times: Vec<Instant> = (0..1000).map(|_| pace.book(cost)).collect();
+        let pace = Pace::default();
+        let cost = Duration::from_millis(400);
+        let started = Instant::now();
+        let times: Vec<Instant> = (0..1000).map(|_| pace.reserve(cost)).collect();
         assert!(times.windows(2).all(|pair| pair[1] - pair[0] >= cost));
-        assert!(times[999] > began + cost * 500);
+        assert!(times[999] > started + cost * 500);
     }
 }

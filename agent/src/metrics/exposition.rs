@@ -13,16 +13,16 @@ pub struct Exposition {
     text: String,
     family: String,
     /// Only these families are written; all if it is empty.
-    wanted: Vec<String>,
-    skips: bool,
+    requested: Vec<String>,
+    skips_family: bool,
     /// The labels that the family declares.
     labels: Option<&'static [&'static str]>,
 }
 
 impl Exposition {
     /// A text that holds only the `wanted` families, or all if none is named.
-    pub fn of(wanted: Vec<String>) -> Exposition {
-        Exposition { wanted, ..Exposition::default() }
+    pub fn of(requested: Vec<String>) -> Exposition {
+        Exposition { requested, ..Exposition::default() }
     }
 
     /// Begins the family of a metric. Its samples must have the labels that it declares.
@@ -34,13 +34,13 @@ impl Exposition {
 
     /// Begins a family whose name is derived from that of a metric.
     pub fn family(&mut self, name: &str, kind: Kind, help: &str) -> &mut Exposition {
-        let is_named = |wanted: &String| {
-            matches!(wanted.strip_prefix(name), Some("" | "_count" | "_sum" | "_bucket"))
+        let is_named = |requested: &String| {
+            matches!(requested.strip_prefix(name), Some("" | "_count" | "_sum" | "_bucket"))
         };
-        self.skips = !self.wanted.is_empty() && !self.wanted.iter().any(is_named);
+        self.skips_family = !self.requested.is_empty() && !self.requested.iter().any(is_named);
         name.clone_into(&mut self.family);
         self.labels = None;
-        if !self.skips {
+        if !self.skips_family {
             let kind = match kind {
                 Kind::Counter => "counter",
                 Kind::Gauge => "gauge",
@@ -54,25 +54,30 @@ impl Exposition {
 
     /// Adds a sample.
     pub fn sample(&mut self, labels: Labels<'_>, value: f64) -> &mut Exposition {
-        self.line("", labels, None, value);
+        self.write_line("", labels, None, value);
         self
     }
 
     /// Adds the samples of a summary. `quantiles` holds each quantile and its value.
     pub fn summary(&mut self, labels: Labels<'_>, quantiles: &[(f64, f64)], count: u64, sum: f64) {
         for (quantile, value) in quantiles {
-            self.line("", labels, Some(("quantile", &quantile.to_string())), *value);
+            self.write_line("", labels, Some(("quantile", &quantile.to_string())), *value);
         }
-        self.totals(labels, count, sum);
+        self.write_totals(labels, count, sum);
     }
 
     /// Adds the samples of a histogram. `buckets` holds each upper bound and the count up to it.
     pub fn histogram(&mut self, labels: Labels<'_>, buckets: &[(f64, u64)], count: u64, sum: f64) {
-        for (bound, below) in buckets {
-            self.line("_bucket", labels, Some(("le", &bound.to_string())), *below as f64);
+        for (bound, cumulative) in buckets {
+            self.write_line(
+                "_bucket",
+                labels,
+                Some(("le", &bound.to_string())),
+                *cumulative as f64,
+            );
         }
-        self.line("_bucket", labels, Some(("le", "+Inf")), count as f64);
-        self.totals(labels, count, sum);
+        self.write_line("_bucket", labels, Some(("le", "+Inf")), count as f64);
+        self.write_totals(labels, count, sum);
     }
 
     /// The whole text.
@@ -80,26 +85,35 @@ impl Exposition {
         self.text
     }
 
-    fn totals(&mut self, labels: Labels<'_>, count: u64, sum: f64) {
-        self.line("_count", labels, None, count as f64);
-        self.line("_sum", labels, None, sum);
+    fn write_totals(&mut self, labels: Labels<'_>, count: u64, sum: f64) {
+        self.write_line("_count", labels, None, count as f64);
+        self.write_line("_sum", labels, None, sum);
     }
 
-    fn line(&mut self, suffix: &str, labels: Labels<'_>, last: Option<(&str, &str)>, value: f64) {
+    fn write_line(
+        &mut self,
+        suffix: &str,
+        labels: Labels<'_>,
+        extra_label: Option<(&str, &str)>,
+        value: f64,
+    ) {
         let names = labels.iter().map(|(name, _)| name);
         debug_assert!(
             self.labels.is_none_or(|declared| names.eq(declared)),
             "{}: {labels:?}",
             self.family
         );
-        if self.skips {
+        if self.skips_family {
             return;
         }
+
         let text = &mut self.text;
         text.extend([&self.family, suffix]);
-        let mut before = "{";
-        for (name, value) in labels.iter().copied().chain(last) {
-            text.extend([std::mem::replace(&mut before, ","), name, "=\""]);
+        let mut has_labels = false;
+        for (name, value) in labels.iter().copied().chain(extra_label) {
+            text.push(if has_labels { ',' } else { '{' });
+            has_labels = true;
+            text.extend([name, "=\""]);
             for c in value.chars() {
                 match c {
                     '\\' | '"' => text.extend(['\\', c]),
@@ -109,7 +123,10 @@ impl Exposition {
             }
             text.push('"');
         }
-        let _ = writeln!(text, "{} {value:?}", if before == "," { "}" } else { "" });
+        if has_labels {
+            text.push('}');
+        }
+        let _ = writeln!(text, " {value:?}");
     }
 }
 

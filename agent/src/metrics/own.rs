@@ -13,7 +13,7 @@ use crate::settings::admin::Naming;
 use crate::sys::{clock, file, process};
 
 /// The upper bounds of the buckets of all times, in µs.
-const BOUNDS_US: [u64; 18] = [
+const BUCKET_BOUNDS_US: [u64; 18] = [
     10, 25, 50, 100, 200, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000,
     500_000, 1_000_000, 2_500_000, 10_000_000,
 ];
@@ -27,12 +27,14 @@ pub fn write(out: &mut Exposition, metrics: &Metrics) {
     for role in ROLES {
         out.sample(&[("role", role)], f64::from(role == mode(&metrics.role)));
     }
+
     let is_ready = metrics.checks.iter().all(|(_, passes)| *passes);
     out.begin(Metric::zk_agent_ready).sample(&[], f64::from(is_ready));
     out.begin(Metric::zk_agent_check_ok);
     for (check, passes) in &metrics.checks {
         out.sample(&[("check", check)], f64::from(*passes));
     }
+
     for metric in [
         Metric::zk_agent_server_id,
         Metric::zk_agent_epoch,
@@ -51,31 +53,39 @@ pub fn write(out: &mut Exposition, metrics: &Metrics) {
         Metric::zk_agent_held_connections_total,
     ] {
         out.begin(metric);
-        if let Some(Value::Keyed(all)) = metrics.values.get(&metric) {
+        if let Some(Value::Keyed(series)) = metrics.values.get(&metric) {
             let label = metric.family().labels[0];
-            all.iter().for_each(|(key, number)| _ = out.sample(&[(label, key)], *number as f64));
+            for (key, number) in series {
+                out.sample(&[(label, key)], *number as f64);
+            }
         }
     }
-    write_times(out, metrics);
+
+    write_latencies(out, metrics);
     if let (Some(overview), ServerRole::Leading(_)) = (&metrics.overview, metrics.role) {
         write_members(out, overview, metrics);
     }
 }
 
 fn distribution(metrics: &Metrics, metric: Metric, key: &str) -> Distribution {
-    let Some(Value::Summary(all, _)) = metrics.values.get(&metric) else {
+    let Some(Value::Summary(series, _)) = metrics.values.get(&metric) else {
         return Distribution::default();
     };
-    all.iter().find(|(known, _)| known == key).map(|(_, it)| it.clone()).unwrap_or_default()
+    series
+        .iter()
+        .find(|(name, _)| name == key)
+        .map(|(_, values)| values.clone())
+        .unwrap_or_default()
 }
 
-fn write_times(out: &mut Exposition, metrics: &Metrics) {
+fn write_latencies(out: &mut Exposition, metrics: &Metrics) {
     let stalls = distribution(metrics, Metric::jvm_pause_time_ms, "");
     out.begin(Metric::zk_agent_loop_stalls_total).sample(&[], stalls.count as f64);
     out.begin(Metric::zk_agent_loop_stall_seconds_total).sample(&[], stalls.sum as f64 / 1e3);
+
     let histogram = |out: &mut Exposition, labels: Labels<'_>, source: Metric, key: &str| {
         let times = distribution(metrics, source, key);
-        let buckets = BOUNDS_US.map(|us| (us as f64 / 1e6, times.count_through(us)));
+        let buckets = BUCKET_BOUNDS_US.map(|us| (us as f64 / 1e6, times.count_through(us)));
         out.histogram(labels, &buckets, times.count, times.sum as f64 / 1e6);
     };
     for (metric, source) in [
@@ -101,6 +111,7 @@ fn write_members(out: &mut Exposition, overview: &Overview, metrics: &Metrics) {
         let voter = overview.members.is_voter(*sid).to_string();
         out.sample(&[("sid", &sid.to_string()), ("voter", &voter)], f64::from(is_up));
     }
+
     let followers =
         || overview.learners.iter().filter(|learner| learner.serves && !learner.observer);
     out.begin(Metric::zk_agent_member_lag_transactions);
@@ -124,17 +135,22 @@ pub fn write_disk(out: &mut Exposition, data_dir: &Path, log_dir: &Path, snapsho
     let spaces = [("data", file::space(data_dir).ok()), ("log", file::space(log_dir).ok())];
     let spaces = || spaces.iter().filter_map(|(dir, space)| Some((*dir, (*space)?)));
     out.begin(Metric::zk_agent_disk_free_bytes);
-    spaces().for_each(|(dir, (free, _))| _ = out.sample(&[("dir", dir)], free as f64));
+    for (dir, (free, _)) in spaces() {
+        out.sample(&[("dir", dir)], free as f64);
+    }
     out.begin(Metric::zk_agent_disk_size_bytes);
-    spaces().for_each(|(dir, (_, size))| _ = out.sample(&[("dir", dir)], size as f64));
-    if let Some(at_s) = snapshot_s {
-        out.begin(Metric::zk_agent_last_snapshot_timestamp_seconds).sample(&[], at_s as f64);
+    for (dir, (_, size)) in spaces() {
+        out.sample(&[("dir", dir)], size as f64);
+    }
+    if let Some(modified_s) = snapshot_s {
+        out.begin(Metric::zk_agent_last_snapshot_timestamp_seconds).sample(&[], modified_s as f64);
     }
 }
 
 /// Writes the metrics that every client library of Prometheus has. With `jvm`, the memory also as a heap.
 pub fn write_process(out: &mut Exposition, metrics: &Metrics, jvm: Option<Naming>) {
-    let (usage, limit) = (process::usage(), memory::limit().map(|limit| limit.bytes as f64));
+    let usage = process::usage();
+    let limit = memory::limit().map(|limit| limit.bytes as f64);
     if let Some(bytes) = limit {
         out.begin(Metric::zk_agent_memory_limit_bytes).sample(&[], bytes);
     }
@@ -149,13 +165,14 @@ pub fn write_process(out: &mut Exposition, metrics: &Metrics, jvm: Option<Naming
     ] {
         out.begin(metric).sample(&[], value as f64);
     }
-    for (used, most, without) in [
+
+    for (used, max, excluded) in [
         (Metric::jvm_memory_bytes_used, Metric::jvm_memory_bytes_max, Naming::New),
         (Metric::jvm_memory_used_bytes, Metric::jvm_memory_max_bytes, Naming::Old),
     ] {
-        if jvm.is_some_and(|naming| naming != without) {
+        if jvm.is_some_and(|naming| naming != excluded) {
             out.begin(used).sample(&[("area", "heap")], usage.resident_bytes as f64);
-            out.begin(most).sample(&[("area", "heap")], limit.unwrap_or(-1.0));
+            out.begin(max).sample(&[("area", "heap")], limit.unwrap_or(-1.0));
         }
     }
 }

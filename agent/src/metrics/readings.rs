@@ -39,8 +39,10 @@ impl Value {
     pub fn by_key<'h, K: ToString>(
         histograms: impl IntoIterator<Item = (K, &'h Histogram)>,
     ) -> Value {
-        let all = histograms.into_iter().map(|(key, it)| (key.to_string(), it.distribution()));
-        Value::Summary(all.collect(), 1.0)
+        let series = histograms
+            .into_iter()
+            .map(|(key, histogram)| (key.to_string(), histogram.distribution()));
+        Value::Summary(series.collect(), 1.0)
     }
 }
 
@@ -76,13 +78,17 @@ impl Metrics {
             let count = |key: &str| counts.get(&(*name, key.to_owned())).unwrap_or(&0);
             match value {
                 Value::Int(number) => *number -= count(""),
-                Value::Keyed(all) => all.iter_mut().for_each(|(key, number)| *number -= count(key)),
-                Value::Summary(all, _) => all.retain_mut(|(key, now)| {
+                Value::Keyed(series) => {
+                    for (key, number) in series {
+                        *number -= count(key);
+                    }
+                }
+                Value::Summary(series, _) => series.retain_mut(|(key, current)| {
                     let Some(before) = distributions.get(&(*name, key.clone())) else {
                         return true;
                     };
-                    *now = now.since(before).narrowed();
-                    key.is_empty() || now.count > 0
+                    *current = current.since(before).narrowed();
+                    key.is_empty() || current.count > 0
                 }),
                 Value::Decimal(_) => {}
             }
@@ -119,9 +125,10 @@ pub fn mean(total: f64, count: u64) -> f64 {
 }
 
 /// How many txns a learner lacks, when `last` is the newest.
-pub fn lag_txns(last: Zxid, has: Zxid) -> i64 {
-    let had = if has.epoch() >= last.epoch() { i64::from(has.counter()) } else { 0 };
-    (i64::from(last.counter()) - had).max(0)
+pub fn lag_txns(last: Zxid, acknowledged: Zxid) -> i64 {
+    let acknowledged_count =
+        if acknowledged.epoch() >= last.epoch() { i64::from(acknowledged.counter()) } else { 0 };
+    (i64::from(last.counter()) - acknowledged_count).max(0)
 }
 
 /// For how many ms a follower has owed an acknowledgement.
@@ -135,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_learner_of_the_last_epoch_lacks_only_the_txns_of_this_one() {
-        let lag = |last, has| lag_txns(Zxid(last), Zxid(has));
+        let lag = |last, acknowledged| lag_txns(Zxid(last), Zxid(acknowledged));
         assert_eq!(lag(0x2_0000_0009, 0x2_0000_0004), 5);
         assert_eq!(lag(0x2_0000_0003, 0x1_0000_0777), 3);
         assert_eq!(lag(0x2_0000_0003, 0x2_0000_0004), 0);

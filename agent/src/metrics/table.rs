@@ -72,7 +72,10 @@ macro_rules! metrics {
                         let labels: &[&str] = if $has_key { &["key"] } else { &[] };
                         (stringify!($apache), ApacheType::$type.kind(), labels, stringify!($apache))
                     })*)*
-                    $(Metric::$own => (stringify!($own), Kind::$kind, &[$(stringify!($label)),*], $help),)*
+                    $(Metric::$own => {
+                        let labels: &[&str] = &[$(stringify!($label)),*];
+                        (stringify!($own), Kind::$kind, labels, $help)
+                    })*
                 };
                 Family { name, kind, labels, help }
             }

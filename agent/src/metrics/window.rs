@@ -6,15 +6,15 @@ use zk_core::histogram::Distribution;
 
 use super::readings::Value;
 
-type Copies<K> = BTreeMap<K, Vec<(String, Distribution)>>;
+type SavedDistributions<K> = BTreeMap<K, Vec<(String, Distribution)>>;
 
 /// Earlier copies of distributions. For regular readers the window is one to two periods long. After a
 /// pause it reaches back to the last reading.
 #[derive(Debug)]
 pub struct Window<K> {
     period_ms: i64,
-    older: Copies<K>,
-    newer: Copies<K>,
+    older: SavedDistributions<K>,
+    newer: SavedDistributions<K>,
     /// When `newer` was taken.
     newer_ms: Option<i64>,
     /// The reading that `newer` comes from ended a pause.
@@ -26,8 +26,8 @@ impl<K: Copy + Ord> Window<K> {
     pub fn new(period_ms: i64) -> Window<K> {
         Window {
             period_ms,
-            older: Copies::new(),
-            newer: Copies::new(),
+            older: SavedDistributions::new(),
+            newer: SavedDistributions::new(),
             newer_ms: None,
             was_late: false,
         }
@@ -39,19 +39,26 @@ impl<K: Copy + Ord> Window<K> {
         if age_ms < self.period_ms && !self.was_late {
             return;
         }
+
         let copies = values.iter().filter_map(|(name, value)| match value {
-            Value::Summary(all, _) => Some((*name, all.clone())),
+            Value::Summary(series, _) => Some((*name, series.clone())),
             _ => None,
         });
         self.older = std::mem::replace(&mut self.newer, copies.collect());
-        (self.newer_ms, self.was_late) = (Some(now_ms), age_ms > 2 * self.period_ms);
+        self.newer_ms = Some(now_ms);
+        self.was_late = age_ms > 2 * self.period_ms;
     }
 
     /// The values of a distribution that lie in the window.
-    pub fn recent(&self, name: K, key: &str, all: &Distribution) -> Distribution {
-        let before =
-            self.older.get(&name).and_then(|keys| keys.iter().find(|(known, _)| known == key));
-        before.map_or_else(|| all.clone(), |(_, before)| all.since(before))
+    pub fn recent(&self, name: K, key: &str, cumulative: &Distribution) -> Distribution {
+        let before = self
+            .older
+            .get(&name)
+            .and_then(|keys| keys.iter().find(|(saved_key, _)| saved_key == key));
+        match before {
+            Some((_, before)) => cumulative.since(before),
+            None => cumulative.clone(),
+        }
     }
 }
 
@@ -62,7 +69,8 @@ mod tests {
 
     #[test]
     fn the_window_follows_its_readers() {
-        let (mut window, mut histogram) = (Window::new(60), Histogram::default());
+        let mut window = Window::new(60);
+        let mut histogram = Histogram::default();
         let counts = [0, 30, 60, 90, 120, 150, 1000, 1010].map(|now_ms| {
             histogram.add(1);
             window.advance(&BTreeMap::from([("a", Value::of(&histogram))]), now_ms);

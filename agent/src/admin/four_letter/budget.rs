@@ -22,17 +22,20 @@ const BRIEF_CONNECTION_BYTES: usize = 80;
 const FULL_CONNECTION_BYTES: usize = 256;
 
 /// Returns the line to send instead of an answer that would need too much memory.
-pub fn refusal(word: Word, core: &Replica, clients: &Clients) -> Option<String> {
-    let mut lines = line_lengths(word, core, clients)?;
-    let bytes_max = clients.word_bytes_max();
-    let left = lines.try_fold(bytes_max, |left, text| left.checked_sub(building_bytes(1, text)));
-    left.is_none().then(|| {
-        format!(
-            "{REFUSED_LABEL}{word} needs more than the {} MiB of memory available for an answer; \
-             use srvr or wchs for totals, or /api/sessions on the admin port for details\n",
-            bytes_max >> 20
-        )
-    })
+pub fn refusal(word: Word, core: &Replica, clients: &Clients, bytes_max: usize) -> Option<String> {
+    let mut needed_bytes = 0;
+    for line_bytes in line_lengths(word, core, clients)? {
+        needed_bytes += building_bytes(1, line_bytes);
+        if needed_bytes > bytes_max {
+            return Some(format!(
+                "{REFUSED_LABEL}{word} needs more than the {} MiB of memory available for an \
+                 answer; use srvr or wchs for totals, or /api/sessions on the admin port for \
+                 details\n",
+                bytes_max >> 20
+            ));
+        }
+    }
+    None
 }
 
 /// Estimates the length of each line of an answer. Returns `None` for answers of a bounded size.

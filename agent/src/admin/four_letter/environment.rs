@@ -9,7 +9,7 @@ use nix::sys::sysinfo::sysinfo;
 use nix::sys::utsname::uname;
 
 /// The value of a key that has no meaning here.
-const NONE: &str = "<NA>";
+const NOT_AVAILABLE: &str = "<NA>";
 
 /// All lines.
 pub fn text(version: &str) -> String {
@@ -24,24 +24,25 @@ pub fn text(version: &str) -> String {
 pub fn pairs(version: &str) -> [(&'static str, String); 18] {
     let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
     let kernel = uname().map(|names| names.release().to_string_lossy().into_owned());
-    let variable = |name: &str| env::var(name).unwrap_or_else(|_| NONE.to_owned());
+    let variable = |name: &str| env::var(name).unwrap_or_else(|_| NOT_AVAILABLE.to_owned());
     let path = |path: std::io::Result<std::path::PathBuf>| {
-        path.map_or_else(|_| NONE.to_owned(), |path| path.display().to_string())
+        path.map_or_else(|_| NOT_AVAILABLE.to_owned(), |path| path.display().to_string())
     };
     let (total, free) = memory_mib(&fs::read_to_string("/proc/meminfo").unwrap_or_default());
+
     [
         ("zookeeper.version", version.to_owned()),
-        ("host.name", host.unwrap_or_else(|| NONE.to_owned())),
-        ("java.version", NONE.to_owned()),
-        ("java.vendor", NONE.to_owned()),
-        ("java.home", NONE.to_owned()),
+        ("host.name", host.unwrap_or_else(|| NOT_AVAILABLE.to_owned())),
+        ("java.version", NOT_AVAILABLE.to_owned()),
+        ("java.vendor", NOT_AVAILABLE.to_owned()),
+        ("java.home", NOT_AVAILABLE.to_owned()),
         ("java.class.path", path(env::current_exe())),
-        ("java.library.path", NONE.to_owned()),
+        ("java.library.path", NOT_AVAILABLE.to_owned()),
         ("java.io.tmpdir", env::temp_dir().display().to_string()),
-        ("java.compiler", NONE.to_owned()),
+        ("java.compiler", NOT_AVAILABLE.to_owned()),
         ("os.name", "Linux".to_owned()),
         ("os.arch", java_arch().to_owned()),
-        ("os.version", kernel.unwrap_or_else(|_| NONE.to_owned())),
+        ("os.version", kernel.unwrap_or_else(|_| NOT_AVAILABLE.to_owned())),
         ("user.name", variable("USER")),
         ("user.home", variable("HOME")),
         ("user.dir", path(env::current_dir())),
@@ -80,7 +81,8 @@ mod tests {
     #[test]
     fn keys_stand_in_apaches_order() {
         let text = text("3.9.5-x");
-        let keys: Vec<&str> = text.lines().skip(1).map(|l| l.split_once('=').unwrap().0).collect();
+        let keys: Vec<&str> =
+            text.lines().skip(1).map(|line| line.split_once('=').unwrap().0).collect();
         assert_eq!(text.lines().next(), Some("Environment:"));
         assert_eq!(keys[..3], ["zookeeper.version", "host.name", "java.version"]);
         assert_eq!(keys.len(), 18);

@@ -17,8 +17,10 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: 
     let mut line = |key: &str, value: &dyn Display| {
         let _ = writeln!(out, "zk_{key}\t{value}");
     };
-    let (role, counters) = (core.role(), &clients.counters);
+    let role = core.role();
+    let counters = &clients.counters;
     let (input_bytes, output_bytes) = clients.buffered_bytes();
+
     line("version", &version);
     line("server_state", &readings::mode(&role));
     if let Some(state) = ensemble::peer_state(&role) {

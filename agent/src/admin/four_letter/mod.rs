@@ -63,12 +63,13 @@ pub struct Asked<'a> {
 
 /// The answer to a word.
 pub fn answer(
-    asked: Asked<'_>,
+    request: Asked<'_>,
     core: &mut Replica,
     clients: &mut Clients,
     info: &mut Info,
 ) -> String {
-    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, .. } = asked;
+    let Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, .. } =
+        request;
     if !whitelist.allows(word) {
         return format!("{word} {NOT_WHITELISTED}.\n");
     }
@@ -76,9 +77,10 @@ pub fn answer(
     if role == ServerRole::Looking && !WITHOUT_QUORUM.contains(&word) {
         return not_serving(word, core);
     }
-    if let Some(refusal) = budget::refusal(word, core, clients) {
+    if let Some(refusal) = budget::refusal(word, core, clients, clients.word_bytes_max()) {
         return refusal;
     }
+
     match word {
         Word::Ruok => "imok".to_owned(),
         Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
@@ -101,10 +103,13 @@ pub fn answer(
         Word::Dump => dump(core, clients, now, stepped_ms),
         Word::Envi => environment::text(&version()),
         Word::Gtmk => info.trace_mask.to_string(),
-        Word::Stmk => mask.map_or_else(String::new, |mask| {
-            info.trace_mask = mask;
-            mask.to_string()
-        }),
+        Word::Stmk => match mask {
+            Some(mask) => {
+                info.trace_mask = mask;
+                mask.to_string()
+            }
+            None => String::new(),
+        },
         Word::Hash => hash(core),
         Word::Mntr => mntr::text(&version(), core, clients, info, now),
         Word::Srst => {
@@ -123,7 +128,7 @@ pub fn answer(
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            member_status(core, info, unreachable, asked.checksums).to_string()
+            member_status(core, info, unreachable, request.checksums).to_string()
         }
         Word::Telnet => String::new(),
     }
@@ -148,6 +153,7 @@ fn watch_counts(core: &Replica, clients: &Clients) -> String {
     fn has_data_watch<T>(mut watches: impl Iterator<Item = (T, u32)>) -> bool {
         watches.any(|(_, marks)| marks & mark::ON_DATA != 0)
     }
+
     let table = core.watches();
     let sessions =
         clients.iter().filter(|(slot, _)| has_data_watch(table.of_conn(ConnId(*slot)).1)).count();
@@ -169,16 +175,24 @@ fn member_status(
         _ if info.address.ip().is_loopback() => PlainPort::Loopback,
         _ => PlainPort::Open,
     };
-    let (overview, zxid) = (core.overview(), core.status().logged);
-    let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
-    let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
-    let servers = overview.iter().flat_map(|it| &it.members.servers);
+
+    let overview = core.overview();
+    let zxid = core.status().logged;
+    let (id, epoch) = overview
+        .as_ref()
+        .map_or((0, zxid.epoch()), |overview| (overview.me, overview.accepted_epoch));
+    let last_txn = overview.as_ref().map_or(zxid, |overview| overview.last_txn);
+    let servers = overview.iter().flat_map(|overview| &overview.members.servers);
     let hosts = hosts_checksum(servers.map(|(id, member)| (*id, &*member.quorum[0].0)));
-    let of_file = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
-    let lists = of_file.chain(overview.iter().map(|it| &it.members));
-    let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
-    let id_max = lists.flat_map(|list| list.servers.keys()).chain(learners).max().unwrap_or(&0);
-    let agreed = overview.as_ref().map(|it| it.id).filter(|it| it.agreed);
+
+    let configured = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
+    let memberships = configured.chain(overview.iter().map(|overview| &overview.members));
+    let learners =
+        overview.iter().flat_map(|overview| &overview.learners).map(|learner| &learner.sid);
+    let id_max =
+        memberships.flat_map(|members| members.servers.keys()).chain(learners).max().unwrap_or(&0);
+    let agreed = overview.as_ref().map(|overview| overview.id).filter(|ensemble| ensemble.agreed);
+
     MemberStatus {
         id,
         mode: readings::server_mode(&core.role()),
@@ -193,8 +207,8 @@ fn member_status(
         plain_port,
         requires_login: !core.config().enforced_schemes.is_empty(),
         checksums,
-        ensemble: agreed.map(|it| format!("{:032x}", it.id)),
-        directory: info.directory.map(|it| it.public_id()),
+        ensemble: agreed.map(|ensemble| format!("{:032x}", ensemble.id)),
+        directory: info.directory.map(|directory| directory.public_id()),
         unreachable,
     }
 }
@@ -205,11 +219,12 @@ fn conf(
     role: ServerRole,
     (data_bytes, log_bytes): (u64, u64),
 ) -> String {
-    let (least, most) = info.timeouts_ms;
+    let (timeout_min_ms, timeout_max_ms) = info.timeouts_ms;
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn std::fmt::Display| {
         let _ = writeln!(out, "{key}={value}");
     };
+
     let secure = info.secure_address.map_or(-1, |address| i32::from(address.port()));
     line("clientPort", &info.plain_port());
     line("secureClientPort", &secure);
@@ -219,8 +234,8 @@ fn conf(
     line("dataLogSize", &log_bytes);
     line("tickTime", &info.tick_ms);
     line("maxClientCnxns", &clients.limits().connections_per_ip_max);
-    line("minSessionTimeout", &least);
-    line("maxSessionTimeout", &most);
+    line("minSessionTimeout", &timeout_min_ms);
+    line("maxSessionTimeout", &timeout_max_ms);
     line("clientPortListenBacklog", &info.backlog);
     line("serverId", &info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me));
     if let Some(ensemble) = &info.ensemble {
@@ -234,7 +249,7 @@ fn conf(
 
 /// Unlike `stat`, `srvr` also reports why the server's data cannot be trusted.
 fn srvr(core: &Replica, status: ServerStatus) -> String {
-    ServerStatus { trouble: core.trouble().map(|(_, why)| why), ..status }.to_string()
+    ServerStatus { trouble: core.trouble().map(|(_, reason)| reason), ..status }.to_string()
 }
 
 fn server_status(
@@ -253,6 +268,7 @@ fn server_status(
         }
         _ => None,
     };
+
     ServerStatus {
         is_not_serving: false,
         version: Some(version()),
@@ -280,23 +296,25 @@ fn server_status(
 fn paths_by_session(core: &Replica) -> BTreeMap<i64, Vec<String>> {
     let mut by_session: BTreeMap<i64, Vec<String>> = BTreeMap::new();
     for (path, sessions) in core.watched_paths() {
-        sessions.into_iter().for_each(|id| by_session.entry(id).or_default().push(path.clone()));
+        for id in sessions {
+            by_session.entry(id).or_default().push(path.clone());
+        }
     }
     by_session
 }
 
 fn watches_by_session(core: &Replica) -> String {
     let mut out = String::new();
-    let all = paths_by_session(core).into_iter();
-    groups(&mut out, all.map(|(id, paths)| (session(id), paths)));
+    let watches = paths_by_session(core).into_iter();
+    groups(&mut out, watches.map(|(id, paths)| (session(id), paths)));
     out
 }
 
 fn watches_by_path(core: &Replica) -> String {
     let mut out = String::new();
-    let named = |ids: Vec<i64>| ids.into_iter().map(session).collect();
-    let all = core.watched_paths().into_iter();
-    groups(&mut out, all.map(|(path, ids)| (path, named(ids))));
+    let format_ids = |ids: Vec<i64>| ids.into_iter().map(session).collect();
+    let watches = core.watched_paths().into_iter();
+    groups(&mut out, watches.map(|(path, ids)| (path, format_ids(ids))));
     out
 }
 
@@ -311,6 +329,7 @@ fn hash(core: &Replica) -> String {
 fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String {
     let mut out = String::from("SessionTracker dump:\n");
     dump_sessions(&mut out, core, now, stepped_ms);
+
     let ephemerals = core.ephemerals();
     out.push_str("ephemeral nodes dump:\n");
     let _ = writeln!(out, "Sessions with Ephemerals ({}):", ephemerals.len());
@@ -320,6 +339,7 @@ fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String 
             let _ = writeln!(out, "\t{path}");
         }
     }
+
     out.push_str("Connections dump:\n");
     expiry_sets(&mut out, "Connections Sets", now, &connection_sets(core, clients, now));
     out
@@ -327,14 +347,15 @@ fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String 
 
 /// The sessions of `dump`. A learner does not know when global sessions expire.
 fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
-    let named = |ids: Vec<i64>| ids.into_iter().map(session).collect();
-    let named = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
-        sets.into_iter().map(|(ms, ids)| (stepped_ms + ms, named(ids))).collect()
+    let format_ids = |ids: Vec<i64>| ids.into_iter().map(session).collect();
+    let format_sets = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
+        sets.into_iter().map(|(left_ms, ids)| (stepped_ms + left_ms, format_ids(ids))).collect()
     };
     let locals = core.local_sessions_by_expiry();
     if let Some(sets) = &locals {
-        expiry_sets(out, "Local Session Sets", now, &named(sets.clone()));
+        expiry_sets(out, "Local Session Sets", now, &format_sets(sets.clone()));
     }
+
     match core.role() {
         ServerRole::Following | ServerRole::Observing | ServerRole::ReadOnly => {
             let sessions = core.sessions().collect::<Vec<_>>();
@@ -345,20 +366,20 @@ fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
         }
         _ => {
             let name = if locals.is_some() { "Global Session Sets" } else { "Session Sets" };
-            expiry_sets(out, name, now, &named(core.sessions_by_expiry()));
+            expiry_sets(out, name, now, &format_sets(core.sessions_by_expiry()));
         }
     }
 }
 
 /// Groups the connections by when Apache's server would expire them if they stayed silent.
 fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec<String>)> {
-    let width_ms = clients.limits().handshake_ms;
+    let bucket_ms = clients.limits().handshake_ms;
     let mut sets: BTreeMap<i64, Vec<String>> = BTreeMap::new();
     for (slot, conn) in clients.iter() {
         let status = core.conn_status(ConnId(slot));
         let (id, timeout_ms) = status.map_or((0, 0), |status| (status.session, status.timeout_ms));
-        let idle_ms = if id == 0 { width_ms } else { timeout_ms.into() };
-        let expiry_ms = ((now.mono_ms + idle_ms) / width_ms + 1) * width_ms;
+        let idle_ms = if id == 0 { bucket_ms } else { timeout_ms.into() };
+        let expiry_ms = ((now.mono_ms + idle_ms) / bucket_ms + 1) * bucket_ms;
         let address = peer(conn.peer);
         let line = format!("ip: {address} sessionId: {}", session(id));
         sets.entry(expiry_ms).or_default().push(line);
@@ -390,7 +411,7 @@ mod tests {
         Replica::new(config.clone(), loader.finish(), now)
     }
 
-    fn asked(word: Word) -> String {
+    fn response_to(word: Word) -> String {
         let overrides = [("dataDir", "/tmp/d"), ("tickTime", "2000"), ("maxClientCnxns", "0")];
         let overrides = overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
         let settings = settings::load(&Source { overrides, ..Source::default() }).unwrap();
@@ -401,7 +422,7 @@ mod tests {
         clients.counters.words_answered = 23;
         let (whitelist, _) = Whitelist::parse("*");
         let sizes = &|| (67_109_358, 67_109_358);
-        let asked = Asked {
+        let request = Asked {
             word,
             mask: None,
             whitelist: &whitelist,
@@ -413,7 +434,7 @@ mod tests {
             checksums: AccessChecksums::default(),
         };
         let mut core = sample(&settings.core, now);
-        let mut text = answer(asked, &mut core, &mut clients, &mut info);
+        let mut text = answer(request, &mut core, &mut clients, &mut info);
         if word == Word::Mntr {
             complete_mntr(&mut text, &collect::of_gauges(&mut core, &clients, &info, 0));
         }
@@ -440,21 +461,21 @@ mod tests {
             (Word::Srst, "Server stats reset.\n".to_owned()),
             (Word::Dirs, "datadir_size: 67109358\nlogdir_size: 67109358\n".to_owned()),
         ] {
-            assert_eq!(asked(word), text, "{word}");
+            assert_eq!(response_to(word), text, "{word}");
         }
     }
 
     #[test]
     fn conf_and_dump_are_apaches() {
         assert_eq!(
-            asked(Word::Conf),
+            response_to(Word::Conf),
             "clientPort=23811\nsecureClientPort=-1\ndataDir=/tmp/d/version-2\n\
              dataDirSize=67109358\ndataLogDir=/tmp/d/version-2\ndataLogSize=67109358\n\
              tickTime=2000\nmaxClientCnxns=0\nminSessionTimeout=4000\nmaxSessionTimeout=40000\n\
              clientPortListenBacklog=-1\nserverId=0\n"
         );
         assert_eq!(
-            asked(Word::Dump),
+            response_to(Word::Dump),
             "SessionTracker dump:\nSession Sets (1)/(2):\n\
              2 expire at Mon Nov 23 07:18:56 UTC 2026:\n\
              \t0x1000026d6a20000\n\t0x1000026d6a20001\n\
@@ -466,7 +487,7 @@ mod tests {
 
     #[test]
     fn metrics_for_monitoring_have_apaches_names_and_values() {
-        let text = asked(Word::Mntr);
+        let text = response_to(Word::Mntr);
         assert!(text.starts_with("zk_version\t3.9.5-zk-agent-"), "{text}");
         assert_eq!(text.lines().nth(1), Some("zk_server_state\tstandalone"));
         for line in [

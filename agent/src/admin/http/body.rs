@@ -15,15 +15,17 @@ pub struct Body<'a, L> {
     /// `None` once it was read to its end.
     framing: Option<Framing>,
     /// The caller waits for "100 Continue".
-    waits: bool,
+    expects_continue: bool,
 }
 
 impl<'a, L: BufRead + Write> Body<'a, L> {
     /// The body of a request whose head was read just now.
     pub fn of(request: &Request, link: &'a mut L) -> Body<'a, L> {
-        let waits =
-            request.header("expect").is_some_and(|it| it.eq_ignore_ascii_case("100-continue"));
-        Body { link, framing: Some(request.framing).filter(|it| *it != Framing::Length(0)), waits }
+        let expects_continue = request
+            .header("expect")
+            .is_some_and(|value| value.eq_ignore_ascii_case("100-continue"));
+        let has_body = request.framing != Framing::Length(0);
+        Body { link, framing: has_body.then_some(request.framing), expects_continue }
     }
 
     /// Whether the next request can follow.
@@ -40,10 +42,12 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
         if matches!(framing, Framing::Length(length) if length > bytes_max) {
             return Err(ErrorKind::FileTooLarge.into());
         }
-        if self.waits {
+
+        if self.expects_continue {
             self.link.write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
             self.link.flush()?;
         }
+
         let length = match framing {
             Framing::Length(length) => self.copy_exactly(out, length)?,
             Framing::Chunked => self.copy_chunks(out, bytes_max)?,
@@ -61,8 +65,10 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
         let mut total = 0;
         loop {
             let line = self.line()?;
-            let digits =
-                line.split(';').next().filter(|it| it.bytes().all(|b| b.is_ascii_hexdigit()));
+            let digits = line
+                .split(';')
+                .next()
+                .filter(|size| size.bytes().all(|byte| byte.is_ascii_hexdigit()));
             match digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()) {
                 None => return Err(malformed()),
                 Some(0) => break,
@@ -75,6 +81,7 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
                 return Err(malformed());
             }
         }
+
         for _ in 0..=TRAILERS_MAX {
             if self.line()?.is_empty() {
                 return Ok(total);
@@ -100,7 +107,8 @@ mod tests {
 
     fn chunked(bytes: &str, bytes_max: u64) -> Result<Vec<u8>, ErrorKind> {
         let request = Request::parse(b"POST / HTTP/1.1\nHost: h\nTransfer-Encoding: chunked\n\n");
-        let (mut link, mut out) = (io::Cursor::new(bytes.as_bytes().to_vec()), Vec::new());
+        let mut link = io::Cursor::new(bytes.as_bytes().to_vec());
+        let mut out = Vec::new();
         let copied = Body::of(&request.ok().unwrap(), &mut link).copy_to(&mut out, bytes_max);
         copied.map(|_| out).map_err(|error| error.kind())
     }

@@ -12,9 +12,11 @@ use super::request::{HEAD_BYTES_MAX, Malformed, Request};
 use crate::net::stream::{Readiness, Stream};
 
 /// The time for a handshake, and for a head from its first byte on.
-const HEAD_TIME: Duration = Duration::from_secs(10);
-/// How long, and how many bytes, unread input is discarded before the socket is closed.
-const LINGER: (Duration, u64) = (Duration::from_secs(1), 4 << 20);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum time spent discarding unread input before a socket is closed.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum amount of unread input that is discarded before a socket is closed.
+const LINGER_BYTES_MAX: u64 = 4 << 20;
 
 /// A connection.
 pub struct Link {
@@ -24,15 +26,21 @@ pub struct Link {
     /// The part of the buffer that is not consumed.
     unread: std::ops::Range<usize>,
     /// How long the other side may be silent, or not read.
-    idle: Duration,
+    idle_timeout: Duration,
     /// When what is under way must be complete.
     deadline: Option<Instant>,
 }
 
 impl Link {
     /// A connection without TLS so far.
-    pub fn new(stream: Stream, idle: Duration) -> Link {
-        Link { stream, buffer: vec![0; HEAD_BYTES_MAX].into(), unread: 0..0, idle, deadline: None }
+    pub fn new(stream: Stream, idle_timeout: Duration) -> Link {
+        Link {
+            stream,
+            buffer: vec![0; HEAD_BYTES_MAX].into(),
+            unread: 0..0,
+            idle_timeout,
+            deadline: None,
+        }
     }
 
     /// Waits for the first byte, and returns whether it begins a TLS handshake.
@@ -53,7 +61,7 @@ impl Link {
     /// # Errors
     /// When it fails or takes too long.
     pub fn shake_hands(&mut self, tls: &Server) -> io::Result<()> {
-        self.deadline = Some(Instant::now() + HEAD_TIME);
+        self.deadline = Some(Instant::now() + HEAD_TIMEOUT);
         self.stream.seal(Box::new(tls.open()));
         while let (socket, Some(sealed)) = self.stream.parts()
             && !sealed.shake_hands(socket)?
@@ -73,20 +81,29 @@ impl Link {
         if !self.fill_buf().is_ok_and(|bytes| !bytes.is_empty()) {
             return Ok(None);
         }
-        self.deadline = Some(Instant::now() + HEAD_TIME);
-        let (mut head, mut has_begun) = (Vec::new(), false);
+
+        self.deadline = Some(Instant::now() + HEAD_TIMEOUT);
+        let mut head = Vec::new();
+        let mut has_request_line = false;
         loop {
-            let (start, room) = (head.len(), HEAD_BYTES_MAX - head.len());
-            let read = self.take(room as u64).read_until(b'\n', &mut head);
+            let start = head.len();
+            let bytes_left = HEAD_BYTES_MAX - head.len();
+            let read = self.take(bytes_left as u64).read_until(b'\n', &mut head);
             match (read, &head[start..]) {
                 (Err(_), _) => return Err((408, "the head of the request came too slowly")),
-                (_, b"\n" | b"\r\n") if has_begun => break,
+                (_, b"\n" | b"\r\n") if has_request_line => break,
                 (_, b"\n" | b"\r\n") => {}
-                (_, [.., b'\n']) => has_begun = true,
+                (_, [.., b'\n']) => has_request_line = true,
                 _ if head.len() < HEAD_BYTES_MAX => return Err((400, "the head is incomplete")),
-                _ => return Err((if has_begun { 431 } else { 414 }, "the head is above 8 KiB")),
+                _ => {
+                    return Err((
+                        if has_request_line { 431 } else { 414 },
+                        "the head is above 8 KiB",
+                    ));
+                }
             }
         }
+
         self.deadline = None;
         Request::parse(&head).map(Some)
     }
@@ -95,14 +112,16 @@ impl Link {
     pub fn close(mut self) {
         self.stream.end();
         if self.stream.socket().shutdown(Shutdown::Write).is_ok() {
-            self.deadline = Some(Instant::now() + LINGER.0);
-            let _ = io::copy(&mut self.take(LINGER.1), &mut io::sink());
+            self.deadline = Some(Instant::now() + LINGER_TIMEOUT);
+            let _ = io::copy(&mut self.take(LINGER_BYTES_MAX), &mut io::sink());
         }
     }
 
     fn wait(&mut self, event: PollFlags) -> io::Result<()> {
-        let left = self.deadline.map(|at| at.saturating_duration_since(Instant::now()));
-        let limit = left.map_or(self.idle, |left| left.min(self.idle));
+        let remaining =
+            self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        let limit =
+            remaining.map_or(self.idle_timeout, |remaining| remaining.min(self.idle_timeout));
         let mut fds = [PollFd::new((*self.stream.socket()).as_fd(), event)];
         match poll(&mut fds, PollTimeout::try_from(limit).unwrap_or(PollTimeout::MAX)) {
             Ok(1..) | Err(nix::Error::EINTR) if !limit.is_zero() => Ok(()),
@@ -110,7 +129,10 @@ impl Link {
         }
     }
 
-    fn retry<T>(&mut self, mut write: impl FnMut(&mut Stream) -> io::Result<T>) -> io::Result<T> {
+    fn retry_write<T>(
+        &mut self,
+        mut write: impl FnMut(&mut Stream) -> io::Result<T>,
+    ) -> io::Result<T> {
         loop {
             match write(&mut self.stream) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
@@ -149,10 +171,10 @@ impl Read for Link {
 
 impl Write for Link {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.retry(|stream| stream.write(bytes))
+        self.retry_write(|stream| stream.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.retry(Stream::flush)
+        self.retry_write(Stream::flush)
     }
 }

@@ -43,7 +43,7 @@ impl Request {
     pub fn parse(head: &[u8]) -> Result<Request, Malformed> {
         let text = String::from_utf8_lossy(head);
         let mut lines =
-            text.lines().skip_while(|line| line.is_empty()).take_while(|l| !l.is_empty());
+            text.lines().skip_while(|line| line.is_empty()).take_while(|line| !line.is_empty());
         let words: Vec<&str> = lines.next().unwrap_or("").split(' ').collect();
         let [method, target, version] = words[..] else {
             return Err((400, "the request line is not METHOD TARGET HTTP/1.1"));
@@ -54,11 +54,12 @@ impl Request {
         if !["HTTP/1.1", "HTTP/1.0"].contains(&version) {
             return Err((if version.starts_with("HTTP/") { 505 } else { 400 }, "use HTTP/1.1"));
         }
-        let mut fields = lines.map(field).collect::<Result<Vec<_>, _>>()?;
+
+        let mut fields = lines.map(parse_field).collect::<Result<Vec<_>, _>>()?;
         if fields.len() > FIELDS_MAX {
             return Err((431, "the request has more than 32 header fields"));
         }
-        let count = |name: &str| fields.iter().filter(|(known, _)| known == name).count();
+        let count = |name: &str| fields.iter().filter(|(key, _)| key == name).count();
         if count("host") > 1 || count("authorization") > 1 {
             return Err((400, "Host or Authorization is given twice"));
         }
@@ -66,25 +67,32 @@ impl Request {
             return Err((400, "the header Host is missing"));
         }
         let framing = framing(&fields, version)?;
+
         let mut target = target;
-        if let Some(rest) = ["http://", "https://"].iter().find_map(|it| target.strip_prefix(it)) {
-            let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+        if let Some(rest) =
+            ["http://", "https://"].iter().find_map(|scheme| target.strip_prefix(scheme))
+        {
+            let (host, path) = rest.find('/').map_or((rest, "/"), |index| rest.split_at(index));
             fields.insert(0, ("host".to_owned(), host.to_owned()));
             target = path;
         }
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let arguments = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            Ok((decode(&name.replace('+', " "))?, decode(&value.replace('+', " "))?))
+            Ok((
+                percent_decode(&name.replace('+', " "))?,
+                percent_decode(&value.replace('+', " "))?,
+            ))
         });
-        let closes = |(name, value): &(String, String)| {
+
+        let requests_close = |(name, value): &(String, String)| {
             name == "connection" && value.to_ascii_lowercase().contains("close")
         };
         Ok(Request {
             method: method.to_owned(),
-            path: decode(path)?,
+            path: percent_decode(path)?,
             query: arguments.collect::<Result<_, _>>()?,
-            keeps_alive: version == "HTTP/1.1" && !fields.iter().any(closes),
+            keeps_alive: version == "HTTP/1.1" && !fields.iter().any(requests_close),
             fields,
             framing,
         })
@@ -92,7 +100,7 @@ impl Request {
 
     /// The values of a header field, whose name is given in lower case.
     pub fn headers<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.fields.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.fields.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// The first of them.
@@ -102,7 +110,7 @@ impl Request {
 
     /// An argument of the query.
     pub fn argument(&self, name: &str) -> Option<&str> {
-        self.query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// A number in the query, or `default` if there is none.
@@ -122,7 +130,7 @@ fn is_token(text: &str) -> bool {
 }
 
 /// A folded line, or a space before the colon, gives no token.
-fn field(line: &str) -> Result<(String, String), Malformed> {
+fn parse_field(line: &str) -> Result<(String, String), Malformed> {
     match line.split_once(':') {
         Some((name, value))
             if is_token(name) && !value.contains(|c: char| c.is_ascii_control() && c != '\t') =>
@@ -135,13 +143,16 @@ fn field(line: &str) -> Result<(String, String), Malformed> {
 
 fn framing(fields: &[(String, String)], version: &str) -> Result<Framing, Malformed> {
     let is_framing = |name: &str| name == "content-length" || name == "transfer-encoding";
-    let mut found = fields.iter().filter(|(name, _)| is_framing(name));
-    match (found.next(), found.next()) {
+    let mut headers = fields.iter().filter(|(name, _)| is_framing(name));
+    match (headers.next(), headers.next()) {
         (None, _) => Ok(Framing::Length(0)),
         (Some(_), Some(_)) => Err((400, "give one Content-Length or one Transfer-Encoding")),
         (Some((name, value)), None) if name == "content-length" => {
-            let length = value.parse().ok().filter(|_| value.bytes().all(|b| b.is_ascii_digit()));
-            length.map(Framing::Length).ok_or((400, "Content-Length is not a number"))
+            let is_digits = value.bytes().all(|byte| byte.is_ascii_digit());
+            match value.parse::<u64>() {
+                Ok(length) if is_digits => Ok(Framing::Length(length)),
+                _ => Err((400, "Content-Length is not a number")),
+            }
         }
         (Some((_, value)), None)
             if value.eq_ignore_ascii_case("chunked") && version != "HTTP/1.0" =>
@@ -153,14 +164,17 @@ fn framing(fields: &[(String, String)], version: &str) -> Result<Framing, Malfor
 }
 
 /// Undoes percent-encoding.
-fn decode(text: &str) -> Result<String, Malformed> {
-    const BAD: Malformed = (400, "the target is not percent-encoded UTF-8");
-    let (mut bytes, mut out) = (text.bytes(), Vec::with_capacity(text.len()));
+fn percent_decode(text: &str) -> Result<String, Malformed> {
+    const INVALID_ENCODING: Malformed = (400, "the target is not percent-encoded UTF-8");
+    let mut bytes = text.bytes();
+    let mut out = Vec::with_capacity(text.len());
     while let Some(byte) = bytes.next() {
-        let mut digit = || bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(BAD);
+        let mut digit = || {
+            bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(INVALID_ENCODING)
+        };
         out.push(if byte == b'%' { (digit()? << 4 | digit()?) as u8 } else { byte });
     }
-    String::from_utf8(out).map_err(|_| BAD)
+    String::from_utf8(out).map_err(|_| INVALID_ENCODING)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// The challenge of a 401. For `digest` a browser would open its own dialog, for HTTP's scheme of that name.
 const CHALLENGE: &str = "ZooKeeper realm=\"zk-agent\"";
 /// A body up to this size is sent in one write with its head.
-const JOINED_BYTES_MAX: usize = 16 << 10;
+const SINGLE_WRITE_BYTES_MAX: usize = 16 << 10;
 
 /// What follows the head.
 #[derive(Debug)]
@@ -78,25 +78,28 @@ impl Response {
     /// # Errors
     /// When the connection is broken, or the other side does not read.
     pub fn send(self, out: &mut impl Write, has_body: bool, keeps_alive: bool) -> io::Result<()> {
-        let mut whole = self.with("Date", Date::from_ms(clock::now().wall_ms).http());
-        if whole.status == 401 {
-            whole = whole.with("WWW-Authenticate", CHALLENGE);
+        let mut response = self.with("Date", Date::from_ms(clock::now().wall_ms).http());
+        if response.status == 401 {
+            response = response.with("WWW-Authenticate", CHALLENGE);
         }
-        let Response { status, content, headers } = whole;
+
+        let Response { status, content, headers } = response;
         let length = match &content {
             Content::Text(text) => text.len() as u64,
             Content::File(_, length) => *length,
         };
         let head = format!(
-            "HTTP/1.1 {status} {}\r\n{headers}Content-Length: {length}\r\nCache-Control: no-store\r\n\
+            "HTTP/1.1 {status} {}\r\n{headers}Content-Length: {length}\r\n\
+             Cache-Control: no-store\r\n\
              X-Content-Type-Options: nosniff\r\nReferrer-Policy: no-referrer\r\n\
              Content-Security-Policy: {POLICY}\r\n{}\r\n",
-            phrase(status),
+            reason_phrase(status),
             if keeps_alive { "" } else { "Connection: close\r\n" },
         );
+
         match content {
             _ if !has_body => out.write_all(head.as_bytes())?,
-            Content::Text(text) if text.len() <= JOINED_BYTES_MAX => {
+            Content::Text(text) if text.len() <= SINGLE_WRITE_BYTES_MAX => {
                 out.write_all((head + &text).as_bytes())?;
             }
             Content::Text(text) => {
@@ -114,7 +117,7 @@ impl Response {
     }
 }
 
-fn phrase(status: u16) -> &'static str {
+fn reason_phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",
         302 => "Found",

@@ -23,7 +23,7 @@ use crate::settings::admin::Console;
 const PERMISSIONS: [i32; 5] =
     [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
 /// Headers by which a proxy shows that the caller is somewhere else.
-const FORWARDING: [&str; 7] = [
+const FORWARDING_HEADERS: [&str; 7] = [
     "via",
     "forwarded",
     "x-forwarded-for",
@@ -51,70 +51,94 @@ pub struct Caller {
     /// All its identities.
     pub rights: Rights,
     /// Those that its Authorization header names: `None` without the header, empty if they are refused.
-    stated: Option<Vec<Id>>,
+    header_ids: Option<Vec<Id>>,
     /// `user:password` of a digest login.
     pub login: Option<String>,
     /// It is on this host, as far as its address and headers show. That alone gives no access to data.
-    is_near: bool,
+    is_local: bool,
     /// Why its address may be a proxy's.
     doubt: Option<String>,
     /// A header shows that it is.
-    has_proxys_address: bool,
+    has_proxy_address: bool,
     /// Why the login could not be checked against the SASL users.
-    unchecked: Option<Unanswered>,
+    login_error: Option<Unanswered>,
 }
 
 impl Caller {
     pub fn of(shared: &Arc<Shared>, request: &Request, origin: &Origin) -> Caller {
-        let header = FORWARDING.iter().find(|name| request.header(name).is_some());
+        let header = FORWARDING_HEADERS.iter().find(|name| request.header(name).is_some());
         let is_loopback = origin.address.ip().is_loopback();
-        let is_near = is_loopback && header.is_none() && names_this_host(shared, request);
-        let (mut origin, forwarded) = (origin.clone(), forwarded(shared, request, origin));
-        origin.address.set_ip(forwarded.unwrap_or(origin.address.ip()));
-        let doubt = match header {
-            _ if forwarded.is_some() || origin.is_socket => None,
-            Some(name) => Some(format!("the header {name} shows a proxy")),
-            None => origin.doubt.clone(),
+        let is_local = is_loopback && header.is_none() && names_this_host(shared, request);
+        let forwarded = forwarded_address(shared, request, origin);
+        let mut origin = origin.clone();
+        if let Some(address) = forwarded {
+            origin.address.set_ip(address);
+        }
+        let doubt = if forwarded.is_some() || origin.is_socket {
+            None
+        } else if let Some(name) = header {
+            Some(format!("the header {name} shows a proxy"))
+        } else {
+            origin.doubt.clone()
         };
+
         let address = Id::new("ip", &origin.address.ip().to_string());
         let subject = origin.certificate.as_deref().unwrap_or("");
-        let certified = of_certificate(&shared.config, subject);
-        let words =
+        let certificate_ids = of_certificate(&shared.config, subject);
+        let authorization =
             request.header("authorization").map(|text| text.split_once(' ').unwrap_or((text, "")));
-        let login =
-            words.filter(|(scheme, data)| *scheme == "digest" && !data.is_empty()).map(|it| it.1);
-        let mut stated = words.map(|(scheme, _)| match (scheme, login) {
+        let login = match authorization {
+            Some(("digest", credentials)) if !credentials.is_empty() => Some(credentials),
+            _ => None,
+        };
+        let mut header_ids = authorization.map(|(scheme, _)| match (scheme, login) {
             ("ip", _) => vec![address.clone()],
-            ("x509", _) => certified.clone(),
+            ("x509", _) => certificate_ids.clone(),
             (_, Some(login)) => digest_ids(&shared.config, login),
             _ => Vec::new(),
         });
+
         let mut ids = vec![address];
-        ids.extend(certified);
-        ids.extend(stated.iter().flatten().filter(|_| login.is_some()).cloned());
-        ids.extend(origin.is_socket.then(|| Id::new("super", "")));
-        let is_near = origin.is_socket || is_near;
-        let is_trusted = is_near && doubt.is_none();
-        let is_private = origin.has_tls || is_near;
-        let mut unchecked = None;
+        ids.extend(certificate_ids);
+        if login.is_some() {
+            ids.extend(header_ids.iter().flatten().cloned());
+        }
+        if origin.is_socket {
+            ids.push(Id::new("super", ""));
+        }
+
+        let is_local = origin.is_socket || is_local;
+        let is_trusted = is_local && doubt.is_none();
+        let is_private = origin.has_tls || is_local;
+        let mut login_error = None;
         // A user's password must not replace a certificate that the client port requires.
-        if let (Some(login), Some(stated)) = (login, &mut stated)
+        if let (Some(login), Some(header_ids)) = (login, &mut header_ids)
             && is_private
             && (is_trusted || admits_sasl_user(shared, &ids))
         {
             match sasl_ids(shared, login, origin.address) {
                 Ok(user_ids) => {
-                    stated.extend_from_slice(&user_ids);
+                    header_ids.extend_from_slice(&user_ids);
                     ids.extend(user_ids);
                 }
-                Err(why) => unchecked = Some(why),
+                Err(error) => login_error = Some(error),
             }
         }
+
         let rights =
             if is_trusted { Rights::new(shared, ids) } else { Rights::of_untrusted(shared, ids) };
         let login = login.map(str::to_owned);
-        let has_proxys_address = header.is_some() && doubt.is_some();
-        Caller { origin, rights, stated, login, is_near, doubt, has_proxys_address, unchecked }
+        let has_proxy_address = header.is_some() && doubt.is_some();
+        Caller {
+            origin,
+            rights,
+            header_ids,
+            login,
+            is_local,
+            doubt,
+            has_proxy_address,
+            login_error,
+        }
     }
 
     /// The ID of the SASL user whose password the caller has given.
@@ -124,7 +148,7 @@ impl Caller {
 
     /// It is on this host, and is known to be root, the server's user or one that the settings name.
     fn is_trusted(&self) -> bool {
-        self.is_near && self.doubt.is_none()
+        self.is_local && self.doubt.is_none()
     }
 
     /// Returns whether the caller is the superuser, or the owner of the files that hold the history.
@@ -144,45 +168,56 @@ impl Caller {
 
     /// Refuses unless the identity that the header names has all five permissions on `/`.
     pub fn refusal_as_administrator(&self) -> Result<Option<Refusal>, Unanswered> {
-        self.refusal_without_all(self.stated.as_deref())
+        self.refusal_without_full_access(self.header_ids.as_deref())
     }
 
     /// The same for the log. A browser cannot name its certificate in the header, so a caller with a
     /// certificate needs none, and all its identities count.
     pub fn refusal_for_the_log(&self) -> Result<Option<Refusal>, Unanswered> {
         match self.origin.certificate {
-            Some(_) => self.refusal_without_all(Some(self.rights.ids())),
+            Some(_) => self.refusal_without_full_access(Some(self.rights.ids())),
             None => self.refusal_as_administrator(),
         }
     }
 
-    fn refusal_without_all(&self, ids: Option<&[Id]>) -> Result<Option<Refusal>, Unanswered> {
+    fn refusal_without_full_access(
+        &self,
+        ids: Option<&[Id]>,
+    ) -> Result<Option<Refusal>, Unanswered> {
         let shared = self.rights.shared();
+        if self.origin.is_socket {
+            return Ok(None);
+        }
         let ids = match ids {
-            _ if self.origin.is_socket => return Ok(None),
             None => return Ok(Some((401, AUTH_MISSING.into()))),
             Some([]) => return Ok(Some((401, NOT_AUTHENTICATED.into()))),
             Some(ids) => ids,
         };
+
         // A snapshot bypasses all ACLs, which on the client port only a SASL superuser can do.
         let ids: Vec<Id> = ids.iter().filter(|id| id.scheme() != "sasl").cloned().collect();
-        let authenticated = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
-        let all = [Vec::new(), ids.clone(), authenticated.cloned().collect()];
-        let all = all.map(|ids| Rights::new(shared, ids));
-        let is_trusted = all[1].is_super() || self.is_trusted() || shared.settings.trusts_open_root;
-        let has_all = |tree: &DataTree, rights: Rights| {
-            PERMISSIONS.iter().all(|wanted| rights.permit(tree, ROOT, *wanted))
+        let verified_ids = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
+        let verified = Rights::new(shared, verified_ids.cloned().collect());
+        let claimed = Rights::new(shared, ids);
+        let anonymous = Rights::new(shared, Vec::new());
+        let is_trusted =
+            claimed.is_super() || self.is_trusted() || shared.settings.trusts_open_root;
+        let has_full_access = |tree: &DataTree, rights: Rights| {
+            PERMISSIONS.iter().all(|permission| rights.permit(tree, ROOT, *permission))
         };
-        let [anybody, stated, authenticated] =
-            shared.queries.ask(move |view| all.map(|rights| has_all(view.core.tree(), rights)))?;
+        let [allows_anyone, allows_claimed, allows_verified] = shared.queries.ask(move |view| {
+            [anonymous, claimed, verified].map(|rights| has_full_access(view.core.tree(), rights))
+        })?;
+
         let doubt = self.doubt.as_deref().unwrap_or("the caller is not on the server's host");
-        let reason = match () {
-            () if !stated => NOT_AUTHORIZED.to_owned(),
-            () if anybody && !is_trusted => {
-                format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
-            }
-            () if !authenticated => format!("Not authorized by its address: {doubt}; {REMEDY}"),
-            () => return Ok(None),
+        let reason = if !allows_claimed {
+            NOT_AUTHORIZED.to_owned()
+        } else if allows_anyone && !is_trusted {
+            format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
+        } else if !allows_verified {
+            format!("Not authorized by its address: {doubt}; {REMEDY}")
+        } else {
+            return Ok(None);
         };
         Ok(Some((403, reason)))
     }
@@ -193,13 +228,17 @@ impl Caller {
         if !shared.settings.needs_read {
             return Ok(None);
         }
+
         let ids = self.rights.ids().iter();
-        let own = ids.filter(|id| id.scheme() != "ip" || !self.has_proxys_address);
-        let rights = Rights::new(shared, own.cloned().collect());
+        let own_ids = ids.filter(|id| id.scheme() != "ip" || !self.has_proxy_address);
+        let rights = Rights::new(shared, own_ids.cloned().collect());
         let may_read =
             shared.queries.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
-        Ok(match &self.stated {
-            _ if may_read => None,
+        if may_read {
+            return Ok(None);
+        }
+
+        Ok(match &self.header_ids {
             None if self.origin.certificate.is_none() => Some((401, AUTH_MISSING.into())),
             Some(ids) if ids.is_empty() => Some((401, NOT_AUTHENTICATED.into())),
             _ => Some((403, NOT_AUTHORIZED.into())),
@@ -208,18 +247,19 @@ impl Caller {
 
     /// Refuses a login that was not accepted, or whose password has crossed the network in the open.
     pub fn check_login(&self) -> Outcome<()> {
-        if let Some(why) = self.unchecked
+        if let Some(error) = self.login_error
             && !self.rights.is_super()
         {
-            return Err(why.into());
+            return Err(error.into());
         }
-        if self.stated.as_ref().is_some_and(Vec::is_empty) {
+        if self.header_ids.as_ref().is_some_and(Vec::is_empty) {
             return Err(Response::error(
                 401,
                 "Not authenticated: send `digest user:password`, `ip` or `x509`",
             ));
         }
-        let is_private = self.origin.has_tls || self.is_near;
+
+        let is_private = self.origin.has_tls || self.is_local;
         if self.login.is_some() && !is_private {
             let reason =
                 "a password is accepted only over TLS or from this host; set admin.forceHttps=true";
@@ -234,7 +274,7 @@ impl Caller {
             Console::Off if !self.origin.is_socket => {
                 Err(Response::error(403, "the console is off: admin.console.enabled=false"))
             }
-            Console::Local if !self.is_near => Err(Response::error(
+            Console::Local if !self.is_local => Err(Response::error(
                 403,
                 "the console is only for callers on the server's host; use an ssh tunnel, or set \
                  admin.console.enabled=true",
@@ -245,9 +285,11 @@ impl Caller {
 
     /// Refuses a caller who may come from another host through a proxy, unless the console is for all.
     fn check_user(&self) -> Outcome<()> {
-        let is_for_all = self.rights.shared().settings.console == Console::On;
-        let is_known = is_for_all || self.origin.certificate.is_some();
-        let Some(doubt) = self.doubt.as_ref().filter(|_| !is_known) else { return Ok(()) };
+        let is_public = self.rights.shared().settings.console == Console::On;
+        if is_public || self.origin.certificate.is_some() {
+            return Ok(());
+        }
+        let Some(doubt) = &self.doubt else { return Ok(()) };
         if self.login.is_some() && self.refusal_as_administrator()?.is_none() {
             return Ok(());
         }
@@ -271,7 +313,7 @@ impl Caller {
 }
 
 /// The caller's address by a trusted proxy's word. Only the last element is the proxy's own.
-fn forwarded(shared: &Shared, request: &Request, origin: &Origin) -> Option<IpAddr> {
+fn forwarded_address(shared: &Shared, request: &Request, origin: &Origin) -> Option<IpAddr> {
     let proxy = origin.address.ip().to_string();
     shared.settings.proxies.iter().find(|rule| ip::matches(&proxy, rule))?;
     request.headers("x-forwarded-for").last()?.rsplit(',').next()?.trim().parse().ok()
@@ -285,10 +327,11 @@ pub fn names_this_host(shared: &Shared, request: &Request) -> bool {
         Some(rest) => rest.split(']').next(),
         None => host.split(':').next(),
     };
-    let (name, own) = (name.unwrap_or(""), shared.settings.port.as_ref());
+    let name = name.unwrap_or("");
+    let admin_port = shared.settings.port.as_ref();
     name.eq_ignore_ascii_case("localhost")
         || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-        || own.is_some_and(|port| port.host.eq_ignore_ascii_case(name))
+        || admin_port.is_some_and(|port| port.host.eq_ignore_ascii_case(name))
 }
 
 /// Whether a browser sends the request for a page of another site. Over plain HTTP to another host it

@@ -29,16 +29,16 @@ use crate::sys::file::{random_u64, space};
 /// Bytes of the database that one turn of the loop encodes, as for a snapshot of its own.
 const SLICE_BYTES: usize = 32 << 10;
 /// How often the loop is asked whether its snapshot is done.
-const POLL_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a snapshot may wait for the one that runs, and for the disk.
-const PATIENCE: Duration = Duration::from_secs(600);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 const INVALID_SNAPSHOT: &str = "nothing is changed, the body is no whole snapshot";
-const OF_A_MEMBER: &str = "this server is a member of an ensemble, and would differ from the others after a \
+const NOT_STANDALONE: &str = "this server is a member of an ensemble, and would differ from the others after a \
     restore; stop the others, and run `zkctl cluster recover HOST.. --from BACKUP` on its host, with the \
     names of all members";
 
-pub fn unanswered(why: Unanswered) -> Refusal {
-    (503, why.to_string())
+pub fn unanswered(error: Unanswered) -> Refusal {
+    (503, error.to_string())
 }
 
 /// A snapshot that was taken.
@@ -81,35 +81,51 @@ impl From<Refusal> for RestoreError {
     }
 }
 
-/// Takes the right to run one of the two commands: 0 is `snapshot`, 1 is `restore`.
-fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>, Refusal> {
-    let (name, is_on, interval, counter) = match (which, &shared.settings) {
-        (0, it) => (
+/// A rate-limited command. Its discriminant is the index of its rate limit in `AdminState`.
+#[derive(Clone, Copy)]
+enum BackupCommand {
+    Snapshot,
+    Restore,
+}
+
+/// Checks that `command` is enabled and within its rate limit.
+///
+/// The returned guard prevents any other snapshot or restore from starting.
+fn begin(
+    shared: &Shared,
+    command: BackupCommand,
+) -> Result<MutexGuard<'_, [RateLimit; 2]>, Refusal> {
+    let settings = &shared.settings;
+    let (name, is_enabled, interval, counter) = match command {
+        BackupCommand::Snapshot => (
             "snapshot",
-            it.snapshot,
-            Duration::from_micros(it.rate_interval),
+            settings.snapshot,
+            Duration::from_micros(settings.rate_interval),
             Metric::snapshot_rate_limited_count,
         ),
-        (_, it) => (
+        BackupCommand::Restore => (
             "restore",
-            it.restore,
-            Duration::from_millis(it.rate_interval),
+            settings.restore,
+            Duration::from_millis(settings.rate_interval),
             Metric::restore_rate_limited_count,
         ),
     };
-    if !is_on {
+    if !is_enabled {
         return Err((503, format!("the command is off: admin.{name}.enabled=false")));
     }
-    let limited = |reason: String| {
+
+    let rate_limited = |reason: String| {
         shared.count(counter);
         (429, reason)
     };
     let running = shared.backup.try_lock();
-    let mut limits = running.map_err(|_| limited("a snapshot or a restore is running".into()))?;
-    limits[which].take(interval).map_err(|left| {
-        let (ms, left_s) = (interval.as_millis(), left.as_secs() + 1);
-        limited(format!(
-            "the last {name} began less than {ms} ms ago; wait {left_s} s, or lower \
+    let mut limits =
+        running.map_err(|_| rate_limited("a snapshot or a restore is running".into()))?;
+    limits[command as usize].take(interval).map_err(|remaining| {
+        let interval_ms = interval.as_millis();
+        let wait_s = remaining.as_secs() + 1;
+        rate_limited(format!(
+            "the last {name} began less than {interval_ms} ms ago; wait {wait_s} s, or lower \
              admin.rateLimiterIntervalInMS"
         ))
     })?;
@@ -117,61 +133,67 @@ fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>
 }
 
 /// Has the server write a snapshot of its own, and with `streams` returns the database.
-pub fn snapshot(shared: &Shared, caller: &Caller, streams: bool) -> Result<Taken, Refusal> {
-    let _running = begin(shared, 0)?;
-    let taken = match (take_own(shared), streams) {
-        (Ok(_), true) => export(shared),
-        (own, _) => {
-            own.and_then(|own| own.ok_or((500, "a read-only server writes no snapshot".to_owned())))
-        }
+pub fn snapshot(shared: &Shared, caller: &Caller, is_streaming: bool) -> Result<Taken, Refusal> {
+    let _running = begin(shared, BackupCommand::Snapshot)?;
+    let taken = match write_local_snapshot(shared) {
+        Err(refusal) => Err(refusal),
+        Ok(_) if is_streaming => export(shared),
+        Ok(Some(snapshot)) => Ok(snapshot),
+        Ok(None) => Err((500, "a read-only server writes no snapshot".to_owned())),
     };
-    let from = caller.origin.address.ip();
+
+    let caller_ip = caller.origin.address.ip();
     match &taken {
         Ok(taken) => {
-            log::info!("admin: snapshot zxid={} bytes={} for={from}", taken.zxid, taken.bytes)
+            log::info!("admin: snapshot zxid={} bytes={} for={caller_ip}", taken.zxid, taken.bytes)
         }
         Err((_, reason)) => {
             shared.count(Metric::snapshot_error_count);
-            log::warn!("admin: snapshot_failed for={from} reason={reason:?}");
+            log::warn!("admin: snapshot_failed for={caller_ip} reason={reason:?}");
         }
     }
     taken
 }
 
 /// Waits until a snapshot on disk holds all that is applied now; `None` on a server that only serves readers.
-fn take_own(shared: &Shared) -> Result<Option<Taken>, Refusal> {
-    let asked =
+fn write_local_snapshot(shared: &Shared) -> Result<Option<Taken>, Refusal> {
+    let result =
         shared.queries.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
-    let ((wanted, failures), began) = (asked.map_err(unanswered)?, Instant::now());
+    let (target_zxid, failures) = result.map_err(unanswered)?;
+    let started = Instant::now();
     loop {
-        let asked = shared.queries.ask(move |view| {
+        let result = shared.queries.ask(move |view| {
             let snapshots = &view.meters.snapshots;
-            let (is_taken, has_failed) =
-                (snapshots.newest >= Some(wanted), snapshots.failures > failures);
+            let is_taken = snapshots.newest >= Some(target_zxid);
+            let has_failed = snapshots.failures > failures;
             view.order = (!is_taken && !has_failed).then_some(Order::Snapshot);
             (is_taken, has_failed, view.core.phase() == ZabPhase::Broadcast)
         });
-        match asked.map_err(unanswered)? {
-            (true, ..) => break,
-            (_, true, _) => {
-                return Err((500, "the snapshot could not be written; see the log".to_owned()));
-            }
-            (_, _, false) => return Ok(None),
-            _ if began.elapsed() > PATIENCE => {
-                return Err((500, "the disk is too slow; see the log".to_owned()));
-            }
-            _ => std::thread::sleep(POLL_EVERY),
+        let (is_taken, has_failed, is_writable) = result.map_err(unanswered)?;
+        if is_taken {
+            break;
         }
+        if has_failed {
+            return Err((500, "the snapshot could not be written; see the log".to_owned()));
+        }
+        if !is_writable {
+            return Ok(None);
+        }
+        if started.elapsed() > SNAPSHOT_TIMEOUT {
+            return Err((500, "the disk is too slow; see the log".to_owned()));
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
+
     let newest = shared.newest_snapshot().map_err(unanswered)?;
     let (zxid, _, bytes) = newest.ok_or((500, "the data directory cannot be read".to_owned()))?;
     Ok(Some(Taken { zxid, bytes, file: None }))
 }
 
 /// Ends the export however its thread leaves it.
-struct Exporting<'a>(&'a Shared);
+struct ExportGuard<'a>(&'a Shared);
 
-impl Drop for Exporting<'_> {
+impl Drop for ExportGuard<'_> {
     fn drop(&mut self) {
         let _ended = self.0.queries.insist(|view| view.core.end_export());
     }
@@ -179,36 +201,44 @@ impl Drop for Exporting<'_> {
 
 fn export(shared: &Shared) -> Result<Taken, Refusal> {
     let dir = shared.own_dirs().map_err(unanswered)?.0;
-    let failed = |error: io::Error| (500, format!("cannot write in {}: {error}", dir.display()));
-    let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(failed)?);
-    let (_exporting, began) = (Exporting(shared), Instant::now());
+    let write_error =
+        |error: io::Error| (500, format!("cannot write in {}: {error}", dir.display()));
+    let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(write_error)?);
+
+    let _exporting = ExportGuard(shared);
+    let started = Instant::now();
     let ((zxid, digest), mut bytes) = loop {
-        let asked = shared.queries.ask(|view| {
+        let result = shared.queries.ask(|view| {
             let mut head = Vec::new();
             (view.core.begin_export(&mut head), head, view.serves())
         });
-        match asked.map_err(unanswered)? {
+        match result.map_err(unanswered)? {
             (Some(state), head, _) => break (state, head),
-            (None, _, true) if began.elapsed() < PATIENCE => std::thread::sleep(POLL_EVERY),
+            (None, _, true) if started.elapsed() < SNAPSHOT_TIMEOUT => {
+                std::thread::sleep(POLL_INTERVAL)
+            }
             _ => return Err((503, NOT_SERVING.trim_end().to_owned())),
         }
     };
+
     let mut is_last = false;
     while !is_last {
-        writer.encoded(&bytes).map_err(failed)?;
+        writer.encoded(&bytes).map_err(write_error)?;
         bytes.clear();
-        let asked = shared
+        let result = shared
             .queries
             .ask_at_once(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
-        let (end, slice) = asked.map_err(unanswered)?;
+        let (end, slice) = result.map_err(unanswered)?;
         let reason = "a learner needed the database, or the server's role has changed; try again";
-        (is_last, bytes) = (end.ok_or((503, reason.to_owned()))?, slice);
+        is_last = end.ok_or((503, reason.to_owned()))?;
+        bytes = slice;
     }
-    writer.encoded(&bytes[..bytes.len() - END_BYTES]).map_err(failed)?;
+
+    writer.encoded(&bytes[..bytes.len() - END_BYTES]).map_err(write_error)?;
     let digest = shared.config.digest_enabled.then_some(digest as i64);
-    let mut file = writer.finish(zxid, digest).map_err(failed)?;
-    let bytes = file.stream_position().map_err(failed)?;
-    file.rewind().map_err(failed)?;
+    let mut file = writer.finish(zxid, digest).map_err(write_error)?;
+    let bytes = file.stream_position().map_err(write_error)?;
+    file.rewind().map_err(write_error)?;
     Ok(Taken { zxid, bytes, file: Some(file) })
 }
 
@@ -232,34 +262,38 @@ pub fn restore(
         ));
     }
     if shared.queries.ask(|view| view.core.role()).map_err(unanswered)? != ServerRole::Standalone {
-        return Err((409, OF_A_MEMBER.to_owned()));
+        return Err((409, NOT_STANDALONE.to_owned()));
     }
-    let (_running, began) = (begin(shared, 1)?, Instant::now());
-    let (restored, from) = (replace_state(shared, body), caller.origin.address.ip());
+
+    let _running = begin(shared, BackupCommand::Restore)?;
+    let started = Instant::now();
+    let restored = replace_state(shared, body);
+    let caller_ip = caller.origin.address.ip();
     match &restored {
         Ok(zxid) => {
-            lock(&shared.counts).restore_ms.add(began.elapsed().as_millis() as i64);
-            log::warn!("admin: restored zxid={zxid} by={from} (all earlier data is replaced)");
+            lock(&shared.counts).restore_ms.add(started.elapsed().as_millis() as i64);
+            log::warn!("admin: restored zxid={zxid} by={caller_ip} (all earlier data is replaced)");
         }
         Err(error) => {
             shared.count(Metric::restore_error_count);
-            log::warn!("admin: restore_failed by={from} reason={:?}", error.log_message());
+            log::warn!("admin: restore_failed by={caller_ip} reason={:?}", error.log_message());
         }
     }
     restored.map_err(RestoreError::into_response)
 }
 
 fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, RestoreError> {
-    let place = shared
+    let location = shared
         .queries
         .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));
-    let (dir, cluster) = place.map_err(unanswered)?;
-    let failed = |error: io::Error| -> Refusal {
+    let (dir, cluster) = location.map_err(unanswered)?;
+    let write_error = |error: io::Error| -> Refusal {
         (500, format!("cannot write in {}: {error}", dir.display()))
     };
+
     // The upload, the snapshot that is made of it, and as much again for the log.
-    let (mut file, bytes_max) =
-        (scratch_file(&dir).map_err(failed)?, space(&dir).map_err(failed)?.0 / 3);
+    let mut file = scratch_file(&dir).map_err(write_error)?;
+    let bytes_max = space(&dir).map_err(write_error)?.0 / 3;
     body.copy_to(&mut file, bytes_max).map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => {
             (413, format!("the body is above {bytes_max} bytes, a third of the free space"))
@@ -268,12 +302,14 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Res
         | ErrorKind::UnexpectedEof
         | ErrorKind::TimedOut
         | ErrorKind::ConnectionReset => (400, format!("the body did not arrive whole: {error}")),
-        _ => failed(error),
+        _ => write_error(error),
     })?;
-    file.rewind().map_err(failed)?;
+
+    file.rewind().map_err(write_error)?;
     let loaded = restore::load(file, &shared.config);
     let mut state = loaded.map_err(|detail| RestoreError::InvalidSnapshot { detail })?;
-    restore::write_received(&mut state, &dir, cluster).map_err(failed)?;
+    restore::write_received(&mut state, &dir, cluster).map_err(write_error)?;
+
     let zxid = state.tree.last_zxid();
     let order = Order::Restore(Box::new(state));
     shared.queries.insist(|view| view.order = Some(order)).map_err(unanswered)?;

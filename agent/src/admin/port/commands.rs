@@ -57,17 +57,17 @@ const COMMANDS: [&[&str]; 29] = [
     &["zabstate"],
 ];
 /// Commands that a server answers also while it does not serve.
-const ALWAYS: [&str; 6] =
+const ALWAYS_AVAILABLE: [&str; 6] =
     ["environment", "get_trace_mask", "monitor", "set_trace_mask", "system_properties", "zabstate"];
 /// Commands whose answer grows with the number of clients.
-const LONG: [&str; 6] =
+const LARGE_RESPONSE_COMMANDS: [&str; 6] =
     ["connections", "dump", "stats", "watch_summary", "watches", "watches_by_path"];
-const BY_POST: [&str; 2] = ["restore", "shed_connections"];
-const FOR_ADMINISTRATORS: [&str; 3] = ["restore", "shed_connections", "snapshot"];
+const POST_COMMANDS: [&str; 2] = ["restore", "shed_connections"];
+const PRIVILEGED_COMMANDS: [&str; 3] = ["restore", "shed_connections", "snapshot"];
 
 /// The name of the command that a caller asks for.
-pub fn find(asked: &str) -> Option<&'static str> {
-    COMMANDS.iter().find(|names| names.contains(&asked)).map(|names| names[0])
+pub fn find(requested: &str) -> Option<&'static str> {
+    COMMANDS.iter().find(|names| names.contains(&requested)).map(|names| names[0])
 }
 
 /// The page with a link to each command.
@@ -93,37 +93,43 @@ fn failure(name: &str, (status, reason): Refusal) -> Response {
 
 /// Adds `command`, and `error` unless the fields have one.
 fn success(name: &str, fields: Json) -> Response {
-    let has_error =
-        matches!(&fields, Json::Object(all) if all.first().is_some_and(|it| it.0 == "error"));
-    let fields = fields.and(object! { "command": name });
-    respond(200, &if has_error { fields } else { fields.and(object! { "error": Json::Null }) })
+    let has_error = match &fields {
+        Json::Object(entries) => entries.first().is_some_and(|(key, _)| key == "error"),
+        _ => false,
+    };
+    let mut fields = fields.and(object! { "command": name });
+    if !has_error {
+        fields = fields.and(object! { "error": Json::Null });
+    }
+    respond(200, &fields)
 }
 
 pub fn run(
     shared: &Shared,
     caller: &Caller,
-    asked: &str,
+    requested: &str,
     request: &Request,
     body: &mut Body<'_, Link>,
 ) -> Response {
-    let Some(name) = find(asked) else {
-        return failure(asked, (200, format!("Unknown command: {asked}")));
+    let Some(name) = find(requested) else {
+        return failure(requested, (200, format!("Unknown command: {requested}")));
     };
     match refusal(shared, caller, name) {
         Ok(None) => {}
-        Ok(Some(refusal)) => return failure(asked, refusal),
-        Err(why) => return failure(asked, unanswered(why)),
+        Ok(Some(refusal)) => return failure(requested, refusal),
+        Err(error) => return failure(requested, unanswered(error)),
     }
-    if BY_POST.contains(&name) != (request.method == "POST") {
-        let allowed = if BY_POST.contains(&name) { "POST" } else { "GET, HEAD" };
-        return failure(asked, (405, format!("this command takes {allowed}")))
+    if POST_COMMANDS.contains(&name) != (request.method == "POST") {
+        let allowed = if POST_COMMANDS.contains(&name) { "POST" } else { "GET, HEAD" };
+        return failure(requested, (405, format!("this command takes {allowed}")))
             .with("Allow", allowed);
     }
+
     // The answer is formatted under the lock too.
-    let _one_at_a_time = LONG.contains(&name).then(|| lock(&shared.long_list));
+    let _one_at_a_time = LARGE_RESPONSE_COMMANDS.contains(&name).then(|| lock(&shared.long_list));
     let fields = match name {
         "snapshot" => {
-            return snapshot(shared, caller, request).unwrap_or_else(|why| failure(name, why));
+            return snapshot(shared, caller, request).unwrap_or_else(|error| failure(name, error));
         }
         "restore" => {
             backup::restore(shared, caller, body).map(|zxid| object! { "last_zxid": zxid.0 })
@@ -131,48 +137,65 @@ pub fn run(
         "shed_connections" => shed(shared, body),
         _ => fields(&caller.rights, name, request).map_err(unanswered),
     };
-    fields.map_or_else(|why| failure(name, why), |fields| success(name, fields))
+    match fields {
+        Ok(fields) => success(name, fields),
+        Err(refusal) => failure(name, refusal),
+    }
 }
 
 fn refusal(shared: &Shared, caller: &Caller, name: &str) -> Result<Option<Refusal>, Unanswered> {
-    if !ALWAYS.contains(&name) {
+    if !ALWAYS_AVAILABLE.contains(&name) {
         match shared.queries.ask(|view| view.serves()) {
             Ok(false) | Err(Unanswered::Starting) => {
                 return Ok(Some((200, NOT_SERVING.trim_end().to_owned())));
             }
-            other => other?,
-        };
+            Ok(true) => {}
+            Err(error) => return Err(error),
+        }
     }
-    match FOR_ADMINISTRATORS.contains(&name) {
-        true => caller.refusal_as_administrator(),
-        false => caller.refusal_as_reader(),
+    if PRIVILEGED_COMMANDS.contains(&name) {
+        caller.refusal_as_administrator()
+    } else {
+        caller.refusal_as_reader()
     }
 }
 
 fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unanswered> {
-    let (shared, queries) = (rights.shared(), &rights.shared().queries);
+    let shared = rights.shared();
+    let queries = &rights.shared().queries;
     match name {
         "configuration" => queries.ask(configuration),
-        "connection_stat_reset" | "observer_connection_stat_reset" | "stat_reset" => reset(shared, name),
+        "connection_stat_reset" | "observer_connection_stat_reset" | "stat_reset" => {
+            reset(shared, name)
+        }
         "connections" => lists::connections(rights, true),
-        "dirs" => sizes(shared).map(|(data, log)| object! { "datadir_size": data, "logdir_size": log }),
+        "dirs" => {
+            let (data_bytes, log_bytes) = directory_sizes(shared)?;
+            Ok(object! { "datadir_size": data_bytes, "logdir_size": log_bytes })
+        }
         "dump" => lists::dump(rights),
         "environment" => Ok(Json::map(environment::pairs(&version()))),
         "get_trace_mask" => queries.ask(|view| object! { "tracemask": view.info.trace_mask }),
-        "hash" => queries.ask(|view| view.core.digests().collect::<Vec<_>>()).map(|all| {
-            let entry = |(zxid, digest): (zk_wire::Zxid, u64)| object! { "zxid": zxid.0, "digest": digest, "digest_version": 2 };
-            object! { "digests": Json::list(all.into_iter().map(entry)) }
-        }),
+        "hash" => {
+            let digests = queries.ask(|view| view.core.digests().collect::<Vec<_>>())?;
+            let entries = digests.into_iter().map(|(zxid, digest)| {
+                object! { "zxid": zxid.0, "digest": digest, "digest_version": 2 }
+            });
+            Ok(object! { "digests": Json::list(entries) })
+        }
         "initial_configuration" => {
             let lines = shared.settings.given.iter().map(|(key, value)| format!("{key}={value}\n"));
             // Apache's members have no such text.
             let text = shared.config.ensemble.is_none().then(|| lines.collect::<String>());
             Ok(object! { "initial_configuration": text })
         }
-        "is_read_only" => queries.ask(|view| object! { "read_only": view.core.role() == ServerRole::ReadOnly }),
+        "is_read_only" => {
+            queries.ask(|view| object! { "read_only": view.core.role() == ServerRole::ReadOnly })
+        }
         "last_snapshot" => shared.newest_snapshot().map(|newest| {
-            let (zxid, at_s) = newest.map_or((-1, -1), |(zxid, at_s, _)| (zxid.0, at_s));
-            object! { "zxid": format!("{zxid:x}"), "timestamp": at_s }
+            let (zxid, modified_s) =
+                newest.map_or((-1, -1), |(zxid, modified_s, _)| (zxid.0, modified_s));
+            object! { "zxid": format!("{zxid:x}"), "timestamp": modified_s }
         }),
         "leader" => queries.ask(ensemble::leader),
         "monitor" => monitor(shared),
@@ -181,7 +204,11 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
         "set_trace_mask" => set_trace_mask(shared, request.argument("traceMask")),
         "stats" => Ok(server_stats(shared)?.and(lists::connections(rights, false)?)),
         "system_properties" => {
-            let given = shared.settings.given.iter().map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
+            let given = shared
+                .settings
+                .given
+                .iter()
+                .map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
             Ok(Json::map(environment::pairs(&version())).and(Json::map(given)))
         }
         "voting_view" => queries.ask(ensemble::voting_view),
@@ -224,7 +251,7 @@ fn reset(shared: &Shared, name: &str) -> Result<Json, Unanswered> {
     Ok(object! {})
 }
 
-fn sizes(shared: &Shared) -> Result<(u64, u64), Unanswered> {
+fn directory_sizes(shared: &Shared) -> Result<(u64, u64), Unanswered> {
     shared.own_dirs().map(|(data, log)| (dir_bytes(&data), dir_bytes(&log)))
 }
 
@@ -240,11 +267,13 @@ fn buffer_sizes(Sizes { last, min, max }: Sizes) -> Json {
 }
 
 fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
-    let (data_bytes, log_bytes) = sizes(shared)?;
+    let (data_bytes, log_bytes) = directory_sizes(shared)?;
     shared.queries.ask(move |view| {
-        let (status, role, replies) =
-            (view.core.status(), view.core.role(), view.core.measures().replies);
-        let (stats, counters) = (&status.stats, &view.clients.counters);
+        let status = view.core.status();
+        let role = view.core.role();
+        let replies = view.core.measures().replies;
+        let stats = &status.stats;
+        let counters = &view.clients.counters;
         let server = object! {
             "packets_sent": stats.sent + counters.words_answered,
             "packets_received": counters.packets_received,
@@ -265,35 +294,37 @@ fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
             "non_mtlslocal_conn_count": counters.plain_local,
             "uptime": view.now.mono_ms - view.info.started_ms,
         };
-        let leads = view.info.ensemble.as_ref().filter(|_| matches!(role, ServerRole::Leading(_)));
+
         let head = object! {
             "version": version(),
             "read_only": role == ServerRole::ReadOnly,
             "server_stats": server,
             "client_response": buffer_sizes(replies),
         };
-        let proposals =
-            Json::map(leads.map(|info| ("proposal_stats", buffer_sizes(info.proposals))));
+        let proposals = match (role, &view.info.ensemble) {
+            (ServerRole::Leading(_), Some(ensemble)) => {
+                object! { "proposal_stats": buffer_sizes(ensemble.proposals) }
+            }
+            _ => object! {},
+        };
         head.and(proposals).and(object! { "node_count": status.znodes })
     })
 }
 
-fn set_trace_mask(shared: &Shared, given: Option<&str>) -> Result<Json, Unanswered> {
-    const NEEDED: &str = "setTraceMask requires long traceMask argument";
-    match given.map(|text| (text, text.parse::<i64>())) {
-        None => Ok(object! { "error": NEEDED }),
-        Some((text, Err(_))) => Ok(object! { "error": format!("{NEEDED}, got {text}") }),
-        Some((_, Ok(mask))) => {
-            shared.queries.ask(move |view| view.info.trace_mask = mask)?;
-            Ok(object! { "tracemask": mask })
-        }
-    }
+fn set_trace_mask(shared: &Shared, argument: Option<&str>) -> Result<Json, Unanswered> {
+    const MASK_REQUIRED: &str = "setTraceMask requires long traceMask argument";
+    let Some(text) = argument else { return Ok(object! { "error": MASK_REQUIRED }) };
+    let Ok(mask) = text.parse::<i64>() else {
+        return Ok(object! { "error": format!("{MASK_REQUIRED}, got {text}") });
+    };
+    shared.queries.ask(move |view| view.info.trace_mask = mask)?;
+    Ok(object! { "tracemask": mask })
 }
 
 fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Response, Refusal> {
-    let streams =
+    let is_streaming =
         request.argument("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
-    let backup::Taken { zxid, bytes, file } = backup::snapshot(shared, caller, streams)?;
+    let backup::Taken { zxid, bytes, file } = backup::snapshot(shared, caller, is_streaming)?;
     let response = match file {
         Some(file) => Response::new(200, "application/octet-stream", Content::File(file, bytes)),
         None => success("snapshot", object! {}),
@@ -303,17 +334,19 @@ fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Respo
 
 /// The command of 3.10. Its body is `{"percentage": N}`.
 fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Refusal> {
-    let bad = |reason: &str| (400, reason.to_owned());
+    let bad_request = |reason: &str| (400, reason.to_owned());
     let mut bytes = Vec::new();
-    body.copy_to(&mut bytes, 1024).map_err(|_| bad("The body is not a small JSON object"))?;
+    body.copy_to(&mut bytes, 1024)
+        .map_err(|_| bad_request("The body is not a small JSON object"))?;
     let text = String::from_utf8_lossy(&bytes);
     let inner = text.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
-    let mut fields = inner.ok_or_else(|| bad("The body is not a JSON object"))?.split(',');
+    let mut fields = inner.ok_or_else(|| bad_request("The body is not a JSON object"))?.split(',');
     let value = fields
         .find_map(|field| field.trim().strip_prefix("\"percentage\"")?.trim().strip_prefix(':'));
-    let value = value.ok_or_else(|| bad("Missing required field: percentage"))?;
+    let value = value.ok_or_else(|| bad_request("Missing required field: percentage"))?;
     let percent = value.trim().parse::<u64>().ok().filter(|percent| *percent <= 100);
-    let percent = percent.ok_or_else(|| bad("Percentage must be between 0 and 100"))?;
+    let percent = percent.ok_or_else(|| bad_request("Percentage must be between 0 and 100"))?;
+
     let closed = lists::shed(shared, percent).map_err(unanswered)?;
     log::warn!("admin: connections_shed count={closed} percent={percent}");
     Ok(object! { "connections_shed": closed, "percentage_requested": percent })

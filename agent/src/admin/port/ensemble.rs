@@ -14,10 +14,10 @@ pub fn place((host, port): &HostPort) -> String {
 }
 
 /// A member's client address: this server's own, or that of a server line.
-fn client_address(overview: &Overview, sid: i64, own: SocketAddr) -> String {
+fn client_address(overview: &Overview, sid: i64, own_address: SocketAddr) -> String {
     match overview.members.clients.get(&sid) {
         Some(listed) => place(&(listed.host.clone(), listed.port)),
-        None if sid == overview.me => own.to_string(),
+        None if sid == overview.me => own_address.to_string(),
         None => String::new(),
     }
 }
@@ -55,12 +55,13 @@ pub fn zabstate(view: &mut View<'_>) -> Json {
     let Some(overview) = view.core.overview() else {
         return object! { "voting": false, "zabstate": "" };
     };
-    let (own, zxid) = (overview.members.servers.get(&overview.me), view.core.status().zxid);
+    let member = overview.members.servers.get(&overview.me);
+    let zxid = view.core.status().zxid;
     object! {
         "myid": overview.me,
         "is_leader": overview.leader == Some(overview.me),
-        "quorum_address": addresses(own.map_or(&[], |own| &own.quorum)),
-        "election_address": addresses(own.map_or(&[], |own| &own.election)),
+        "quorum_address": address_properties(member.map_or(&[], |member| &member.quorum)),
+        "election_address": address_properties(member.map_or(&[], |member| &member.election)),
         "client_address": client_address(&overview, overview.me, view.info.address),
         "voting": overview.members.is_voter(overview.me),
         "last_zxid": Json::hex(zxid.0),
@@ -76,27 +77,30 @@ pub fn zabstate(view: &mut View<'_>) -> Json {
 }
 
 /// The properties of Java's MultipleAddresses. A server's own addresses count as reachable.
-fn addresses(places: &[HostPort]) -> Json {
-    let (all, one) = (Json::list(places.iter().map(place)), Json::from(places.first().map(place)));
+fn address_properties(hosts: &[HostPort]) -> Json {
+    let all = Json::list(hosts.iter().map(place));
+    let first = Json::from(hosts.first().map(place));
     object! {
-        "empty": places.is_empty(),
+        "empty": hosts.is_empty(),
         "all_addresses": all.clone(),
-        "wildcard_addresses": Json::list(places.iter().map(|(_, port)| format!("0.0.0.0:{port}"))),
-        "all_ports": Json::list(places.iter().map(|(_, port)| i32::from(*port))),
-        "all_host_strings": Json::list(places.iter().map(|(host, _)| host.as_str())),
-        "reachable_address": one.clone(),
+        "wildcard_addresses": Json::list(hosts.iter().map(|(_, port)| format!("0.0.0.0:{port}"))),
+        "all_ports": Json::list(hosts.iter().map(|(_, port)| i32::from(*port))),
+        "all_host_strings": Json::list(hosts.iter().map(|(host, _)| host.as_str())),
+        "reachable_address": first.clone(),
         "all_reachable_addresses": all.clone(),
         "all_reachable_addresses_or_all": all,
-        "reachable_or_one": one.clone(),
-        "one": one,
+        "reachable_or_one": first.clone(),
+        "one": first,
     }
 }
 
 pub fn observers(view: &mut View<'_>) -> Json {
     let learners = view.core.overview().map(|overview| overview.learners).unwrap_or_default();
-    let all = learners.iter().filter(|learner| learner.observer && learner.serves).filter_map(
-        |observer| {
-            let (address, queued_bytes, sends) = view.peers?.stats_of(observer.peer)?;
+    let observers = learners
+        .iter()
+        .filter(|learner| learner.observer && learner.serves)
+        .filter_map(|observer| {
+            let (address, queued_bytes, packets_sent) = view.peers?.stats_of(observer.peer)?;
             Some(object! {
                 "remote_socket_address": address.map(crate::admin::format::peer),
                 "sid": observer.sid,
@@ -105,13 +109,15 @@ pub fn observers(view: &mut View<'_>) -> Json {
                 "queued_packets": usize::from(queued_bytes > 0),
                 "queued_packets_size": queued_bytes,
                 "packets_received": observer.packets,
-                "packets_sent": sends,
+                "packets_sent": packets_sent,
                 "requests": observer.requests,
                 "last_zxid": view.core.status().zxid.0,
             })
-        },
-    );
-    let synced =
-        if let ServerRole::Leading(it) = view.core.role() { it.synced_observers } else { 0 };
-    object! { "synced_observers": synced, "observers": Json::list(all) }
+        });
+    let synced = if let ServerRole::Leading(leading) = view.core.role() {
+        leading.synced_observers
+    } else {
+        0
+    };
+    object! { "synced_observers": synced, "observers": Json::list(observers) }
 }

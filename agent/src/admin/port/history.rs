@@ -14,9 +14,9 @@ use crate::json::Json;
 use crate::sys::clock;
 
 /// After this time a search returns what it has, and where to go on.
-const SEARCH_MAX: Duration = Duration::from_secs(5);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The fields of a change in the answer.
-const FIELDS: usize = 9;
+const FIELDS_PER_CHANGE: usize = 9;
 
 pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     if !caller.may_read_history()? {
@@ -24,11 +24,13 @@ pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
             (see zkctl user add --super), or run sudo zkctl history on the server's host";
         return Err(Response::error(403, reason));
     }
+
     let query = query(request)?;
-    let Some(_turn) = Taken::of(&shared.searches, 1, 1) else {
+    let Some(_permit) = Taken::of(&shared.searches, 1, 1) else {
         let busy = Response::error(429, "another search of the history runs; try again");
         return Err(busy.with("Retry-After", "5"));
     };
+
     let (folders, through) = shared.queries.ask(|view| {
         (view.disk.dir().folders().clone(), view.serves().then(|| view.core.tree().last_zxid()))
     })?;
@@ -36,14 +38,17 @@ pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
         return Err(Response::error(503, "this server does not serve; ask another member"));
     };
     wait_until_logged(&folders, applied);
-    let began = Instant::now();
-    let search = Search { folders: &folders, through, go_on: &|_| began.elapsed() < SEARCH_MAX };
+
+    let started = Instant::now();
+    let search =
+        Search { folders: &folders, through, go_on: &|_| started.elapsed() < SEARCH_TIMEOUT };
     let list = List::of(search, &query).map_err(|error| match error {
         HistoryError::Disk(_) => Response::error(500, error),
         _ => Response::error(400, error),
     })?;
-    caller.rights.book(FIELDS * list.size.0, list.size.1);
-    caller.rights.check_size().map(|()| list.json())
+    caller.rights.book(FIELDS_PER_CHANGE * list.size.0, list.size.1);
+    caller.rights.check_size()?;
+    Ok(list.json())
 }
 
 fn query(request: &Request) -> Outcome<Query> {

@@ -40,9 +40,9 @@ const NICE: i32 = 10;
 const STACK_BYTES: usize = 512 << 10;
 /// Bytes of responses above 256 KiB that wait for their readers. One response may be larger.
 const SENDING_BYTES_MAX: usize = 64 << 20;
-const LARGE_BYTES: usize = 256 << 10;
+const LARGE_RESPONSE_BYTES: usize = 256 << 10;
 /// How often certificates are looked at and a port that was in use is tried again, in ms.
-const CHORES_EVERY_MS: u16 = 2000;
+const MAINTENANCE_INTERVAL_MS: u16 = 2000;
 /// The pause after each accepted connection, so that a flood of them costs little.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(1);
 
@@ -82,34 +82,46 @@ struct Endpoint {
 /// When a standalone server cannot open the admin port, as in Apache's server. In all other cases the
 /// server logs the error and keeps trying.
 pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotBound> {
-    let (admin, mut secured, mut endpoints) = (&settings.admin, Secured::new(settings), Vec::new());
+    let admin = &settings.admin;
+    let mut secured = Secured::new(settings);
+    let mut endpoints = Vec::new();
     let mut certificates = [None, None];
     let ports =
         [("admin.serverPort", &admin.port), ("metricsProvider.httpPort", &admin.metrics_port)];
-    for (at, (key, port)) in ports.into_iter().enumerate() {
+    for (index, (key, port)) in ports.into_iter().enumerate() {
         let Some(port) = port else { continue };
-        let offer = if at == 0 {
+        let is_admin_port = index == 0;
+        let offer = if is_admin_port {
             Offer::All { checks_host: port.address.ip().is_loopback() }
         } else {
             Offer::Metrics
         };
         let listener = match bind(port, offer) {
-            Err(error) if at == 0 && settings.peers.is_none() => return Err((key, port.address, error)),
-            bound => bound.inspect_err(|error| {
-                log::warn!("admin: not_listening address={} error=\"{error}\" (it is tried again; see {key})", port.address);
-            }),
+            Ok(listener) => Some(listener),
+            Err(error) if is_admin_port && settings.peers.is_none() => {
+                return Err((key, port.address, error));
+            }
+            Err(error) => {
+                log::warn!(
+                    "admin: not_listening address={} error=\"{error}\" (it is tried again; see {key})",
+                    port.address
+                );
+                None
+            }
         };
+
         let mut endpoint = Endpoint::new(
-            Socket::Tcp(Box::new(port.clone()), listener.ok()),
+            Socket::Tcp(Box::new(port.clone()), listener),
             offer,
-            CONNECTIONS_MAX[at],
+            CONNECTIONS_MAX[index],
         );
         if let Some(in_use) = InUse::for_http(port) {
-            let stats = Arc::clone(in_use.server.stats());
-            secured = if at == 0 { secured.with_admin(stats) } else { secured };
+            if is_admin_port {
+                secured = secured.with_admin(Arc::clone(in_use.server.stats()));
+            }
             let watched = Certificates::new(in_use, &(Arc::new(|| ()) as Wake));
-            certificates[at] = Some(Arc::new(Mutex::new(watched)));
-            endpoint.certificates = certificates[at].clone();
+            certificates[index] = Some(Arc::new(Mutex::new(watched)));
+            endpoint.certificates = certificates[index].clone();
         }
         endpoints.push(endpoint);
     }
@@ -117,11 +129,12 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
     if endpoints.is_empty() {
         return Ok(None);
     }
+
     let (queue, queries) = queries::open(wake);
     let shared = Arc::new(Shared::new(settings, secured, queries));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
         let shared = Arc::clone(&shared);
-        Ok((stop, spawn("zk-admin", move || accept_all(&shared, endpoints, &stopped))?))
+        Ok((stop, spawn("zk-admin", move || accept_loop(&shared, endpoints, &stopped))?))
     });
     let stop =
         started.inspect_err(|error| log::error!("admin: not_started error=\"{error}\"")).ok();
@@ -130,11 +143,11 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
 
 /// The private socket, and the one for probes, which units without any rights may ask.
 fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = Endpoint> {
-    let at_runtime = |name| Some(reload_result::file()?.with_file_name(name));
-    let private = private.or_else(|| at_runtime("admin.sock"));
+    let in_runtime_dir = |name| Some(reload_result::file()?.with_file_name(name));
+    let private = private.or_else(|| in_runtime_dir("admin.sock"));
     let sockets = [
         (private, Offer::All { checks_host: false }, 0o600, " (see agent.adminSocket)"),
-        (at_runtime("health.sock"), Offer::Probes, 0o666, ""),
+        (in_runtime_dir("health.sock"), Offer::Probes, 0o666, ""),
     ];
     sockets.into_iter().filter_map(|(path, offer, mode, remedy)| {
         let path = path.filter(|path| !path.as_os_str().is_empty())?;
@@ -187,10 +200,12 @@ fn bind(port: &HttpPort, offer: Offer) -> io::Result<Listener> {
 fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
     let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
     if is_socket
-        && UnixStream::connect(path).is_err_and(|e| e.kind() == io::ErrorKind::ConnectionRefused)
+        && UnixStream::connect(path)
+            .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     {
         std::fs::remove_file(path)?;
     }
+
     let socket = UnixListener::bind(path)?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?;
     socket.set_nonblocking(true)?;
@@ -198,7 +213,7 @@ fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
     Ok(socket)
 }
 
-fn accept_all(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &UnixStream) {
+fn accept_loop(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &UnixStream) {
     // The threads of the connections inherit it.
     lower_thread_priority(NICE);
     loop {
@@ -211,13 +226,16 @@ fn accept_all(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &Unix
         let fds = [stopped.as_fd()].into_iter().chain(listeners);
         let mut fds: Vec<PollFd> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         // After an error, as after a timeout, the listeners are tried.
-        let _ = poll(&mut fds, CHORES_EVERY_MS);
+        let _ = poll(&mut fds, MAINTENANCE_INTERVAL_MS);
         if fds[0].any() == Some(true) {
             break;
         }
-        endpoints.iter_mut().for_each(|endpoint| endpoint.accept(shared));
+        for endpoint in &mut endpoints {
+            endpoint.accept(shared);
+        }
         thread::sleep(ACCEPT_PAUSE);
     }
+
     for endpoint in endpoints {
         if let Socket::Unix(_, path) = endpoint.socket {
             // The next start replaces a file that stays.
@@ -235,8 +253,8 @@ impl Endpoint {
     /// The next connection, its address, and the kind of its port.
     fn next(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr, PortKind)>> {
         match &mut self.socket {
-            Socket::Tcp(port, none @ None) => {
-                *none = bind(port, self.offer).ok();
+            Socket::Tcp(port, unbound @ None) => {
+                *unbound = bind(port, self.offer).ok();
                 Ok(None)
             }
             Socket::Tcp(port, Some(listener)) => {
@@ -248,17 +266,23 @@ impl Endpoint {
                 // The file had the default mode for a moment.
                 let user = getsockopt(&socket, sockopt::PeerCredentials)?.uid();
                 let is_trusted = user == 0 || user == nix::unistd::geteuid().as_raw();
+                if !is_trusted && self.offer != Offer::Probes {
+                    return Ok(None);
+                }
+
                 let socket = TcpStream::from_std(OwnedFd::from(socket).into());
-                Ok((is_trusted || self.offer == Offer::Probes).then(|| {
-                    (socket, SocketAddr::new(IpAddr::from([127, 0, 0, 1]), 0), PortKind::Plain)
-                }))
+                let address = SocketAddr::new(IpAddr::from([127, 0, 0, 1]), 0);
+                Ok(Some((socket, address, PortKind::Plain)))
             }
         }
     }
 
     fn accept(&mut self, shared: &Arc<Shared>) {
         let now_ms = clock::now().mono_ms;
-        self.certificates.iter().for_each(|certificates| _ = lock(certificates).look(now_ms));
+        if let Some(certificates) = &self.certificates {
+            let _ = lock(certificates).look(now_ms);
+        }
+
         let next = self
             .next(now_ms)
             .inspect_err(|error| log::warn!("admin: accept_failed error=\"{error}\""));
@@ -266,16 +290,19 @@ impl Endpoint {
         if Arc::strong_count(&self.refusals) > self.connections_max {
             lock(&self.refusals).warn("admin: refused", address, "too many connections", now_ms);
             let refusal = Response::error(503, "this port has too many connections; try again");
-            // A new socket takes these few bytes at once.
-            let _ = (kind != PortKind::Secure).then(|| refusal.send(&mut socket, true, false));
+            if kind != PortKind::Secure {
+                // This short response always fits in the send buffer of a new socket.
+                let _ = refusal.send(&mut socket, true, false);
+            }
             *lock(&shared.counts).requests.entry(("other", 503)).or_default() += 1;
             return;
         }
+
         let (doubt, is_server_user) = match (&self.socket, self.offer) {
             (Socket::Tcp(..), Offer::All { .. }) => match socket.local_addr() {
-                Ok(ours) => {
-                    let doubt = shared.trusted_users.doubt(ours, address);
-                    (doubt, origin::is_server_user(ours, address))
+                Ok(local) => {
+                    let doubt = shared.trusted_users.doubt(local, address);
+                    (doubt, origin::is_server_user(local, address))
                 }
                 Err(_) => return,
             },
@@ -289,6 +316,7 @@ impl Endpoint {
             has_tls: false,
             certificate: None,
         };
+
         let connection = Connection {
             link: Link::new(
                 Stream::new(socket, false),
@@ -328,7 +356,8 @@ impl Connection {
             (true, Some(tls)) => match self.shake_hands(&tls) {
                 // A browser hangs up when it is asked for a certificate, and returns with one.
                 Err(error) if matches!(error.kind(), UnexpectedEof | ConnectionReset) => {
-                    return log::debug!("admin: hung_up peer={}", self.origin.address);
+                    log::debug!("admin: hung_up peer={}", self.origin.address);
+                    return;
                 }
                 result => result.err().map(|error| error.to_string()),
             },
@@ -339,10 +368,13 @@ impl Connection {
                 Some(reason.to_owned())
             }
             (false, tls) => {
-                tls.iter().for_each(|_| self.shared.count(Metric::insecure_admin_count));
+                if tls.is_some() {
+                    self.shared.count(Metric::insecure_admin_count);
+                }
                 None
             }
         };
+
         match refusal {
             Some(reason) => lock(refusals).warn(
                 "admin: refused",
@@ -376,7 +408,7 @@ impl Connection {
                 let mut body = Body::of(&request, &mut self.link);
                 let (name, mut response) =
                     route::answer(&self.shared, self.offer, &self.origin, &request, &mut body);
-                if self.origin.has_tls && request.header("host").is_some_and(is_name) {
+                if self.origin.has_tls && request.header("host").is_some_and(is_host_name) {
                     response = response
                         .with("Strict-Transport-Security", "max-age=86400; includeSubDomains");
                 }
@@ -388,23 +420,32 @@ impl Connection {
                 )
             }
         };
-        let large = Some(response.memory_bytes()).filter(|bytes| *bytes > LARGE_BYTES);
-        let taken =
-            large.map(|bytes| Taken::of(&self.shared.sending_bytes, bytes, SENDING_BYTES_MAX));
-        if matches!(taken, Some(None)) {
+
+        // The reservation is held until the response has been sent.
+        let bytes = response.memory_bytes();
+        let is_large = bytes > LARGE_RESPONSE_BYTES;
+        let reservation = if is_large {
+            Taken::of(&self.shared.sending_bytes, bytes, SENDING_BYTES_MAX)
+        } else {
+            None
+        };
+        if is_large && reservation.is_none() {
             response = Response::error(
                 503,
                 "other callers have not read their large answers yet; try again",
             );
         }
+
         if let 401 | 403 = response.status {
             // The answer has the reason, which may name a path.
-            let lacks = if response.status == 401 { "a login" } else { "the permission" };
-            let (reason, now_ms) = (format!("it lacks {lacks} for {name}"), clock::now().mono_ms);
+            let requirement = if response.status == 401 { "a login" } else { "the permission" };
+            let reason = format!("it lacks {requirement} for {name}");
+            let now_ms = clock::now().mono_ms;
             let peer = self.origin.address;
             let level = lock(refusals).level(peer.ip(), &reason, now_ms);
             log::log!(level, "admin: refused peer={peer} reason=\"{reason}\"");
         }
+
         *lock(&self.shared.counts).requests.entry((name, response.status)).or_default() += 1;
         let is_backup = has_body && response.is_download();
         let is_sent = response.send(&mut self.link, has_body, keeps_alive).is_ok();
@@ -420,7 +461,7 @@ impl Connection {
 }
 
 /// Whether the header Host holds a name, not an address. Browsers ignore HSTS for addresses.
-fn is_name(host: &str) -> bool {
+fn is_host_name(host: &str) -> bool {
     !host.starts_with('[')
         && host.split(':').next().is_some_and(|name| name.parse::<IpAddr>().is_err())
 }

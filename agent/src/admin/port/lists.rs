@@ -22,10 +22,15 @@ use crate::json::{Json, object};
 pub const ITEMS_PER_PIECE: usize = 256;
 /// Slots of the tree that one piece looks at.
 pub const SLOTS_PER_PIECE: u32 = 2048;
-/// The fields of a connection, and about the bytes of their text.
-const CONNECTION_SIZE: (usize, usize) = (16, 512);
+/// The number of connection slots that one query considers for closing. It is small because each
+/// close needs a system call.
+const SHED_SLOTS_PER_BATCH: u32 = 16;
+/// The number of JSON fields per connection.
+const CONNECTION_FIELDS: usize = 16;
+/// The approximate size of a connection's JSON text.
+const CONNECTION_BYTES: usize = 512;
 /// About the text of a session's id in a list.
-const ID_BYTES: usize = 21;
+const SESSION_ID_BYTES: usize = 21;
 
 struct Connection {
     peer: SocketAddr,
@@ -41,7 +46,8 @@ struct Connection {
 
 impl Connection {
     fn of(slot: u32, view: &View<'_>) -> Option<Connection> {
-        let (conn, status) = (view.clients.get(slot)?, view.core.conn_status(ConnId(slot)));
+        let conn = view.clients.get(slot)?;
+        let status = view.core.conn_status(ConnId(slot));
         let status = status.as_ref();
         Some(Connection {
             peer: conn.peer,
@@ -87,19 +93,24 @@ impl Connection {
 /// The slots of one piece, and the first one of the next.
 fn slots(first: u32, view: &View<'_>) -> (std::ops::Range<u32>, Option<u32>) {
     let end = first + ITEMS_PER_PIECE as u32;
-    (first..end, Some(end).filter(|end| *end < view.clients.slots()))
+    (first..end, (end < view.clients.slots()).then_some(end))
 }
 
 /// The fields `connections` and `secure_connections`.
 pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
-    let (mut plain, mut secure) = (Vec::new(), Vec::new());
-    let piece = |first, view: &mut View<'_>| {
+    let mut plain = Vec::new();
+    let mut secure = Vec::new();
+    let next_batch = |first, view: &mut View<'_>| {
         let (slots, next) = slots(first, view);
         (slots.filter_map(|slot| Connection::of(slot, view)).collect::<Vec<_>>(), next)
     };
-    rights.shared().queries.in_pieces(0, piece, |found| {
-        for conn in found.iter().filter(|_| rights.book(CONNECTION_SIZE.0, CONNECTION_SIZE.1)) {
-            (if conn.is_secure { &mut secure } else { &mut plain }).push(conn.json(is_full));
+    rights.shared().queries.in_pieces(0, next_batch, |batch| {
+        for conn in batch {
+            if !rights.book(CONNECTION_FIELDS, CONNECTION_BYTES) {
+                break;
+            }
+            let list = if conn.is_secure { &mut secure } else { &mut plain };
+            list.push(conn.json(is_full));
         }
     })?;
     Ok(object! { "connections": Json::List(plain), "secure_connections": Json::List(secure) })
@@ -108,15 +119,19 @@ pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
 /// Closes about `percent` of the connections, and returns their number.
 pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
     let mut closed = 0;
-    let piece = move |slot: u32, view: &mut View<'_>| {
-        let mut rng = zk_core::hash::Rng::new(view.meters.began_us as u64 ^ u64::from(slot) << 40);
-        // Closing costs a system call each.
-        let slots = (slot..slot + 16).filter(|slot| view.clients.get(*slot).is_some());
-        let chosen: Vec<u32> = slots.filter(|_| rng.below(100) < percent).collect();
-        chosen.iter().for_each(|slot| view.clients.drop_now(*slot));
-        (chosen.len(), Some(slot + 16).filter(|next| *next < view.clients.slots()))
+    let next_batch = move |first: u32, view: &mut View<'_>| {
+        let mut rng = zk_core::hash::Rng::new(view.meters.began_us as u64 ^ u64::from(first) << 40);
+        let end = first + SHED_SLOTS_PER_BATCH;
+        let mut count = 0usize;
+        for slot in first..end {
+            if view.clients.get(slot).is_some() && rng.below(100) < percent {
+                view.clients.drop_now(slot);
+                count += 1;
+            }
+        }
+        (count, (end < view.clients.slots()).then_some(end))
     };
-    shared.queries.in_pieces(0, piece, |count| closed += count)?;
+    shared.queries.in_pieces(0, next_batch, |count| closed += count)?;
     Ok(closed)
 }
 
@@ -124,15 +139,19 @@ pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
 pub fn sessions<T: Send + 'static>(
     shared: &Shared,
     row: fn(SessionStatus, &View<'_>) -> T,
-    mut take: impl FnMut(T),
+    mut visit: impl FnMut(T),
 ) -> Result<(), Unanswered> {
     for is_local in [false, true] {
-        let piece = move |first, view: &mut View<'_>| {
-            let mut all = view.core.sessions_from(is_local, first);
-            let rows = all.by_ref().take(ITEMS_PER_PIECE).map(|session| row(session, view));
-            (rows.collect::<Vec<T>>(), all.next().map(|session| session.id))
+        let next_batch = move |first, view: &mut View<'_>| {
+            let mut remaining = view.core.sessions_from(is_local, first);
+            let rows = remaining.by_ref().take(ITEMS_PER_PIECE).map(|session| row(session, view));
+            (rows.collect::<Vec<T>>(), remaining.next().map(|session| session.id))
         };
-        shared.queries.in_pieces(i64::MIN, piece, |rows| rows.into_iter().for_each(&mut take))?;
+        shared.queries.in_pieces(i64::MIN, next_batch, |rows| {
+            for session in rows {
+                visit(session);
+            }
+        })?;
     }
     Ok(())
 }
@@ -140,38 +159,45 @@ pub fn sessions<T: Send + 'static>(
 /// The fields of the command `dump`.
 pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
     let shared = rights.shared();
-    let (mut by_expiry, mut by_owner) = (BTreeMap::<i64, Vec<i64>>::new(), BTreeMap::new());
-    if shared
-        .queries
-        .ask(|view| matches!(view.core.role(), ServerRole::Standalone | ServerRole::Leading(_)))?
-    {
+    let mut by_expiry = BTreeMap::<i64, Vec<i64>>::new();
+    let role = shared.queries.ask(|view| view.core.role())?;
+    if matches!(role, ServerRole::Standalone | ServerRole::Leading(_)) {
         let row = |session: SessionStatus, view: &View<'_>| {
             (view.stepped_ms + session.expires_in_ms, session.id)
         };
-        sessions(shared, row, |(at_ms, id)| {
-            by_expiry.entry(at_ms).or_default().extend(rights.book(1, ID_BYTES).then_some(id))
+        sessions(shared, row, |(expiry_ms, id)| {
+            let ids = by_expiry.entry(expiry_ms).or_default();
+            if rights.book(1, SESSION_ID_BYTES) {
+                ids.push(id);
+            }
         })?;
     }
+
     let rights = rights.clone();
-    let piece = move |first, view: &mut View<'_>| {
-        let (tree, mut found) = (view.core.tree(), Vec::new());
+    let next_batch = move |first, view: &mut View<'_>| {
+        let tree = view.core.tree();
+        let mut batch = Vec::new();
         let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
         for number in numbers {
-            match tree.kind(number) {
-                _ if found.len() == ITEMS_PER_PIECE => return (found, Some(number)),
-                Kind::Ephemeral(owner) => {
-                    found.extend(rights.show_znode(tree, number).map(|it| (owner, it)))
-                }
-                _ => {}
+            if batch.len() == ITEMS_PER_PIECE {
+                return (batch, Some(number));
+            }
+            if let Kind::Ephemeral(owner) = tree.kind(number)
+                && let Some(path) = rights.show_znode(tree, number)
+            {
+                batch.push((owner, path));
             }
         }
-        (found, next.filter(|_| tree.ephemeral_count() > 0 && !rights.is_too_large()))
+        let is_done = tree.ephemeral_count() == 0 || rights.is_too_large();
+        (batch, if is_done { None } else { next })
     };
-    shared.queries.in_pieces(0, piece, |found| {
-        for (owner, path) in found {
+    let mut by_owner = BTreeMap::new();
+    shared.queries.in_pieces(0, next_batch, |batch| {
+        for (owner, path) in batch {
             by_owner.entry(owner).or_insert_with(Vec::new).push(path);
         }
     })?;
+
     Ok(object! {
         "expiry_time_to_session_ids": map_of_lists(by_expiry),
         "session_id_to_ephemeral_paths": map_of_lists(by_owner),
@@ -183,43 +209,53 @@ fn map_of_lists<K: ToString, T: Into<Json>>(map: BTreeMap<K, Vec<T>>) -> Json {
 }
 
 /// Gives each path with watches on its data to `take`, as `copy` has it, with the sessions that watch it.
-fn watched<T: Send + 'static>(
+fn for_each_watched_path<T: Send + 'static>(
     shared: &Shared,
     copy: impl Fn(&DataTree, &str) -> Option<T> + Clone + Send + 'static,
-    mut take: impl FnMut(T, Vec<i64>),
+    mut visit: impl FnMut(T, Vec<i64>),
 ) -> Result<(), Unanswered> {
-    let piece = move |mut entry: usize, view: &mut View<'_>| {
-        let (table, mut found, mut work) = (view.core.watches(), Vec::new(), 0);
+    let next_batch = move |mut entry: usize, view: &mut View<'_>| {
+        let table = view.core.watches();
+        let mut batch = Vec::new();
+        let mut work = 0;
         while entry < table.entries() && work < 4 * ITEMS_PER_PIECE {
             let (path, watchers) = table.entry(entry);
             let on_data = watchers.filter(|(_, marks)| marks & !mark::CHILD != 0);
             let sessions: Vec<i64> = on_data
                 .filter_map(|(conn, _)| Some(view.core.conn_status(conn)?.session))
                 .collect();
-            (entry, work) = (entry + 1, work + 2 + sessions.len());
+            entry += 1;
+            work += 2 + sessions.len();
             if !sessions.is_empty() {
-                found.extend(copy(view.core.tree(), path).map(|path| (path, sessions)));
+                batch.extend(copy(view.core.tree(), path).map(|path| (path, sessions)));
             }
         }
-        (found, Some(entry).filter(|next| *next < table.entries()))
+        (batch, (entry < table.entries()).then_some(entry))
     };
-    shared
-        .queries
-        .in_pieces(0, piece, |found| found.into_iter().for_each(|(path, ids)| take(path, ids)))
+    shared.queries.in_pieces(0, next_batch, |batch| {
+        for (path, ids) in batch {
+            visit(path, ids);
+        }
+    })
 }
 
 /// The same for the paths that the caller may see.
-fn shown(rights: &Rights, take: impl FnMut(String, Vec<i64>)) -> Result<(), Unanswered> {
-    let own = rights.clone();
-    watched(rights.shared(), move |tree, path| own.show(tree, path), take)
+fn for_each_visible_watch(
+    rights: &Rights,
+    visit: impl FnMut(String, Vec<i64>),
+) -> Result<(), Unanswered> {
+    let query_rights = rights.clone();
+    for_each_watched_path(rights.shared(), move |tree, path| query_rights.show(tree, path), visit)
 }
 
 /// The fields of the command `watches`.
 pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
     let mut paths = BTreeMap::<i64, Vec<String>>::new();
-    shown(rights, |path, ids| {
+    for_each_visible_watch(rights, |path, ids| {
         if rights.book(ids.len(), ids.len() * path.len()) {
-            ids.iter().for_each(|id| paths.entry(*id).or_default().push(path.clone()));
+            for id in ids {
+                paths.entry(id).or_default().push(path.clone());
+            }
         }
     })?;
     Ok(object! { "session_id_to_watched_paths": map_of_lists(paths) })
@@ -228,8 +264,8 @@ pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
 /// The fields of the command `watches_by_path`.
 pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
     let mut sessions = BTreeMap::new();
-    shown(rights, |path, ids| {
-        if rights.book(ids.len(), ids.len() * ID_BYTES) {
+    for_each_visible_watch(rights, |path, ids| {
+        if rights.book(ids.len(), ids.len() * SESSION_ID_BYTES) {
             sessions.insert(path, ids);
         }
     })?;
@@ -238,14 +274,17 @@ pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
 
 /// The fields of the command `watch_summary`.
 pub fn watch_summary(shared: &Shared) -> Result<Json, Unanswered> {
-    let (mut sessions, mut paths) = (BTreeSet::new(), 0usize);
+    let mut sessions = BTreeSet::new();
+    let mut paths = 0usize;
     let count = |(), ids| {
         sessions.extend(ids);
         paths += 1;
     };
-    watched(shared, |_, _| Some(()), count)?;
+    for_each_watched_path(shared, |_, _| Some(()), count)?;
     let watches = shared.queries.ask(|view| view.core.watches().counts().data)?;
-    Ok(
-        object! { "num_connections": sessions.len(), "num_paths": paths, "num_total_watches": watches },
-    )
+    Ok(object! {
+        "num_connections": sessions.len(),
+        "num_paths": paths,
+        "num_total_watches": watches,
+    })
 }

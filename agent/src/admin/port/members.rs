@@ -15,47 +15,90 @@ use zk_wire::status::{ServerMode, ServerStatus};
 use super::ensemble::place;
 use super::shared::{Outcome, Shared};
 use crate::admin::queries::lock;
+use crate::admin::view::View;
 use crate::json::{Json, object};
-use crate::metrics::readings::{lag_ms, lag_txns, mode};
+use crate::metrics::readings::{lag_ms, lag_txns, server_mode};
 use crate::net::peers::DialFailure;
 use crate::net::resolver::HostPort;
 use crate::settings::hosts;
 
 /// How long an answer is given again, so that many consoles cause no more traffic than one.
-const KEPT: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// The time for a member to accept a connection, and again to answer.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Members that are asked.
 const PROBES_MAX: usize = 16;
 
 /// Why a member does not serve: a word for programs, and a line for people.
-type Cause = (&'static str, &'static str);
-const REFUSED: Cause = ("refused", "it refuses connections: its process does not run");
-const NO_ROUTE: Cause = ("no_route", "there is no route to its host");
-const NO_NAME: Cause = ("no_name", "the name of its host does not resolve");
-const SILENT: Cause =
+type OutageCause = (&'static str, &'static str);
+const REFUSED: OutageCause = ("refused", "it refuses connections: its process does not run");
+const NO_ROUTE: OutageCause = ("no_route", "there is no route to its host");
+const NO_NAME: OutageCause = ("no_name", "the name of its host does not resolve");
+const SILENT: OutageCause =
     ("silent", "it does not answer: its host is down or cut off, or its process hangs");
-const NO_QUORUM: Cause = ("no_quorum", "it runs, and has no quorum");
-const NOT_CONNECTED: Cause = ("not_connected", "it is not connected to this server");
+const NO_QUORUM: OutageCause = ("no_quorum", "it runs, and has no quorum");
+const NOT_CONNECTED: OutageCause = ("not_connected", "it is not connected to this server");
 
-/// What is known of a member.
-#[derive(Clone, Copy, Default)]
-struct Seen {
-    state: &'static str,
-    zxid: Option<Zxid>,
-    lag_ms: Option<i64>,
-    cause: Option<Cause>,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ObservedState {
+    /// The member is running, and its mode is known.
+    Running(ServerMode),
+    /// The member is catching up with this server, which is the leader.
+    Syncing,
+    /// The member has an election connection to this server, but its mode is unknown.
+    Connected,
+    /// The member accepted the probe's connection but did not respond.
+    Hung,
+    Missing,
 }
 
-impl Seen {
-    fn because(cause: Cause) -> Seen {
-        let state = if cause == NO_QUORUM { "looking" } else { "missing" };
-        Seen { state, cause: Some(cause), ..Seen::default() }
+impl ObservedState {
+    fn name(self) -> &'static str {
+        match self {
+            ObservedState::Running(mode) => mode.name(),
+            ObservedState::Syncing => "syncing",
+            ObservedState::Connected => "connected",
+            ObservedState::Hung => "hung",
+            ObservedState::Missing => "missing",
+        }
+    }
+
+    fn is_replicating(self) -> bool {
+        use ServerMode::{Follower, Leader, Observer};
+        matches!(self, ObservedState::Running(Leader | Follower | Observer))
+    }
+}
+
+/// The information that this server has gathered about one member.
+#[derive(Clone, Copy)]
+struct MemberReport {
+    state: ObservedState,
+    zxid: Option<Zxid>,
+    lag_ms: Option<i64>,
+    cause: Option<OutageCause>,
+}
+
+impl MemberReport {
+    fn new(state: ObservedState) -> MemberReport {
+        MemberReport { state, zxid: None, lag_ms: None, cause: None }
+    }
+
+    fn running(mode: ServerMode, zxid: Option<Zxid>) -> MemberReport {
+        MemberReport { zxid, ..MemberReport::new(ObservedState::Running(mode)) }
+    }
+
+    fn unavailable(cause: OutageCause) -> MemberReport {
+        let state = if cause == NO_QUORUM {
+            ObservedState::Running(ServerMode::Looking)
+        } else {
+            ObservedState::Missing
+        };
+        MemberReport { cause: Some(cause), ..MemberReport::new(state) }
     }
 }
 
 /// What the loop knows.
-struct Own {
+struct LocalView {
     overview: Overview,
     role: ServerRole,
     zxid: Zxid,
@@ -63,51 +106,33 @@ struct Own {
     /// -1 without a plain port.
     client_port: i32,
     /// Members whose last dial has failed, and why.
-    failures: Vec<(i64, Cause)>,
+    failures: Vec<(i64, OutageCause)>,
 }
 
 pub fn members(shared: &Shared) -> Outcome<Json> {
-    let mut kept = lock(&shared.members);
-    if let Some((_, answer)) = kept.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
+    let mut cache = lock(&shared.members);
+    if let Some((_, answer)) =
+        cache.as_ref().filter(|(cached_at, _)| cached_at.elapsed() < CACHE_TTL)
+    {
         return Ok(answer.clone());
     }
-    let asked = shared.queries.ask(|view| {
-        let (status, address) = (view.core.status(), view.info.address);
-        let overview = view.core.overview().ok_or((address, status.zxid))?;
-        let failures = overview.members.servers.iter().filter_map(|(sid, member)| {
-            let why =
-                member.election.iter().find_map(|place| view.peers?.why_unreachable(place))?;
-            Some((*sid, cause_of_dial(why)))
-        });
-        let (failures, role, now_ms) = (failures.collect(), view.core.role(), view.now.mono_ms);
-        Ok(Own {
-            overview,
-            role,
-            zxid: status.logged,
-            now_ms,
-            client_port: view.info.plain_port(),
-            failures,
-        })
-    });
-    let rows = match asked? {
-        Ok(own) => rows(&own),
-        Err((address, zxid)) => {
-            let seen = Seen { state: "standalone", zxid: Some(zxid), ..Seen::default() };
-            vec![row(
-                0,
-                ToString::to_string(&address as &std::net::SocketAddr),
-                (true, true),
-                seen,
-                None,
-            )]
+
+    let (local, address, zxid) = shared
+        .queries
+        .ask(|view| (LocalView::capture(view), view.info.address, view.core.status().zxid))?;
+    let rows = match local {
+        Some(local) => rows(&local),
+        None => {
+            let report = MemberReport::running(ServerMode::Standalone, Some(zxid));
+            vec![row(0, address.to_string(), (true, true), report, None)]
         }
     };
     let answer = object! { "members": Json::List(rows) };
-    *kept = Some((Instant::now(), answer.clone()));
+    *cache = Some((Instant::now(), answer.clone()));
     Ok(answer)
 }
 
-fn cause_of_dial(failure: &DialFailure) -> Cause {
+fn dial_failure_cause(failure: &DialFailure) -> OutageCause {
     match failure {
         DialFailure::Refused => REFUSED,
         DialFailure::UnknownHost => NO_NAME,
@@ -117,30 +142,37 @@ fn cause_of_dial(failure: &DialFailure) -> Cause {
     }
 }
 
-fn rows(own: &Own) -> Vec<Json> {
-    let members = &own.overview.members;
-    let seen: Vec<Seen> = std::thread::scope(|scope| {
-        let begun = members.servers.keys().enumerate().map(|(at, sid)| {
-            let address =
-                own.client_address(*sid).filter(|_| at < PROBES_MAX && own.knows(*sid).is_none());
-            let builder = std::thread::Builder::new().name("zk-admin-probe".to_owned());
-            (
-                *sid,
-                address
-                    .and_then(|address| builder.spawn_scoped(scope, move || probe(&address)).ok()),
-            )
-        });
-        let begun: Vec<_> = begun.collect();
-        let ended =
-            begun.into_iter().map(|(sid, probe)| (sid, probe.and_then(|it| it.join().ok()?)));
-        ended
-            .map(|(sid, probed)| own.knows(sid).unwrap_or_else(|| own.verify(sid, probed)))
-            .collect()
+fn rows(local: &LocalView) -> Vec<Json> {
+    let members = &local.overview.members;
+    let reports = std::thread::scope(|scope| {
+        // Start all probes before waiting for any, so that their timeouts overlap.
+        let mut probes = Vec::new();
+        for (index, &sid) in members.servers.keys().enumerate() {
+            let needs_probe = index < PROBES_MAX && local.known_state(sid).is_none();
+            let thread = if needs_probe && let Some(address) = local.client_address(sid) {
+                let builder = std::thread::Builder::new().name("zk-admin-probe".to_owned());
+                builder.spawn_scoped(scope, move || probe(&address)).ok()
+            } else {
+                None
+            };
+            probes.push((sid, thread));
+        }
+
+        let mut reports = Vec::new();
+        for (sid, thread) in probes {
+            let probed = thread.and_then(|thread| thread.join().ok()?);
+            reports.push(local.known_state(sid).unwrap_or_else(|| local.reconcile(sid, probed)));
+        }
+        reports
     });
-    let newest = seen.iter().find(|seen| seen.state == "leader").and_then(|leader| leader.zxid);
-    let rows = members.servers.iter().zip(seen).map(|((sid, member), seen)| {
+
+    let leader_zxid = reports
+        .iter()
+        .find(|report| report.state == ObservedState::Running(ServerMode::Leader))
+        .and_then(|leader| leader.zxid);
+    let rows = members.servers.iter().zip(reports).map(|((sid, member), report)| {
         let address = member.quorum.first().map(place).unwrap_or_default();
-        row(*sid, address, (!member.observer, *sid == own.overview.me), seen, newest)
+        row(*sid, address, (!member.observer, *sid == local.overview.me), report, leader_zxid)
     });
     rows.collect()
 }
@@ -148,45 +180,71 @@ fn rows(own: &Own) -> Vec<Json> {
 fn row(
     id: i64,
     address: String,
-    (voter, me): (bool, bool),
-    seen: Seen,
-    newest: Option<Zxid>,
+    (is_voter, is_this_server): (bool, bool),
+    report: MemberReport,
+    leader_zxid: Option<Zxid>,
 ) -> Json {
-    let serves = matches!(seen.state, "leader" | "follower" | "observer");
+    let lag = match (leader_zxid, report.zxid) {
+        (Some(leader_zxid), Some(zxid)) if report.state.is_replicating() => {
+            Some(lag_txns(leader_zxid, zxid))
+        }
+        _ => None,
+    };
     object! {
         "id": id,
         "address": address,
-        "voter": voter,
-        "me": me,
-        "state": seen.state,
-        "zxid": seen.zxid.map(|zxid| Json::hex(zxid.0)),
-        "lag_txns": newest.zip(seen.zxid).filter(|_| serves).map(|(newest, has)| lag_txns(newest, has)),
-        "lag_ms": seen.lag_ms,
-        "cause": seen.cause.map(|cause| cause.0),
-        "reason": seen.cause.map(|cause| cause.1),
+        "voter": is_voter,
+        "me": is_this_server,
+        "state": report.state.name(),
+        "zxid": report.zxid.map(|zxid| Json::hex(zxid.0)),
+        "lag_txns": lag,
+        "lag_ms": report.lag_ms,
+        "cause": report.cause.map(|cause| cause.0),
+        "reason": report.cause.map(|cause| cause.1),
     }
 }
 
-impl Own {
+impl LocalView {
+    /// Copies the ensemble state from the event loop. Returns `None` for a standalone server.
+    fn capture(view: &View<'_>) -> Option<LocalView> {
+        let overview = view.core.overview()?;
+        let failures = overview.members.servers.iter().filter_map(|(sid, member)| {
+            let failure =
+                member.election.iter().find_map(|address| view.peers?.why_unreachable(address))?;
+            Some((*sid, dial_failure_cause(failure)))
+        });
+        let failures = failures.collect();
+        Some(LocalView {
+            overview,
+            role: view.core.role(),
+            zxid: view.core.status().logged,
+            now_ms: view.now.mono_ms,
+            client_port: view.info.plain_port(),
+            failures,
+        })
+    }
+
     /// The state of this server, or of a learner of it.
-    fn knows(&self, sid: i64) -> Option<Seen> {
+    fn known_state(&self, sid: i64) -> Option<MemberReport> {
         if sid == self.overview.me {
             return Some(match self.role {
                 ServerRole::Looking | ServerRole::ReadOnly => {
-                    Seen { zxid: Some(self.zxid), ..Seen::because(NO_QUORUM) }
+                    MemberReport { zxid: Some(self.zxid), ..MemberReport::unavailable(NO_QUORUM) }
                 }
-                role => Seen { state: mode(&role), zxid: Some(self.zxid), ..Seen::default() },
+                role => MemberReport::running(server_mode(&role), Some(self.zxid)),
             });
         }
-        Some(match self.overview.learners.iter().find(|learner| learner.sid == sid)? {
-            learner if !learner.serves => Seen { state: "syncing", ..Seen::default() },
-            learner if learner.observer => Seen { state: "observer", ..Seen::default() },
-            it => Seen {
-                state: "follower",
-                zxid: Some(it.has),
-                lag_ms: Some(lag_ms(it, self.now_ms)),
-                cause: None,
-            },
+
+        let learner = self.overview.learners.iter().find(|learner| learner.sid == sid)?;
+        Some(if !learner.serves {
+            MemberReport::new(ObservedState::Syncing)
+        } else if learner.observer {
+            MemberReport::running(ServerMode::Observer, None)
+        } else {
+            MemberReport {
+                lag_ms: Some(lag_ms(learner, self.now_ms)),
+                ..MemberReport::running(ServerMode::Follower, Some(learner.has))
+            }
         })
     }
 
@@ -194,7 +252,8 @@ impl Own {
     fn client_address(&self, sid: i64) -> Option<HostPort> {
         let members = &self.overview.members;
         let host_of = |sid| Some(&members.servers.get(&sid)?.quorum.first()?.0);
-        let (host, own_host) = (host_of(sid)?.clone(), host_of(self.overview.me));
+        let host = host_of(sid)?.clone();
+        let own_host = host_of(self.overview.me);
         match members.clients.get(&sid) {
             Some(listed) if is_wildcard(&listed.host) => Some((host, listed.port)),
             Some(listed) => Some((listed.host.clone(), listed.port)),
@@ -204,55 +263,66 @@ impl Own {
     }
 
     /// Weighs a probe against the connections: a client port may be closed to this host, or be another one.
-    fn verify(&self, sid: i64, probed: Option<Seen>) -> Seen {
-        let (is_linked, leads) =
-            (self.overview.linked.contains(&sid), matches!(self.role, ServerRole::Leading(_)));
-        let is_leader = self.overview.leader == Some(sid) && self.role != ServerRole::Looking;
-        let dialed =
+    fn reconcile(&self, sid: i64, probed: Option<MemberReport>) -> MemberReport {
+        if self.overview.leader == Some(sid) && self.role != ServerRole::Looking {
+            return MemberReport::running(
+                ServerMode::Leader,
+                probed.and_then(|report| report.zxid),
+            );
+        }
+
+        let is_linked = self.overview.linked.contains(&sid);
+        let leads = matches!(self.role, ServerRole::Leading(_));
+        let dial_failure =
             self.failures.iter().find(|(failed, _)| *failed == sid).map(|(_, cause)| *cause);
         match probed {
-            _ if is_leader => {
-                Seen { state: "leader", zxid: probed.and_then(|it| it.zxid), ..Seen::default() }
-            }
-            Some(seen) if seen.cause == Some(NO_QUORUM) => seen,
+            Some(report) if report.cause == Some(NO_QUORUM) => report,
             // The kernel of a hung process keeps its connections.
-            Some(seen) if seen.state == "hung" => Seen::because(SILENT),
-            Some(seen) if seen.cause.is_some() && !is_linked => seen,
-            Some(seen) if seen.cause.is_none() && is_linked && !leads => seen,
-            _ if is_linked && !leads => Seen { state: "connected", ..Seen::default() },
-            _ => Seen::because(dialed.filter(|_| !is_linked).unwrap_or(NOT_CONNECTED)),
+            Some(report) if report.state == ObservedState::Hung => {
+                MemberReport::unavailable(SILENT)
+            }
+            Some(report) if report.cause.is_some() && !is_linked => report,
+            Some(report) if report.cause.is_none() && is_linked && !leads => report,
+            _ if is_linked && !leads => MemberReport::new(ObservedState::Connected),
+            _ if is_linked => MemberReport::unavailable(NOT_CONNECTED),
+            _ => MemberReport::unavailable(dial_failure.unwrap_or(NOT_CONNECTED)),
         }
     }
 }
 
 /// Sends `srvr`; `None` if the answer is not understood, as that of a port with TLS.
-fn probe((host, port): &HostPort) -> Option<Seen> {
+fn probe((host, port): &HostPort) -> Option<MemberReport> {
     let Some(address) = hosts::look_up(host, *port).into_iter().next() else {
-        return Some(Seen::because(NO_NAME));
+        return Some(MemberReport::unavailable(NO_NAME));
     };
-    let mut socket = match TcpStream::connect_timeout(&address, PATIENCE) {
+    let mut socket = match TcpStream::connect_timeout(&address, PROBE_TIMEOUT) {
         Ok(socket) => socket,
         Err(error) => {
             let failure = DialFailure::from_connect_error(error.kind());
-            return Some(Seen::because(cause_of_dial(&failure)));
+            return Some(MemberReport::unavailable(dial_failure_cause(&failure)));
         }
     };
-    socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.write_all(b"srvr")).ok()?;
-    let (mut text, mut piece, began) = (String::new(), [0; 1024], Instant::now());
-    while text.len() < 4096 && began.elapsed() < PATIENCE {
-        match socket.read(&mut piece).map_err(|error| error.kind()) {
-            Ok(count @ 1..) => text.push_str(&String::from_utf8_lossy(&piece[..count])),
-            Err(ErrorKind::WouldBlock) => return Some(Seen { state: "hung", ..Seen::default() }),
+    socket.set_read_timeout(Some(PROBE_TIMEOUT)).ok()?;
+    socket.write_all(b"srvr").ok()?;
+
+    let mut text = String::new();
+    let mut buffer = [0; 1024];
+    let started = Instant::now();
+    while text.len() < 4096 && started.elapsed() < PROBE_TIMEOUT {
+        match socket.read(&mut buffer).map_err(|error| error.kind()) {
+            Ok(count @ 1..) => text.push_str(&String::from_utf8_lossy(&buffer[..count])),
+            Err(ErrorKind::WouldBlock) => return Some(MemberReport::new(ObservedState::Hung)),
             _ => break,
         }
     }
+
     let status = ServerStatus::parse(&text);
     if status.is_not_serving {
-        return Some(Seen::because(NO_QUORUM));
+        return Some(MemberReport::unavailable(NO_QUORUM));
     }
     match status.mode? {
         ServerMode::Standalone => None,
-        ServerMode::ReadOnly | ServerMode::Looking => Some(Seen::because(NO_QUORUM)),
-        mode => Some(Seen { state: mode.name(), zxid: status.zxid, ..Seen::default() }),
+        ServerMode::ReadOnly | ServerMode::Looking => Some(MemberReport::unavailable(NO_QUORUM)),
+        mode => Some(MemberReport::running(mode, status.zxid)),
     }
 }

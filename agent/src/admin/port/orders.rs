@@ -17,43 +17,45 @@ use crate::admin::view::{self, View};
 use crate::json::{Json, object};
 
 /// How long the leader may take to answer.
-const ANSWER: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a change may take, with an election.
-const CHANGE: Duration = Duration::from_secs(15);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Pause between two looks at the server.
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-static NEXT_NUMBER: AtomicI64 = AtomicI64::new(1);
+static NEXT_REQUEST_NUMBER: AtomicI64 = AtomicI64::new(1);
 
 /// Repeats a query until it has a result, or the time is over.
 fn wait_for<T: Send + 'static>(
     shared: &Shared,
-    limit: Duration,
+    timeout: Duration,
     query: impl Fn(&mut View<'_>) -> Option<T> + Clone + Send + 'static,
 ) -> Outcome<Option<T>> {
-    let end = Instant::now() + limit;
+    let deadline = Instant::now() + timeout;
     loop {
         match shared.queries.ask_at_once(query.clone())? {
-            None if Instant::now() < end => std::thread::sleep(PAUSE),
+            None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
             result => return Ok(result),
         }
     }
 }
 
 /// The ensemble, while this server leads or follows.
-fn serving(view: &mut View<'_>) -> Option<Overview> {
+fn serving_overview(view: &mut View<'_>) -> Option<Overview> {
     view.core.overview().filter(|overview| overview.phase == ZabPhase::Broadcast)
 }
 
 /// `None` without a leader, or if it does not answer.
 fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
-    let number = NEXT_NUMBER.fetch_add(1, Relaxed);
+    let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
     shared
         .queries
         .ask_at_once(move |view| view.order = Some(view::Order::Leader(number, order)))?;
-    let answer = wait_for(shared, ANSWER, move |view| match view.core.answer(number) {
-        Some(answer) => Some(Some(answer.clone())),
-        None => serving(view).is_none().then_some(None),
+    let answer = wait_for(shared, REPLY_TIMEOUT, move |view| {
+        let answer = view.core.answer(number).cloned();
+        // Also stop waiting if this server has lost its leader.
+        let is_finished = answer.is_some() || serving_overview(view).is_none();
+        is_finished.then_some(answer)
     });
     Ok(answer?.flatten())
 }
@@ -64,26 +66,29 @@ pub fn show(shared: &Shared) -> Outcome<Json> {
 }
 
 fn describe(view: &mut View<'_>) -> Json {
-    let (overview, logged) = (view.core.overview(), view.core.status().logged);
+    let overview = view.core.overview();
+    let logged = view.core.status().logged;
     let overview = overview.as_ref();
     let members = overview.iter().flat_map(|Overview { members, .. }| {
-        let of = |sid: &i64| object! { "id": *sid, "voter": members.is_voter(*sid), "line": members.line(*sid) };
-        members.servers.keys().map(of)
+        members.servers.keys().map(|&sid| {
+            object! { "id": sid, "voter": members.is_voter(sid), "line": members.line(sid) }
+        })
     });
-    let lines = overview.iter().flat_map(|it| it.members.text.lines());
+    let lines = overview.iter().flat_map(|overview| overview.members.text.lines());
     let groups = lines.filter(|line| line.starts_with("group.") || line.starts_with("weight."));
     let failures = view.peers.iter().flat_map(|peers| peers.reachability.failures(view.core));
     let unreachable = Json::list(failures.map(|(id, cause)| object! { "id": id, "cause": cause }));
+
     object! {
-        "id": overview.map_or(0, |it| it.me),
+        "id": overview.map_or(0, |overview| overview.me),
         "standalone": overview.is_none(),
         "serving": view.core.phase() == ZabPhase::Broadcast,
-        "leader": serving(view).and_then(|it| it.leader),
+        "leader": serving_overview(view).and_then(|overview| overview.leader),
         "zxid": Json::hex(logged.0),
-        "epoch": overview.map_or(logged.epoch(), |it| it.accepted_epoch),
+        "epoch": overview.map_or(logged.epoch(), |overview| overview.accepted_epoch),
         "znodes": clients_znodes(view.core.tree()),
-        "version": Json::hex(overview.map_or(0, |it| it.members.version)),
-        "changing": overview.is_some_and(|it| it.proposed.is_some()),
+        "version": Json::hex(overview.map_or(0, |overview| overview.members.version)),
+        "changing": overview.is_some_and(|overview| overview.proposed.is_some()),
         "members": Json::list(members),
         "groups": Json::list(groups),
         "unreachable": unreachable,
@@ -99,62 +104,70 @@ pub fn change_members(
     body: &mut Body<'_, Link>,
 ) -> Outcome<Json> {
     check_caller(shared, caller)?;
-    let malformed = |why: String| Response::error(400, why);
-    let given = request.argument("version").unwrap_or("-1");
-    let version = i64::from_str_radix(given.trim_start_matches("0x"), 16).map_err(|_| {
-        malformed(format!("version={given}: give it in hex, as /api/ensemble has it"))
+
+    let malformed = |reason: String| Response::error(400, reason);
+    let argument = request.argument("version").unwrap_or("-1");
+    let version = i64::from_str_radix(argument.trim_start_matches("0x"), 16).map_err(|_| {
+        malformed(format!("version={argument}: give it in hex, as /api/ensemble has it"))
     })?;
     let mut bytes = Vec::new();
     let copied = body.copy_to(&mut bytes, TEXT_BYTES_MAX as u64 / 2);
     copied.map_err(|error| malformed(format!("the body did not arrive whole: {error}")))?;
-    let wanted = Members::parse(&String::from_utf8_lossy(&bytes))
+    let requested = Members::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| malformed(format!("the list: {error}")))?;
+
     let is_dynamic = shared.config.reconfig_enabled;
-    if let Some(Overview { members, .. }) = shared.queries.ask_at_once(serving)?
+    if let Some(Overview { members, .. }) = shared.queries.ask_at_once(serving_overview)?
         && !is_dynamic
-        && !wanted.with_addresses(&members, |_| true).same_servers(&wanted)
+        && !requested.with_addresses(&members, |_| true).same_servers(&requested)
     {
-        let why = "without reconfigEnabled a member's address comes from the files; edit them, or give the \
+        let reason = "without reconfigEnabled a member's address comes from the files; edit them, or give the \
                    new host another id";
-        return Err(Response::error(409, why));
+        return Err(Response::error(409, reason));
     }
-    let order = Order::Members { text: wanted.text.clone(), version };
-    carry_out(shared, order, move |Overview { members, proposed, .. }| {
+
+    let order = Order::Members { text: requested.text.clone(), version };
+    apply_change(shared, order, move |Overview { members, proposed, .. }| {
         proposed.is_none()
-            && members.same_roles(&wanted)
-            && (!is_dynamic || members.same_servers(&wanted))
+            && members.same_roles(&requested)
+            && (!is_dynamic || members.same_servers(&requested))
     })
 }
 
 pub fn move_leader(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     check_caller(shared, caller)?;
     let sid = request.number("id", -1).map_err(|reason| Response::error(400, reason))?;
-    carry_out(shared, Order::Leader(sid), move |overview| overview.leader == Some(sid))
+    apply_change(shared, Order::Leader(sid), move |overview| overview.leader == Some(sid))
 }
 
 fn check_caller(shared: &Shared, caller: &Caller) -> Outcome<()> {
-    match (caller.origin.is_socket, &shared.config.ensemble) {
-        (false, _) => {
-            Err(Response::error(403, "only root on this host may do this; use the unix socket"))
-        }
-        (_, None) => Err(Response::error(409, "this server is standalone; run zkctl cluster init")),
-        _ => Ok(()),
+    if !caller.origin.is_socket {
+        return Err(Response::error(
+            403,
+            "only root on this host may do this; use the unix socket",
+        ));
     }
+    if shared.config.ensemble.is_none() {
+        return Err(Response::error(409, "this server is standalone; run zkctl cluster init"));
+    }
+    Ok(())
 }
 
 /// Gives an order unless it `is_done`, and waits until it is.
-fn carry_out(
+fn apply_change(
     shared: &Shared,
     order: Order,
     is_done: impl Fn(&Overview) -> bool + Clone + Send + 'static,
 ) -> Outcome<Json> {
-    let done = move |view: &mut View<'_>| serving(view).filter(&is_done);
+    let done = move |view: &mut View<'_>| serving_overview(view).filter(&is_done);
     if shared.queries.ask_at_once(done.clone())?.is_none() {
-        let unknown =
-            |why| Response::error(503, format!("{why}; see zkctl cluster status, and try again"));
-        let answer = ask_leader(shared, order)?.ok_or_else(|| unknown("no leader answers"))?;
-        answer.map_err(|why| Response::error(409, why))?;
-        wait_for(shared, CHANGE, done)?.ok_or_else(|| unknown("the change is not in force yet"))?;
+        let unavailable = |reason| {
+            Response::error(503, format!("{reason}; see zkctl cluster status, and try again"))
+        };
+        let answer = ask_leader(shared, order)?.ok_or_else(|| unavailable("no leader answers"))?;
+        answer.map_err(|reason| Response::error(409, reason))?;
+        wait_for(shared, CHANGE_TIMEOUT, done)?
+            .ok_or_else(|| unavailable("the change is not in force yet"))?;
     }
     show(shared)
 }

@@ -26,10 +26,10 @@ pub struct Origin {
 }
 
 /// Returns whether the server's own user has opened the loopback connection from `theirs` to `ours`.
-pub fn is_server_user(ours: SocketAddr, theirs: SocketAddr) -> bool {
-    let ours = SocketAddr::new(ours.ip().to_canonical(), ours.port());
+pub fn is_server_user(local: SocketAddr, peer: SocketAddr) -> bool {
+    let local = SocketAddr::new(local.ip().to_canonical(), local.port());
     let user = nix::unistd::geteuid().as_raw();
-    theirs.ip().is_loopback() && owner(ours, theirs).is_ok_and(|found| found == Some(user))
+    peer.ip().is_loopback() && owner(local, peer).is_ok_and(|uid| uid == Some(user))
 }
 
 /// The ids of root, the server's user and `admin.trustedUsers`.
@@ -39,24 +39,27 @@ pub struct TrustedUsers(Vec<u32>);
 impl TrustedUsers {
     /// Logs each named user that a sandbox hides.
     pub fn new(settings: &AdminSettings) -> TrustedUsers {
-        let named = &settings.trusted_users;
-        for (name, _) in named.iter().filter(|(_, id)| !is_distinct(*id)) {
+        let configured = &settings.trusted_users;
+        for (name, _) in configured.iter().filter(|(_, id)| !is_distinct(*id)) {
             log::warn!(
                 "admin: user_not_trusted user={name:?} (admin.trustedUsers names it, and the server's \
                  user namespace hides it; set PrivateUsers=no with `systemctl edit zk-agent`)"
             );
         }
-        let all = [0, nix::unistd::geteuid().as_raw()].into_iter();
-        TrustedUsers(all.chain(named.iter().map(|it| it.1)).filter(|id| is_distinct(*id)).collect())
+
+        let mut ids = vec![0, nix::unistd::geteuid().as_raw()];
+        ids.extend(configured.iter().map(|(_, id)| *id));
+        ids.retain(|id| is_distinct(*id));
+        TrustedUsers(ids)
     }
 
     /// [`Origin::doubt`] of the TCP connection from `theirs` to `ours`.
-    pub fn doubt(&self, ours: SocketAddr, theirs: SocketAddr) -> Option<String> {
-        let ours = SocketAddr::new(ours.ip().to_canonical(), ours.port());
-        if !theirs.ip().is_loopback() && theirs.ip() != ours.ip() {
+    pub fn doubt(&self, local: SocketAddr, peer: SocketAddr) -> Option<String> {
+        let local = SocketAddr::new(local.ip().to_canonical(), local.port());
+        if !peer.ip().is_loopback() && peer.ip() != local.ip() {
             return None;
         }
-        Some(match owner(ours, theirs) {
+        Some(match owner(local, peer) {
             Ok(Some(user)) if self.0.contains(&user) => return None,
             Ok(Some(user)) if is_distinct(user) => {
                 format!("the connection belongs to user {user}, who is not in admin.trustedUsers")

@@ -17,36 +17,37 @@ use crate::admin::queries::lock;
 
 /// The identities of one request, for queries to the loop. Clones share the memory that is booked.
 #[derive(Clone)]
-pub struct Rights(Arc<Inner>);
+pub struct Rights(Arc<RightsInner>);
 
-struct Inner {
+struct RightsInner {
     shared: Arc<Shared>,
     ids: Vec<Id>,
     /// The client port would not serve this caller, so it could list nothing.
-    is_kept_out: bool,
+    lacks_required_login: bool,
     /// This request's part of `Shared::building_bytes`.
-    booked_bytes: AtomicUsize,
+    reserved_bytes: AtomicUsize,
     /// Something was left out, so the answer must not be sent.
     is_too_large: AtomicBool,
 }
 
-impl Drop for Inner {
+impl Drop for RightsInner {
     fn drop(&mut self) {
-        self.shared.building_bytes.fetch_sub(*self.booked_bytes.get_mut(), Relaxed);
+        self.shared.building_bytes.fetch_sub(*self.reserved_bytes.get_mut(), Relaxed);
     }
 }
 
 /// What the client port requires, and a caller with these identities lacks.
 pub fn missing_login(shared: &Shared, ids: &[Id]) -> Option<String> {
-    let holds = |scheme: &str| ids.iter().any(|id| id.scheme() == scheme);
+    let has_scheme = |scheme: &str| ids.iter().any(|id| id.scheme() == scheme);
     let enforced = &shared.config.enforced_schemes;
-    if holds("super") {
+    if has_scheme("super") {
         None
-    } else if !enforced.is_empty() && !enforced.iter().any(|scheme| holds(scheme)) {
+    } else if !enforced.is_empty() && !enforced.iter().any(|scheme| has_scheme(scheme)) {
         Some(format!("clients must authenticate by {}", enforced.join(" or ")))
+    } else if lock(&shared.clients).need_certificates && !has_scheme("x509") {
+        Some("clients must show a certificate".to_owned())
     } else {
-        let lacks = lock(&shared.clients).need_certificates && !holds("x509");
-        lacks.then(|| "clients must show a certificate".to_owned())
+        None
     }
 }
 
@@ -58,13 +59,18 @@ impl Rights {
     /// The same for a caller who may come from another host. It sees no path unless it has the login that
     /// clients need.
     pub fn of_untrusted(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
-        let is_kept_out = missing_login(shared, &ids).is_some();
-        Rights::of(shared, ids, is_kept_out)
+        let lacks_required_login = missing_login(shared, &ids).is_some();
+        Rights::of(shared, ids, lacks_required_login)
     }
 
-    fn of(shared: &Arc<Shared>, ids: Vec<Id>, is_kept_out: bool) -> Rights {
-        let (shared, (booked_bytes, is_too_large)) = (Arc::clone(shared), Default::default());
-        Rights(Arc::new(Inner { shared, ids, is_kept_out, booked_bytes, is_too_large }))
+    fn of(shared: &Arc<Shared>, ids: Vec<Id>, lacks_required_login: bool) -> Rights {
+        Rights(Arc::new(RightsInner {
+            shared: Arc::clone(shared),
+            ids,
+            lacks_required_login,
+            reserved_bytes: AtomicUsize::new(0),
+            is_too_large: AtomicBool::new(false),
+        }))
     }
 
     pub fn shared(&self) -> &Arc<Shared> {
@@ -83,21 +89,23 @@ impl Rights {
         self.holds("super")
     }
 
-    pub fn permit(&self, tree: &DataTree, number: u32, wanted: i32) -> bool {
-        permitted(&self.shared().config, &tree.acls, tree.node(number).acl, wanted, self.ids())
+    pub fn permit(&self, tree: &DataTree, number: u32, permission: i32) -> bool {
+        permitted(&self.shared().config, &tree.acls, tree.node(number).acl, permission, self.ids())
     }
 
     /// Whether the caller may list this znode and all above it.
     fn may_reach(&self, tree: &DataTree, number: u32) -> bool {
-        let mut path =
-            std::iter::successors(Some(number), |at| (*at != ROOT).then(|| tree.node(*at).parent));
-        !self.0.is_kept_out && path.all(|at| self.permit(tree, at, perms::READ))
+        let mut ancestors = std::iter::successors(Some(number), |node| {
+            (*node != ROOT).then(|| tree.node(*node).parent)
+        });
+        !self.0.lacks_required_login && ancestors.all(|node| self.permit(tree, node, perms::READ))
     }
 
     /// Whether the caller may learn of a path, which need not exist.
     pub fn see(&self, tree: &DataTree, path: &str) -> bool {
-        let ancestors =
-            std::iter::successors(Some(path), |at| path::parent(at).filter(|it| it.len() > 1));
+        let ancestors = std::iter::successors(Some(path), |child| {
+            path::parent(child).filter(|parent| parent.len() > 1)
+        });
         let nearest = ancestors.skip(1).find_map(|ancestor| tree.find(ancestor));
         path == "/" || self.may_reach(tree, nearest.unwrap_or(ROOT))
     }
@@ -109,22 +117,26 @@ impl Rights {
 
     /// The same for the path of a znode other than the root.
     pub fn show_znode(&self, tree: &DataTree, number: u32) -> Option<String> {
-        let is_shown = !self.is_too_large() && self.may_reach(tree, tree.node(number).parent);
-        is_shown.then(|| tree.path(number)).filter(|path| self.book(1, path.len()))
+        if self.is_too_large() || !self.may_reach(tree, tree.node(number).parent) {
+            return None;
+        }
+        let path = tree.path(number);
+        self.book(1, path.len()).then_some(path)
     }
 
     /// Books memory for values with this much text in all. After `false` the answer is refused.
     pub fn book(&self, values: usize, text_bytes: usize) -> bool {
         let shared = self.shared();
         let bytes = building_bytes(values, text_bytes);
-        let fits = |used: usize| Some(used + bytes).filter(|it| *it <= shared.building_bytes_max);
+        let fits =
+            |used: usize| Some(used + bytes).filter(|total| *total <= shared.building_bytes_max);
         if self.is_too_large()
             || shared.building_bytes.fetch_update(Relaxed, Relaxed, fits).is_err()
         {
             self.0.is_too_large.store(true, Relaxed);
             return false;
         }
-        self.0.booked_bytes.fetch_add(bytes, Relaxed);
+        self.0.reserved_bytes.fetch_add(bytes, Relaxed);
         true
     }
 

@@ -23,7 +23,7 @@ pub const COST: Duration = Duration::from_millis(4);
 /// The same for a scrape, which formats 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
-const API: [&str; 22] = [
+const API_PATHS: [&str; 22] = [
     "/api/status",
     "/api/members",
     "/api/ensemble",
@@ -53,7 +53,7 @@ macro_rules! files {
 }
 
 /// The console's files by name.
-const CONSOLE: [(&str, &str); 12] = files!(
+const CONSOLE_FILES: [(&str, &str); 12] = files!(
     "index.html",
     "console.css",
     "icon.svg",
@@ -87,14 +87,15 @@ pub fn answer(
     request: &Request,
     body: &mut Body<'_, Link>,
 ) -> (&'static str, Response) {
-    if let Some(response) = screen(shared, offer, request) {
+    if let Some(response) = early_response(shared, offer, request) {
         return ("other", response);
     }
+
     let path = request.path.as_str();
     let caller = Caller::of(shared, request, origin);
     let command = path.strip_prefix(&shared.settings.command_path);
-    let asked = command.and_then(|rest| rest.strip_prefix('/'));
-    let api_name = API.into_iter().find(|name| *name == path);
+    let requested = command.and_then(|rest| rest.strip_prefix('/'));
+    let api_name = API_PATHS.into_iter().find(|name| *name == path);
     let (name, outcome) = match (path, offer) {
         ("/metrics", Offer::Metrics) => ("/metrics", metrics(shared, request)),
         (_, Offer::Metrics) => {
@@ -106,23 +107,25 @@ pub fn answer(
             "other",
             Err(Response::error(404, "this socket serves only /health/live and /health/ready")),
         ),
-        ("/metrics", _) => ("/metrics", as_reader(&caller).and_then(|()| metrics(shared, request))),
+        ("/metrics", _) => {
+            ("/metrics", check_read_access(&caller).and_then(|()| metrics(shared, request)))
+        }
         _ if api_name.is_some() => (
             api_name.unwrap_or("other"),
-            api(shared, &caller, request, body).map(|it| Response::json(200, &it)),
+            api(shared, &caller, request, body).map(|json| Response::json(200, &json)),
         ),
-        _ if path.starts_with("/console") && asked.and_then(commands::find).is_none() => {
+        _ if path.starts_with("/console") && requested.and_then(commands::find).is_none() => {
             ("/console", console(&caller, path))
         }
         _ if matches!(command, Some("" | "/")) => {
-            ("list", as_reader(&caller).map(|()| commands::list(shared)))
+            ("list", check_read_access(&caller).map(|()| commands::list(shared)))
         }
-        _ => match asked {
-            Some(asked) => (
-                commands::find(asked).unwrap_or("other"),
-                Ok(commands::run(shared, &caller, asked, request, body)),
+        _ => match requested {
+            Some(requested) => (
+                commands::find(requested).unwrap_or("other"),
+                Ok(commands::run(shared, &caller, requested, request, body)),
             ),
-            None if path == "/" => ("/console", Ok(to_console())),
+            None if path == "/" => ("/console", Ok(redirect_to_console())),
             None => ("other", Err(not_found())),
         },
     };
@@ -130,13 +133,14 @@ pub fn answer(
 }
 
 /// Waits for the pace, and answers the requests that no handler gets.
-fn screen(shared: &Shared, offer: Offer, request: &Request) -> Option<Response> {
+fn early_response(shared: &Shared, offer: Offer, request: &Request) -> Option<Response> {
     let path = request.path.as_str();
     match path {
         "/health/live" | "/health/ready" => shared.probe_pace.wait(COST),
         "/metrics" | "/commands/monitor" | "/commands/mntr" => shared.pace.wait(SCRAPE_COST),
         _ => shared.pace.wait(COST),
     }
+
     if offer == (Offer::All { checks_host: true }) && !names_this_host(shared, request) {
         let reason =
             "the header Host names another host; call this port as localhost or by its address";
@@ -161,62 +165,80 @@ fn not_found() -> Response {
 }
 
 /// The address is relative, so that it holds after a proxy's prefix too.
-fn to_console() -> Response {
+fn redirect_to_console() -> Response {
     Response::text(302, "text/plain", "").with("Location", "console/")
 }
 
-fn refuse((status, reason): Refusal) -> Outcome<()> {
+/// Converts a refusal, if there is one, into an error response that includes a remedy.
+fn enforce(refusal: Option<Refusal>) -> Outcome<()> {
+    let Some((status, reason)) = refusal else { return Ok(()) };
     let remedy = "; log in as a user who has the permissions on / (the header Authorization: digest USER:PASSWORD, \
         or Authorization: ip), or use the unix socket";
     let lacks_remedy = ZOOKEEPER_REASONS.contains(&reason.as_str());
     Err(Response::error(status, if lacks_remedy { reason + remedy } else { reason }))
 }
 
-fn as_reader(caller: &Caller) -> Outcome<()> {
-    caller.refusal_as_reader()?.map_or(Ok(()), refuse)
+fn check_read_access(caller: &Caller) -> Outcome<()> {
+    enforce(caller.refusal_as_reader()?)
 }
 
-fn probe(shared: &Shared, request: &Request, only_vital: bool) -> Response {
-    let (checks, mut text) = (health::checks(&shared.queries), String::new());
-    let checks = checks.iter().filter(|check| check.is_vital || !only_vital);
-    let passes = checks.clone().all(|check| check.failure.is_none());
-    for check in checks.filter(|_| request.argument("verbose").is_some()) {
-        text += &match &check.failure {
-            None => format!("[+]{} ok\n", check.name),
-            Some(reason) => format!("[-]{} failed: {reason}\n", check.name),
-        };
+fn probe(shared: &Shared, request: &Request, is_liveness: bool) -> Response {
+    let mut checks = health::checks(&shared.queries);
+    if is_liveness {
+        checks.retain(|check| check.is_vital);
     }
-    if request.argument("verbose").is_some() && !only_vital {
-        let warnings = shared.queries.ask_at_once(|view| view.warnings());
-        text.extend(warnings.iter().flatten().map(|warning| format!("warning: {warning}\n")));
+    let passes = checks.iter().all(|check| check.failure.is_none());
+
+    let mut text = String::new();
+    if request.argument("verbose").is_some() {
+        for check in &checks {
+            let line = match &check.failure {
+                None => format!("[+]{} ok\n", check.name),
+                Some(reason) => format!("[-]{} failed: {reason}\n", check.name),
+            };
+            text.push_str(&line);
+        }
+        if !is_liveness && let Ok(warnings) = shared.queries.ask_at_once(|view| view.warnings()) {
+            text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
+        }
     }
-    let (status, word) = if passes { (200, "ok\n") } else { (503, "failing\n") };
-    Response::text(status, "text/plain; charset=utf-8", text + word)
+
+    let (status, verdict) = if passes { (200, "ok\n") } else { (503, "failing\n") };
+    Response::text(status, "text/plain; charset=utf-8", text + verdict)
 }
 
 fn metrics(shared: &Shared, request: &Request) -> Outcome {
-    let (metrics, snapshot) = (shared.metrics()?, shared.newest_snapshot()?);
-    let wanted =
+    let metrics = shared.metrics()?;
+    let snapshot = shared.newest_snapshot()?;
+    let families =
         request.query.iter().filter(|(name, _)| name == "name[]").map(|(_, value)| value.clone());
-    let (mut out, settings) = (Exposition::of(wanted.collect()), &shared.settings);
+    let mut out = Exposition::of(families.collect());
+    let settings = &shared.settings;
     let mut window = lock(&shared.scrapes);
     window.advance(&metrics.values, metrics.now_ms);
     apache::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
     drop(window);
+
     own::write(&mut out, &metrics);
-    own::write_disk(&mut out, &shared.data_dir, &shared.log_dir, snapshot.map(|(_, at_s, _)| at_s));
-    if let Some(at_ms) = shared.queries.ask(|view| view.disk.snapshots.history_begins_ms())? {
-        let reach_s = clock::now().wall_ms.saturating_sub(at_ms).max(0) / 1000;
-        out.begin(Metric::zk_agent_history_seconds).sample(&[], reach_s as f64);
+    own::write_disk(
+        &mut out,
+        &shared.data_dir,
+        &shared.log_dir,
+        snapshot.map(|(_, modified_s, _)| modified_s),
+    );
+    if let Some(time_ms) = shared.queries.ask(|view| view.disk.snapshots.history_begins_ms())? {
+        let history_s = clock::now().wall_ms.saturating_sub(time_ms).max(0) / 1000;
+        out.begin(Metric::zk_agent_history_seconds).sample(&[], history_s as f64);
     }
-    if let Some(at_ms) = shared.queries.ask(|view| view.info.last_backup_ms)? {
+    if let Some(time_ms) = shared.queries.ask(|view| view.info.last_backup_ms)? {
         out.begin(Metric::zk_agent_last_backup_timestamp_seconds)
-            .sample(&[], (at_ms / 1000) as f64);
+            .sample(&[], (time_ms / 1000) as f64);
     }
     own::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
         .secured
         .write_metrics(&mut out, metrics.overview.as_ref().map(|overview| &overview.members));
+
     out.begin(Metric::zk_agent_admin_requests_total);
     for ((command, code), count) in &lock(&shared.counts).requests {
         out.sample(&[("command", command), ("code", &code.to_string())], *count as f64);
@@ -228,10 +250,11 @@ fn console(caller: &Caller, path: &str) -> Outcome {
     caller.check_console()?;
     let name = match path.strip_prefix("/console/") {
         Some("") => "index.html",
-        None if path == "/console" => return Ok(to_console()),
+        None if path == "/console" => return Ok(redirect_to_console()),
         other => other.unwrap_or(""),
     };
-    let (_, text) = CONSOLE.iter().find(|(known, _)| *known == name).ok_or_else(not_found)?;
+    let (_, text) =
+        CONSOLE_FILES.iter().find(|(file_name, _)| *file_name == name).ok_or_else(not_found)?;
     let media_type = match name.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
@@ -248,29 +271,32 @@ fn api(
     body: &mut Body<'_, Link>,
 ) -> Outcome<Json> {
     let name = &request.path["/api/".len()..];
-    let changes = matches!(name, "log-level" | "session/end" | "create" | "set" | "delete")
+    let is_mutation = matches!(name, "log-level" | "session/end" | "create" | "set" | "delete")
         || name.starts_with("ensemble/");
-    if changes != (request.method == "POST") {
-        let allowed = if changes { "POST" } else { "GET, HEAD" };
+    if is_mutation != (request.method == "POST") {
+        let allowed = if is_mutation { "POST" } else { "GET, HEAD" };
         return Err(Response::error(405, format!("this takes {allowed}")).with("Allow", allowed));
     }
     // A page of another site cannot set a header without a permission that this port never gives.
-    if changes && request.header("x-requested-with").is_none() {
+    if is_mutation && request.header("x-requested-with").is_none() {
         return Err(Response::error(
             403,
             "the header X-Requested-With is missing; send it with any value",
         ));
     }
+
     caller.check_login()?;
     match name {
-        "log" | "log-level" | "session/end" => {
-            caller.refusal_for_the_log()?.map_or(Ok(()), refuse)?
-        }
+        "log" | "log-level" | "session/end" => enforce(caller.refusal_for_the_log()?)?,
         "whoami" | "history" => caller.check_console()?,
-        "status" | "members" | "slow" | "top" | "settings" => as_reader(caller)?,
-        _ if name.starts_with("ensemble") => as_reader(caller)?,
-        _ => caller.check_tree().and_then(|()| as_reader(caller))?,
+        "status" | "members" | "slow" | "top" | "settings" => check_read_access(caller)?,
+        _ if name.starts_with("ensemble") => check_read_access(caller)?,
+        _ => {
+            caller.check_tree()?;
+            check_read_access(caller)?;
+        }
     }
+
     match name {
         "status" => status::status(shared),
         "members" => members::members(shared),

@@ -18,14 +18,14 @@ use crate::json::{Json, object};
 
 /// Ephemerals, and watches, that are shown of one session.
 const DETAILS_MAX: usize = 200;
-const KINDS: [(u32, &str); 4] = [
+const WATCH_KINDS: [(u32, &str); 4] = [
     (mark::DATA, "data"),
     (mark::CHILD, "child"),
     (mark::PERSISTENT, "persistent"),
     (mark::RECURSIVE, "recursive"),
 ];
 
-struct Row {
+struct SessionRow {
     session: SessionStatus,
     address: Option<SocketAddr>,
     ephemerals: usize,
@@ -35,9 +35,9 @@ struct Row {
     last_op: Option<&'static str>,
 }
 
-fn row(session: SessionStatus, view: &View<'_>) -> Row {
+fn row(session: SessionStatus, view: &View<'_>) -> SessionRow {
     let status = session.conn.and_then(|conn| view.core.conn_status(conn));
-    Row {
+    SessionRow {
         session,
         address: session.conn.and_then(|conn| Some(view.clients.get(conn.0)?.peer)),
         ephemerals: view.core.tree().owned_by(session.id).0,
@@ -51,18 +51,22 @@ fn row(session: SessionStatus, view: &View<'_>) -> Row {
 pub fn sessions(shared: &Shared, request: &Request) -> Outcome<Json> {
     let offset: usize =
         request.number("offset", 0).map_err(|reason| Response::error(400, reason))?;
-    let (limit, filter) =
-        (limit(request)?, request.argument("filter").unwrap_or("").to_ascii_lowercase());
-    let (mut total, mut matched, mut rows) = (0usize, 0usize, Vec::new());
+    let limit = limit(request)?;
+    let filter = request.argument("filter").unwrap_or("").to_ascii_lowercase();
+
+    let mut total = 0usize;
+    let mut matched = 0usize;
+    let mut rows = Vec::new();
     lists::sessions(shared, row, |row| {
         total += 1;
-        let (id, address) =
-            (format!("{:#x}", row.session.id), row.address.map(|it| it.to_string()));
+        let id = format!("{:#x}", row.session.id);
+        let address = row.address.map(|address| address.to_string());
         if !id.contains(&filter)
             && !address.as_ref().is_some_and(|address| address.contains(&filter))
         {
             return;
         }
+
         matched += 1;
         if matched > offset && rows.len() < limit {
             rows.push(object! {
@@ -82,44 +86,56 @@ pub fn sessions(shared: &Shared, request: &Request) -> Outcome<Json> {
 
 /// The argument `id`.
 pub fn id_of(request: &Request) -> Outcome<i64> {
-    let given = request.argument("id").unwrap_or("");
-    let id = given.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    let argument = request.argument("id").unwrap_or("");
+    let id = argument.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
     let id = id.filter(|id| *id != 0).map(|id| id as i64);
     id.ok_or_else(|| {
-        Response::error(400, format!("id={given}: give 0x and the hexadecimal digits of a session"))
+        Response::error(
+            400,
+            format!("id={argument}: give 0x and the hexadecimal digits of a session"),
+        )
     })
 }
 
 pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     let id = id_of(request)?;
     let rights = caller.rights.clone();
-    let found = shared.queries.ask(move |view| {
-        let find = |is_local| view.core.sessions_from(is_local, id).next().filter(|it| it.id == id);
-        let (session, tree) = (find(false).or_else(|| find(true))?, view.core.tree());
-        let (owned, numbers) = tree.owned_by(id);
-        let ephemerals: Vec<String> =
-            numbers.take(DETAILS_MAX).filter_map(|it| rights.show_znode(tree, it)).collect();
-        let (mut watched, mut watches) = (0, Vec::new());
-        if let Some((count, all)) = session.conn.map(|conn| view.core.watches().of_conn(conn)) {
-            let show = |(path, marks)| Some((rights.show(tree, path)?, marks));
-            (watched, watches) = (count, all.take(DETAILS_MAX).filter_map(show).collect());
-        }
-        Some((owned, ephemerals, watched, watches))
+    let details = shared.queries.ask(move |view| {
+        let find = |is_local| {
+            view.core.sessions_from(is_local, id).next().filter(|session| session.id == id)
+        };
+        let session = find(false).or_else(|| find(true))?;
+        let tree = view.core.tree();
+        let (ephemeral_count, numbers) = tree.owned_by(id);
+        let ephemerals: Vec<String> = numbers
+            .take(DETAILS_MAX)
+            .filter_map(|number| rights.show_znode(tree, number))
+            .collect();
+        let (watch_count, watches) = match session.conn {
+            Some(conn) => {
+                let (count, watches) = view.core.watches().of_conn(conn);
+                let show = |(path, marks)| Some((rights.show(tree, path)?, marks));
+                (count, watches.take(DETAILS_MAX).filter_map(show).collect::<Vec<_>>())
+            }
+            None => (0, Vec::new()),
+        };
+        Some((ephemeral_count, ephemerals, watch_count, watches))
     })?;
-    let (owned, mut ephemerals, watched, mut watches) = found
+    let (ephemeral_count, mut ephemerals, watch_count, mut watches) = details
         .ok_or_else(|| Response::error(404, format!("{NO_SESSION} {id:#x}; it may have ended")))?;
+
     ephemerals.sort();
     watches.sort();
     let watches = watches.into_iter().map(|(path, marks)| {
-        let kinds = KINDS.iter().filter(|(mark, _)| marks & mark != 0).map(|(_, kind)| *kind);
+        let kinds = WATCH_KINDS.iter().filter(|(mark, _)| marks & mark != 0).map(|(_, kind)| *kind);
         object! { "path": path, "kinds": Json::list(kinds) }
     });
     Ok(object! {
         "id": Json::hex(id),
         "ephemerals": Json::list(ephemerals),
-        "ephemerals_total": owned,
+        "ephemerals_total": ephemeral_count,
         "watches": Json::list(watches),
-        "watches_total": watched,
+        "watches_total": watch_count,
     })
 }
 
@@ -130,21 +146,25 @@ pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
     let is_verified = caller.rights.is_super() || caller.sasl_user().is_some();
     let mut is_known = caller.login.as_ref().map(|_| is_verified);
     if let (Some(login), Some(is_known @ false)) = (login, &mut is_known) {
-        let piece = move |first: usize, view: &mut View<'_>| {
-            let (acls, next) = (&view.core.tree().acls, first + ITEMS_PER_PIECE);
+        let next_batch = move |first: usize, view: &mut View<'_>| {
+            let acls = &view.core.tree().acls;
+            let next = first + ITEMS_PER_PIECE;
             let is_named = (first..next)
                 .map_while(|number| acls.in_use(number))
                 .flatten()
                 .any(|acl| acl.id == login);
-            (is_named, acls.in_use(next).filter(|_| !is_named).map(|_| next))
+            let has_more = !is_named && acls.in_use(next).is_some();
+            (is_named, has_more.then_some(next))
         };
-        shared.queries.in_pieces(0, piece, |is_named| *is_known |= is_named)?;
+        shared.queries.in_pieces(0, next_batch, |is_named| *is_known |= is_named)?;
     }
+
     let is_restricted = shared.config.sasl.is_some() && !admits_sasl_user(shared, ids);
     let hint = (is_restricted && is_known == Some(false)).then_some(
         "The password is wrong or is not enough. On this server, a SASL user must also \
          present a client certificate or connect as a trusted local user, such as root.",
     );
+
     let ids = ids.iter().filter(|id| id.scheme() != "super");
     let ids = ids.map(|id| object! { "scheme": id.scheme(), "name": user_of(id) });
     let is_super = caller.rights.is_super();

@@ -33,14 +33,14 @@ pub const CONNECTIONS_MAX: [usize; 3] = [64, 16, 8];
 pub const DESCRIPTORS_MAX: u64 = 128;
 /// Memory for all answers that are being built: at most these bytes, and this part of a memory limit.
 const BUILDING_BYTES_MAX: u64 = 512 << 20;
-const BUILDING_PART: u64 = 8;
+const MEMORY_LIMIT_DIVISOR: u64 = 8;
 
 /// A response, or one that ends the request early.
 pub type Outcome<T = Response> = Result<T, Response>;
 
 impl From<Unanswered> for Response {
-    fn from(why: Unanswered) -> Response {
-        Response::error(503, why)
+    fn from(error: Unanswered) -> Response {
+        Response::error(503, error)
     }
 }
 
@@ -51,8 +51,8 @@ pub struct RateLimit(Option<Instant>);
 impl RateLimit {
     /// Takes the next turn, or returns the time until it is due.
     pub fn take(&mut self, interval: Duration) -> Result<(), Duration> {
-        if let Some(left) = self.0.and_then(|last| interval.checked_sub(last.elapsed())) {
-            return Err(left);
+        if let Some(remaining) = self.0.and_then(|last| interval.checked_sub(last.elapsed())) {
+            return Err(remaining);
         }
         self.0 = Some(Instant::now());
         Ok(())
@@ -75,7 +75,8 @@ pub struct Taken<'a>(&'a AtomicUsize, usize);
 impl<'a> Taken<'a> {
     /// Adds `amount` to `used`, unless that would pass `max`. If nothing is used, any amount fits.
     pub fn of(used: &'a AtomicUsize, amount: usize, max: usize) -> Option<Taken<'a>> {
-        let fits = |now: usize| (now == 0 || now + amount <= max).then_some(now + amount);
+        let fits =
+            |current: usize| (current == 0 || current + amount <= max).then_some(current + amount);
         used.fetch_update(Relaxed, Relaxed, fits).ok().map(|_| Taken(used, amount))
     }
 }
@@ -97,10 +98,11 @@ pub struct ClientRules {
 impl ClientRules {
     /// `kind`: that of the client port, which only a restart changes.
     pub fn of(secure: Option<&SecureSettings>, kind: PortKind) -> ClientRules {
-        let needs = secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
+        let is_required =
+            secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
         ClientRules {
             ids: secure.map_or(ClientId::Subject, |secure| secure.ids.clone()),
-            need_certificates: needs && kind == PortKind::Secure,
+            need_certificates: is_required && kind == PortKind::Secure,
         }
     }
 }
@@ -141,7 +143,7 @@ pub struct Shared {
 
 impl Shared {
     pub fn new(settings: &Settings, secured: Secured, queries: QueryHandle) -> Shared {
-        let share = memory::limit().map_or(u64::MAX, |limit| limit.bytes / BUILDING_PART);
+        let share = memory::limit().map_or(u64::MAX, |limit| limit.bytes / MEMORY_LIMIT_DIVISOR);
         Shared {
             queries,
             settings: settings.admin.clone(),
@@ -191,11 +193,11 @@ impl Shared {
 
     /// The newest snapshot on disk: its zxid, its time in seconds since 1970, and its bytes.
     pub fn newest_snapshot(&self) -> Result<Option<(Zxid, i64, u64)>, Unanswered> {
-        let all = list_snapshots(&self.own_dirs()?.0).unwrap_or_default();
-        Ok(all.into_iter().max().and_then(|(zxid, path)| {
-            let file = path.metadata().ok()?;
-            let at_s = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs();
-            Some((zxid, at_s as i64, file.len()))
+        let snapshots = list_snapshots(&self.own_dirs()?.0).unwrap_or_default();
+        Ok(snapshots.into_iter().max().and_then(|(zxid, path)| {
+            let metadata = path.metadata().ok()?;
+            let modified_s = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs();
+            Some((zxid, modified_s as i64, metadata.len()))
         }))
     }
 }

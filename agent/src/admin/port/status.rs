@@ -22,31 +22,40 @@ use crate::sys::process;
 const TOP_MAX: usize = 100;
 
 pub fn status(shared: &Shared) -> Outcome<Json> {
-    let (fields, times, now, of_data) = shared.queries.ask(|view| {
+    let (fields, times, now, data_warnings) = shared.queries.ask(|view| {
         let meters = &*view.meters;
-        let all: [(_, &Histogram); 4] = [
+        let histograms: [(_, &Histogram); 4] = [
             ("read", &meters.read_us),
             ("write", &meters.commits.total_us),
             ("sync", &meters.sync_us),
             ("turn", &meters.turn_us),
         ];
-        let times = BTreeMap::from(all.map(|(name, times)| (name, Value::of(times))));
-        let mut of_data = view.warnings();
-        of_data.extend(view.core.trouble().map(|(_, why)| why));
-        (of_loop(view), times, view.now, of_data)
+        let times = BTreeMap::from(histograms.map(|(name, times)| (name, Value::of(times))));
+        let mut data_warnings = view.warnings();
+        data_warnings.extend(view.core.trouble().map(|(_, reason)| reason));
+        (event_loop_status(view), times, view.now, data_warnings)
     })?;
+
     let mut window = lock(&shared.glances);
     window.advance(&times, now.mono_ms);
     let latencies = times.iter().map(|(name, value)| {
-        let Value::Summary(all, _) = value else { return (name, None) };
-        let recent = window.recent(name, "", &all[0].1);
-        let ms = |share| recent.quantile(share).map(|us| us / 1000.0);
+        let Value::Summary(distributions, _) = value else { return (name, None) };
+        let recent = window.recent(name, "", &distributions[0].1);
+        let ms = |quantile| recent.quantile(quantile).map(|us| us / 1000.0);
         (name, ms(0.5).map(|median| object! { "p50": median, "p99": ms(0.99), "p999": ms(0.999) }))
     });
+
     let limit = memory::limit().map(|limit| limit.bytes);
     let percent = limit.map(|limit| memory::used().saturating_mul(100) / limit.max(1));
-    let scarce =
-        percent.filter(|percent| *percent >= 90).map(|it| format!("MEMORY {it} % of the limit"));
+    let mut warnings = Vec::new();
+    if let Some(percent) = percent
+        && percent >= 90
+    {
+        warnings.push(format!("MEMORY {percent} % of the limit"));
+    }
+    warnings.extend(shared.secured.warning(now));
+    warnings.extend(data_warnings);
+
     Ok(fields.and(object! {
         "version": version(),
         "memory_bytes": process::usage().resident_bytes,
@@ -54,22 +63,30 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
         "writes_enabled": shared.settings.console_writes,
         "log_level": level_name(),
         "latency_ms": Json::map(latencies),
-        "warnings": Json::list(scarce.into_iter().chain(shared.secured.warning(now)).chain(of_data)),
+        "warnings": Json::list(warnings),
     }))
 }
 
-fn of_loop(view: &mut View<'_>) -> Json {
-    let (status, writes) = (view.core.status(), view.core.measures().counts.writes);
-    let (info, counters) = (view.info.ensemble.as_ref(), &view.clients.counters);
+fn event_loop_status(view: &mut View<'_>) -> Json {
+    let status = view.core.status();
+    let writes = view.core.measures().counts.writes;
+    let info = view.info.ensemble.as_ref();
+    let counters = &view.clients.counters;
     let checks = health::of_view(view).into_iter().map(|check| {
         object! { "name": check.name, "ok": check.failure.is_none(), "reason": check.failure }
     });
+    let leader_id = if view.serves() {
+        view.core.overview().and_then(|overview| overview.leader)
+    } else {
+        None
+    };
+
     object! {
         "id": info.map_or(0, |info| info.me),
         "mode": mode(&view.core.role()),
         "zxid": Json::hex(status.zxid.0),
         "epoch": info.map_or(0, |info| info.epoch),
-        "leader_id": view.core.overview().filter(|_| view.serves()).and_then(|overview| overview.leader),
+        "leader_id": leader_id,
         "now_ms": view.now.wall_ms,
         "uptime_ms": view.now.mono_ms - view.info.started_ms,
         "znodes": status.znodes,
@@ -97,12 +114,13 @@ pub fn visible(
 ) -> Outcome<Vec<Option<String>>> {
     let mut shown = Vec::new();
     let rights = rights.clone();
-    let piece = move |mut rest: std::vec::IntoIter<String>, view: &mut View<'_>| {
-        let show = |path: String| rights.show(view.core.tree(), &path).filter(|it| !it.is_empty());
-        let found: Vec<_> = rest.by_ref().take(64).map(show).collect();
-        (found, Some(rest).filter(|rest| rest.len() > 0))
+    let next_batch = move |mut rest: std::vec::IntoIter<String>, view: &mut View<'_>| {
+        let show =
+            |path: String| rights.show(view.core.tree(), &path).filter(|path| !path.is_empty());
+        let batch: Vec<_> = rest.by_ref().take(64).map(show).collect();
+        (batch, Some(rest).filter(|rest| rest.len() > 0))
     };
-    shared.queries.in_pieces(paths.into_iter(), piece, |found| shown.extend(found))?;
+    shared.queries.in_pieces(paths.into_iter(), next_batch, |batch| shown.extend(batch))?;
     Ok(shown)
 }
 
@@ -114,9 +132,13 @@ pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
             slow.reads + view.core.measures().slow_writes,
         )
     })?;
-    let paths =
-        visible(shared, &caller.rights, requests.iter().map(|it| it.path.clone()).collect())?;
+    let paths = visible(
+        shared,
+        &caller.rights,
+        requests.iter().map(|request| request.path.clone()).collect(),
+    )?;
     let rows = requests.iter().zip(paths).map(|(request, path)| {
+        let stages_ms = request.stages_us.iter().map(|(stage, us)| (stage, *us as f64 / 1000.0));
         object! {
             "at_ms": request.at_ms,
             "op": request.op.name().unwrap_or("unknown"),
@@ -124,7 +146,7 @@ pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
             "session": Json::hex(request.client.0),
             "address": request.client.1.map(|address| address.to_string()),
             "total_ms": request.total_us() as f64 / 1000.0,
-            "stages": Json::map(request.stages_us.iter().map(|(stage, us)| (stage, *us as f64 / 1000.0))),
+            "stages": Json::map(stages_ms),
         }
     });
     let threshold_ms = shared.config.slow_request_ms.unwrap_or(0);
@@ -141,6 +163,7 @@ pub fn top(shared: &Shared, caller: &Caller) -> Outcome<Json> {
             traffic.window_ms(view.now.mono_ms),
         )
     })?;
+
     let rates = |reads: u64, writes: u64| {
         let rate = |count: u64| (count as f64 * 1e5 / window_ms as f64).round() / 100.0;
         object! { "reads_per_s": rate(reads), "writes_per_s": rate(writes) }
@@ -178,19 +201,23 @@ fn level_name() -> String {
 }
 
 pub fn set_log_level(caller: &Caller, request: &Request) -> Outcome<Json> {
-    let given = request.argument("level").unwrap_or("");
+    let argument = request.argument("level").unwrap_or("");
     let remedy = "give off, error, warn, info, debug or trace";
-    let level = given
+    let level = argument
         .parse()
-        .map_err(|_| Response::error(400, format!("level={given}: no such level; {remedy}")))?;
+        .map_err(|_| Response::error(400, format!("level={argument}: no such level; {remedy}")))?;
     if std::env::var_os("RUST_LOG").is_some() {
         return Err(Response::error(
             409,
             "the variable RUST_LOG sets the level; restart the server without it",
         ));
     }
+
     let before = level_name();
-    log::warn!("admin: log_level level={given} before={before} by={}", caller.origin.address.ip());
+    log::warn!(
+        "admin: log_level level={argument} before={before} by={}",
+        caller.origin.address.ip()
+    );
     logging::set_level(level);
     Ok(object! { "level": level_name(), "before": before })
 }

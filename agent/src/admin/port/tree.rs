@@ -24,9 +24,9 @@ use crate::json::{Json, object};
 const LIMIT_MAX: usize = 1000;
 /// Up to this many children are copied by one query. More are found by their slots, which keep their order
 /// while children come and go.
-const CHAINED_MAX: u32 = 512;
+const CHILDREN_PER_BATCH: u32 = 512;
 /// Longer names of children are booked. A piece and a page of shorter ones need little memory.
-const NAME_BYTES_FREE: usize = 256;
+const UNRESERVED_NAME_BYTES_MAX: usize = 256;
 
 /// The argument `limit`.
 pub fn limit(request: &Request) -> Outcome<usize> {
@@ -38,17 +38,18 @@ pub fn limit(request: &Request) -> Outcome<usize> {
 
 /// The argument `path`.
 pub fn path_of(request: &Request) -> Outcome<String> {
-    let given = request.argument("path").unwrap_or("");
-    path::check(given).map_err(|error| Response::error(400, format!("path={given:?}: {error}")))?;
-    Ok(given.to_owned())
+    let argument = request.argument("path").unwrap_or("");
+    path::check(argument)
+        .map_err(|error| Response::error(400, format!("path={argument:?}: {error}")))?;
+    Ok(argument.to_owned())
 }
 
 /// The znode at a path, if the caller may see and read it.
-fn readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
+fn find_readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
+    if !rights.see(tree, path) {
+        return Err(Response::error(403, format!("you may not list a znode above {path}; log in")));
+    }
     match tree.find(path) {
-        _ if !rights.see(tree, path) => {
-            Err(Response::error(403, format!("you may not list a znode above {path}; log in")))
-        }
         None => Err(Response::error(404, format!("there is no znode {path}"))),
         Some(number) if rights.permit(tree, number, perms::READ) => Ok(number),
         Some(_) => {
@@ -58,14 +59,16 @@ fn readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
 }
 
 pub fn znode(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let (path, rights) = (path_of(request)?, caller.rights.clone());
+    let path = path_of(request)?;
+    let rights = caller.rights.clone();
     let (path, kind, stat, data, acl) = shared.queries.ask(move |view| {
         let tree = view.core.tree();
-        let number = readable(tree, &rights, &path)?;
-        let (data, acl) =
-            (tree.data(number).map(<[u8]>::to_vec), tree.acls.list(tree.node(number).acl).to_vec());
+        let number = find_readable(tree, &rights, &path)?;
+        let data = tree.data(number).map(<[u8]>::to_vec);
+        let acl = tree.acls.list(tree.node(number).acl).to_vec();
         Outcome::Ok((path, tree.kind(number), tree.stat(number), data, acl))
     })??;
+
     Ok(object! {
         "path": path,
         "kind": match kind {
@@ -103,40 +106,60 @@ fn acl_entry(acl: &Acl) -> Json {
 }
 
 /// Whether a name holds a text, in any case of its ASCII letters.
-fn holds(name: &str, text: &str) -> bool {
+fn contains_ignore_case(name: &str, text: &str) -> bool {
     let mut parts = name.as_bytes().windows(text.len().max(1));
     text.is_empty() || parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))
 }
 
 /// A child's name. If the caller may read the child, also the number of its children, the bytes of its data,
 /// and whether it is an ephemeral.
-type Child = (String, Option<(u32, usize, bool)>);
+type ChildEntry = (String, Option<(u32, usize, bool)>);
 
 pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let (path, rights, limit) =
-        (Arc::<str>::from(path_of(request)?), caller.rights.clone(), limit(request)?);
-    let piece =
-        move |first: u32, view: &mut View<'_>| match readable(view.core.tree(), &rights, &path) {
+    let path = Arc::<str>::from(path_of(request)?);
+    let rights = caller.rights.clone();
+    let limit = limit(request)?;
+    let next_batch = move |first: u32, view: &mut View<'_>| {
+        let tree = view.core.tree();
+        match find_readable(tree, &rights, &path) {
             Ok(parent) => {
-                let (found, next) = children_from(view.core.tree(), &rights, parent, first);
-                (Ok(found), next)
+                let (batch, next) = children_from(tree, &rights, parent, first);
+                (Ok(batch), next)
             }
             Err(refusal) => (Err(refusal), None),
-        };
+        }
+    };
+
     let [after, filter] = ["after", "filter"].map(|name| request.argument(name).unwrap_or(""));
-    let (mut total, mut matched, mut page, mut refused) = (0usize, 0usize, BTreeMap::new(), None);
-    shared.queries.in_pieces(0, piece, |found| {
-        let found = found.map_err(|refusal| refused = Some(refusal)).unwrap_or_default();
-        total += found.len();
-        for (name, info) in found.into_iter().filter(|(name, _)| holds(name, filter)) {
+    let mut total = 0usize;
+    let mut matched = 0usize;
+    let mut page = BTreeMap::new();
+    let mut refused = None;
+    shared.queries.in_pieces(0, next_batch, |result| {
+        let batch = match result {
+            Ok(batch) => batch,
+            Err(refusal) => {
+                refused = Some(refusal);
+                return;
+            }
+        };
+        total += batch.len();
+        for (name, info) in batch.into_iter().filter(|(name, _)| contains_ignore_case(name, filter))
+        {
             matched += 1;
-            if name.as_str() > after && page.insert(name, info).is_none() && page.len() > limit + 1
-            {
+            if name.as_str() > after {
+                page.insert(name, info);
+            }
+            // Keep one extra entry to detect whether another page follows.
+            if page.len() > limit + 1 {
                 page.pop_last();
             }
         }
     })?;
-    refused.map_or(Ok(()), Err)?;
+    if let Some(refusal) = refused {
+        return Err(refusal);
+    }
+
     let more = page.len() > limit;
     let rows = page.into_iter().take(limit).map(|(name, info)| {
         object! {
@@ -155,41 +178,50 @@ fn children_from(
     rights: &Rights,
     parent: u32,
     first: u32,
-) -> (Vec<Child>, Option<u32>) {
+) -> (Vec<ChildEntry>, Option<u32>) {
     let child = |number: u32| {
-        let (node, is_ephemeral) =
-            (tree.node(number), matches!(tree.kind(number), Kind::Ephemeral(_)));
-        let (name, info) = (tree.name(number), (node.children, node.data_bytes(), is_ephemeral));
-        let fits = name.len() <= NAME_BYTES_FREE || rights.book(1, name.len());
+        let node = tree.node(number);
+        let is_ephemeral = matches!(tree.kind(number), Kind::Ephemeral(_));
+        let name = tree.name(number);
+        let info = (node.children, node.data_bytes(), is_ephemeral);
+        let fits = name.len() <= UNRESERVED_NAME_BYTES_MAX || rights.book(1, name.len());
         fits.then(|| (name.to_owned(), rights.permit(tree, number, perms::READ).then_some(info)))
     };
-    if first == 0 && tree.node(parent).children <= CHAINED_MAX {
+    if first == 0 && tree.node(parent).children <= CHILDREN_PER_BATCH {
         return (tree.children(parent).filter_map(child).collect(), None);
     }
+
     let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
     let mut numbers =
         numbers.filter(|number| *number != ROOT && tree.node(*number).parent == parent);
-    let found = numbers.by_ref().take(CHAINED_MAX as usize).filter_map(child).collect();
-    (found, numbers.next().or(next))
+    let batch = numbers.by_ref().take(CHILDREN_PER_BATCH as usize).filter_map(child).collect();
+    (batch, numbers.next().or(next))
 }
 
 pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
-    let (text, limit) = (Arc::<str>::from(request.argument("text").unwrap_or("")), limit(request)?);
+    let text = Arc::<str>::from(request.argument("text").unwrap_or(""));
+    let limit = limit(request)?;
     if text.is_empty() {
         return Err(Response::error(400, "text is missing; give a part of a znode's name"));
     }
+
     let rights = caller.rights.clone();
-    let piece = move |(first, wanted): (u32, usize), view: &mut View<'_>| {
+    let next_batch = move |(first, wanted): (u32, usize), view: &mut View<'_>| {
         let tree = view.core.tree();
         let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
-        let mut numbers = numbers.filter(|it| *it != ROOT && holds(tree.name(*it), &text));
-        let shown = numbers.by_ref().filter_map(|it| rights.show_znode(tree, it));
-        let found: Vec<String> = shown.take(wanted.min(ITEMS_PER_PIECE)).collect();
-        let left = wanted - found.len();
-        (found, numbers.next().or(next).filter(|_| left > 0).map(|next| (next, left)))
+        let mut numbers = numbers
+            .filter(|number| *number != ROOT && contains_ignore_case(tree.name(*number), &text));
+        let shown = numbers.by_ref().filter_map(|number| rights.show_znode(tree, number));
+        let batch: Vec<String> = shown.take(wanted.min(ITEMS_PER_PIECE)).collect();
+        let remaining = wanted - batch.len();
+        if remaining == 0 {
+            return (batch, None);
+        }
+        (batch, numbers.next().or(next).map(|next| (next, remaining)))
     };
+
     let mut paths = Vec::new();
-    shared.queries.in_pieces((0, limit + 1), piece, |found| paths.extend(found))?;
+    shared.queries.in_pieces((0, limit + 1), next_batch, |batch| paths.extend(batch))?;
     let complete = paths.len() <= limit;
     paths.truncate(limit);
     paths.sort();
@@ -197,9 +229,10 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
 }
 
 pub fn quotas(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let all = collect::quotas(&shared.queries)?;
-    let paths = visible(shared, &caller.rights, all.iter().map(|quota| quota.0.clone()).collect())?;
-    let rows = all.iter().zip(paths).filter_map(|((_, limits, usage), path)| {
+    let quotas = collect::quotas(&shared.queries)?;
+    let paths =
+        visible(shared, &caller.rights, quotas.iter().map(|quota| quota.0.clone()).collect())?;
+    let rows = quotas.iter().zip(paths).filter_map(|((_, limits, usage), path)| {
         let limit = |key: &str| Some(limits.get(key)).filter(|limit| *limit >= 0);
         Some(object! {
             "path": path?,

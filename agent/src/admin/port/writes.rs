@@ -28,13 +28,13 @@ use crate::json::{Json, object};
 use crate::service::audit::AuditLog;
 
 /// How long the server may take for each reply.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Bytes of a reply at most: a header, and a path or a stat.
 const REPLY_BYTES_MAX: u32 = 64 << 10;
 
 /// The request to end a session is repeated at this interval, because it may be lost with a leader.
-const END_AGAIN_AFTER: Duration = Duration::from_secs(2);
-const POLL_EVERY: Duration = Duration::from_millis(10);
+const END_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const NO_QUORUM: &str = "this server has no quorum, and changes nothing";
 
 /// `name`: `create`, `set` or `delete`.
@@ -51,8 +51,11 @@ pub fn change(
             "the console is read-only; set admin.console.writes=true",
         ));
     }
+
     let version = request.number("version", -1).map_err(|reason| Response::error(400, reason))?;
-    let (path, mut data, mut record) = (path_of(request)?, Vec::new(), Vec::new());
+    let path = path_of(request)?;
+    let mut data = Vec::new();
+    let mut record = Vec::new();
     let bytes_max = shared.config.request_bytes_max.min(1 << 20).saturating_sub(path.len() + 64);
     body.copy_to(&mut data, bytes_max as u64).map_err(|error| match error.kind() {
         io::ErrorKind::FileTooLarge => {
@@ -60,6 +63,7 @@ pub fn change(
         }
         _ => Response::error(400, format!("the body did not arrive whole: {error}")),
     })?;
+
     let op = match name {
         "create" => Op::CREATE,
         "set" => Op::SET_DATA,
@@ -72,12 +76,14 @@ pub fn change(
         Op::SET_DATA => encode_set_data(&mut record, &path, Some(&data), version),
         _ => encode_path_int(&mut record, &path, version),
     }
-    let code = call(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {
-        Response::error(
-            503,
-            format!("the server did not answer ({error}); look whether the change was made"),
-        )
-    })?;
+
+    let code =
+        run_in_session(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {
+            Response::error(
+                503,
+                format!("the server did not answer ({error}); look whether the change was made"),
+            )
+        })?;
     let (status, reason) = match code {
         Code::OK => return Ok(object! {}),
         Code::NO_AUTH => (403, "the ACL does not permit that; log in".to_owned()),
@@ -93,7 +99,7 @@ pub fn change(
 /// Ends a session through any member, and records the caller and the result in the audit log.
 pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     let id = id_of(request)?;
-    let by = caller.origin.address.ip();
+    let caller_ip = caller.origin.address.ip();
     let outcome = end_and_wait(shared, id);
     if shared.config.audit {
         let mut ids = caller.rights.ids().to_vec();
@@ -101,19 +107,21 @@ pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outco
             // The digest identity of the same login would repeat the name.
             ids.retain(|id| id.scheme() != "digest");
         }
-        AuditLog::new(true).change(&Audit::end_session(id, &ids, by, outcome.is_ok()));
+        AuditLog::new(true).change(&Audit::end_session(id, &ids, caller_ip, outcome.is_ok()));
     }
     outcome?;
+
     let login = caller.login.as_deref().and_then(|login| login.split(':').next());
     let user = login.or(caller.origin.certificate.as_deref()).unwrap_or_default();
-    log::warn!("admin: session_ended session={id:#x} by={by} user={user:?}");
+    log::warn!("admin: session_ended session={id:#x} by={caller_ip} user={user:?}");
     Ok(object! { "id": Json::hex(id) })
 }
 
 /// Asks for the end of a session, and waits until this server has applied it.
 fn end_and_wait(shared: &Shared, id: i64) -> Outcome<()> {
     let exists = move |core: &Replica| {
-        core.knows_session(id) || core.sessions_from(true, id).next().is_some_and(|it| it.id == id)
+        core.knows_session(id)
+            || core.sessions_from(true, id).next().is_some_and(|session| session.id == id)
     };
     let (serves, is_known) = shared.queries.ask(move |view| (view.serves(), exists(view.core)))?;
     if !serves {
@@ -124,28 +132,29 @@ fn end_and_wait(shared: &Shared, id: i64) -> Outcome<()> {
             format!("{NO_SESSION} {id:#x}; it has ended, or is a local session of another member");
         return Err(Response::error(404, reason));
     }
-    let began = Instant::now();
-    let mut next_order = began;
+
+    let started = Instant::now();
+    let mut next_attempt = started;
     while shared.queries.ask(move |view| !view.serves() || exists(view.core))? {
-        if began.elapsed() > PATIENCE {
+        if started.elapsed() > REPLY_TIMEOUT {
             let reason =
                 format!("session {id:#x} may still exist; check `zkctl health` and try again");
             return Err(Response::error(503, reason));
         }
-        if Instant::now() >= next_order {
-            next_order += END_AGAIN_AFTER;
+        if Instant::now() >= next_attempt {
+            next_attempt += END_RETRY_INTERVAL;
             shared.queries.ask(move |view| view.order = Some(Order::EndSession(id)))?;
         }
-        std::thread::sleep(POLL_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
 
-fn hello() -> ConnectRequest<'static> {
+fn connect_request() -> ConnectRequest<'static> {
     ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
-        timeout_ms: PATIENCE.as_millis() as i32,
+        timeout_ms: REPLY_TIMEOUT.as_millis() as i32,
         session_id: 0,
         password: Some(&[0; 16]),
         read_only: Some(false),
@@ -166,24 +175,32 @@ fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
 }
 
 fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
-    let failed = |error: io::Error| Response::error(503, format!("cannot open a session: {error}"));
-    let (ours, theirs) = UnixStream::pair().map_err(failed)?;
-    theirs.set_nonblocking(true).map_err(failed)?;
-    ours.set_read_timeout(Some(PATIENCE))
-        .and_then(|()| ours.set_write_timeout(Some(PATIENCE)))
-        .map_err(failed)?;
-    let theirs = mio::net::TcpStream::from_std(OwnedFd::from(theirs).into());
+    let session_error =
+        |error: io::Error| Response::error(503, format!("cannot open a session: {error}"));
+    let (client_end, server_end) = UnixStream::pair().map_err(session_error)?;
+    server_end.set_nonblocking(true).map_err(session_error)?;
+    client_end.set_read_timeout(Some(REPLY_TIMEOUT)).map_err(session_error)?;
+    client_end.set_write_timeout(Some(REPLY_TIMEOUT)).map_err(session_error)?;
+
+    let server_end = mio::net::TcpStream::from_std(OwnedFd::from(server_end).into());
     let Origin { address, certificate, is_socket, .. } = caller.origin.clone();
     let sasl_user = caller.sasl_user().map(str::to_owned);
-    let order = Order::Admit(theirs, CallerIdentity { address, certificate, sasl_user, is_socket });
-    match shared.queries.ask(|view| (view.serves(), view.order = Some(order)).0)? {
-        true => Ok(ours),
-        false => Err(Response::error(503, NO_QUORUM)),
-    }
+    let order =
+        Order::Admit(server_end, CallerIdentity { address, certificate, sasl_user, is_socket });
+    let is_serving = shared.queries.ask(|view| {
+        view.order = Some(order);
+        view.serves()
+    })?;
+    if is_serving { Ok(client_end) } else { Err(Response::error(503, NO_QUORUM)) }
 }
 
-fn call(socket: &mut UnixStream, caller: &Caller, op: Op, record: &[u8]) -> io::Result<Code> {
-    exchange(socket, |out| hello().encode(out))?;
+fn run_in_session(
+    socket: &mut UnixStream,
+    caller: &Caller,
+    op: Op,
+    record: &[u8],
+) -> io::Result<Code> {
+    exchange(socket, |out| connect_request().encode(out))?;
     let mut request = |xid, op, record: &[u8]| {
         let reply = exchange(socket, |out| {
             RequestHeader { xid, op }.encode(out);
@@ -193,6 +210,7 @@ fn call(socket: &mut UnixStream, caller: &Caller, op: Op, record: &[u8]) -> io::
             .map(|header| header.code)
             .map_err(io::Error::other)
     };
+
     if let Some(login) = &caller.login
         && caller.rights.holds("digest")
     {
@@ -207,12 +225,14 @@ fn call(socket: &mut UnixStream, caller: &Caller, op: Op, record: &[u8]) -> io::
 }
 
 fn exchange(socket: &mut UnixStream, encode: impl FnOnce(&mut Vec<u8>)) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut length) = (Vec::new(), [0; 4]);
+    let mut bytes = Vec::new();
+    let mut length = [0; 4];
     let start = frame::begin(&mut bytes);
     encode(&mut bytes);
     frame::end(&mut bytes, start);
     socket.write_all(&bytes)?;
     socket.read_exact(&mut length)?;
     let mut reply = vec![0; u32::from_be_bytes(length).min(REPLY_BYTES_MAX) as usize];
-    socket.read_exact(&mut reply).map(|()| reply)
+    socket.read_exact(&mut reply)?;
+    Ok(reply)
 }

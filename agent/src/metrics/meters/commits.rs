@@ -7,11 +7,11 @@ use zk_core::replica::ServerRole;
 use zk_wire::Zxid;
 
 /// Turns whose txns are timed at once; the txns of further turns join the newest.
-const MARKS_MAX: usize = 1024;
+const BATCHES_MAX: usize = 1024;
 
 /// The txns of one turn. Times are in µs.
 #[derive(Clone, Copy, Debug, Default)]
-struct Mark {
+struct TimedBatch {
     last: Zxid,
     txns: u64,
     logged_us: i64,
@@ -31,9 +31,9 @@ pub struct Txns {
 #[derive(Debug, Default)]
 pub struct Commits {
     /// The txns of this turn; they join `marks` at its end.
-    open: Mark,
+    open: TimedBatch,
     /// Txns that are not applied yet, oldest first.
-    marks: VecDeque<Mark>,
+    batches: VecDeque<TimedBatch>,
     /// How many of the marks are durable.
     durable: usize,
     /// `None` while the server does not serve.
@@ -58,53 +58,70 @@ impl Commits {
     /// The server's role has changed. Pending txns may never be applied.
     pub fn set_role(&mut self, role: ServerRole, serves: bool) {
         self.role = serves.then_some(role);
-        self.marks.clear();
-        (self.durable, self.open.txns) = (0, 0);
+        self.batches.clear();
+        self.durable = 0;
+        self.open.txns = 0;
     }
 
     /// Whether a txn is being timed.
     #[inline]
     pub fn are_pending(&self) -> bool {
-        self.open.txns > 0 || !self.marks.is_empty()
+        self.open.txns > 0 || !self.batches.is_empty()
     }
 
     /// A txn is handed to the log in the turn that began at `turn_us`.
     #[inline]
     pub fn on_logged(&mut self, zxid: Zxid, turn_us: i64) {
         let open = &mut self.open;
-        (open.last, open.logged_us, open.txns) = (zxid, turn_us, open.txns.wrapping_add(1));
+        open.last = zxid;
+        open.logged_us = turn_us;
+        open.txns = open.txns.wrapping_add(1);
     }
 
-    fn close_mark(&mut self) {
-        let (open, is_full) = (std::mem::take(&mut self.open), self.marks.len() == MARKS_MAX);
-        match self.marks.back_mut() {
-            _ if open.txns == 0 || self.role.is_none() => {}
-            Some(mark) if is_full => (mark.last, mark.txns) = (open.last, mark.txns + open.txns),
-            _ => self.marks.push_back(open),
+    fn close_batch(&mut self) {
+        let open = std::mem::take(&mut self.open);
+        if open.txns == 0 || self.role.is_none() {
+            return;
+        }
+
+        let is_full = self.batches.len() == BATCHES_MAX;
+        match self.batches.back_mut() {
+            Some(newest) if is_full => {
+                newest.last = open.last;
+                newest.txns += open.txns;
+            }
+            _ => self.batches.push_back(open),
         }
     }
 
     /// All txns through this one are durable.
     pub fn on_durable(&mut self, zxid: Zxid, now_us: i64) {
-        self.close_mark();
-        let mut batch = 0;
-        while let Some(mark) = self.marks.get_mut(self.durable).filter(|mark| mark.last <= zxid) {
-            mark.durable_us = now_us;
-            batch += mark.txns;
+        self.close_batch();
+        let mut durable_txns = 0;
+        while let Some(batch) =
+            self.batches.get_mut(self.durable).filter(|batch| batch.last <= zxid)
+        {
+            batch.durable_us = now_us;
+            durable_txns += batch.txns;
             self.durable += 1;
         }
-        if batch > 0 {
-            self.batch_txns.add(batch as i64);
-            self.of_role().into_iter().for_each(|txns| txns.logged += batch);
+        if durable_txns > 0 {
+            self.batch_txns.add(durable_txns as i64);
+            if let Some(counts) = self.counts_for_role() {
+                counts.logged += durable_txns;
+            }
         }
     }
 
     /// A turn ends, and all txns through this one are applied.
     pub fn on_applied(&mut self, zxid: Zxid, now_us: i64) {
-        self.close_mark();
-        while let Some(&mark) = self.marks.front().filter(|m| self.durable > 0 && m.last <= zxid) {
-            let Mark { txns, logged_us, durable_us, .. } = mark;
-            self.marks.pop_front();
+        self.close_batch();
+        while let Some(&batch) = self.batches.front()
+            && self.durable > 0
+            && batch.last <= zxid
+        {
+            let TimedBatch { txns, logged_us, durable_us, .. } = batch;
+            self.batches.pop_front();
             self.durable -= 1;
             self.log_us.add_times(durable_us - logged_us, txns);
             self.quorum_us.add_times(now_us - durable_us, txns);
@@ -112,19 +129,22 @@ impl Commits {
             if matches!(self.role, Some(ServerRole::Leading(_))) {
                 self.led_us.add_times(now_us - logged_us, txns);
             }
-            self.of_role().into_iter().for_each(|counted| counted.committed += txns);
+            if let Some(counts) = self.counts_for_role() {
+                counts.committed += txns;
+            }
         }
     }
 
     /// When a txn of this turn was logged, and when it became durable. A txn that was applied ahead
     /// of the disk has waited only for the quorum, so both times are the same.
     pub fn times_of(&self, zxid: Zxid) -> Option<(i64, i64)> {
-        let (index, mark) = self.marks.iter().enumerate().find(|(_, mark)| mark.last >= zxid)?;
-        let durable_us = if index < self.durable { mark.durable_us } else { mark.logged_us };
-        Some((mark.logged_us, durable_us))
+        let (index, batch) =
+            self.batches.iter().enumerate().find(|(_, batch)| batch.last >= zxid)?;
+        let durable_us = if index < self.durable { batch.durable_us } else { batch.logged_us };
+        Some((batch.logged_us, durable_us))
     }
 
-    fn of_role(&mut self) -> Option<&mut Txns> {
+    fn counts_for_role(&mut self) -> Option<&mut Txns> {
         match self.role? {
             ServerRole::Leading(_) => Some(&mut self.led),
             ServerRole::Following | ServerRole::Observing => Some(&mut self.learned),
@@ -155,7 +175,7 @@ mod tests {
             commits.on_logged(Zxid(zxid), 300 + zxid);
             commits.on_applied(Zxid(3), 300 + zxid);
         }
-        assert_eq!(commits.marks.len(), MARKS_MAX);
+        assert_eq!(commits.batches.len(), BATCHES_MAX);
         commits.on_durable(Zxid(5003), 9000);
         commits.on_applied(Zxid(5003), 9000);
         assert_eq!((commits.learned.committed, commits.led.committed), (5002, 0));

@@ -16,7 +16,7 @@ pub struct Hit<K> {
 }
 
 #[derive(Debug, Default)]
-struct Period<K> {
+struct PeriodTable<K> {
     /// The hash of each key, and its count together with those of the keys that it has replaced.
     ranks: Vec<(u64, u64)>,
     /// As many as `ranks` are in use. Further ones keep their memory for the next keys.
@@ -26,38 +26,47 @@ struct Period<K> {
 /// The hottest keys of the current period and the one before.
 #[derive(Debug, Default)]
 pub struct Hot<K> {
-    current: Period<K>,
-    before: Period<K>,
+    current: PeriodTable<K>,
+    previous: PeriodTable<K>,
 }
 
 impl<K: Clone + Default> Hot<K> {
     /// Counts `weight` requests for the key with this hash. `store` writes the key if it is new.
     pub fn add(&mut self, hash: u64, is_write: bool, weight: u64, store: impl FnOnce(&mut K)) {
-        let Period { ranks, hits } = &mut self.current;
-        let at = ranks.iter().position(|(known, _)| *known == hash).unwrap_or_else(|| {
+        let PeriodTable { ranks, hits } = &mut self.current;
+        let index = ranks.iter().position(|(key_hash, _)| *key_hash == hash).unwrap_or_else(|| {
             if ranks.len() < KEYS_MAX {
                 ranks.push((hash, 0));
                 hits.resize_with(hits.len().max(ranks.len()), Hit::default);
             }
-            let at =
-                ranks.iter().enumerate().min_by_key(|(_, rank)| rank.1).map_or(0, |(at, _)| at);
-            (ranks[at].0, hits[at].reads, hits[at].writes) = (hash, 0, 0);
-            store(&mut hits[at].key);
-            at
+            let index = ranks
+                .iter()
+                .enumerate()
+                .min_by_key(|(_, rank)| rank.1)
+                .map_or(0, |(index, _)| index);
+            ranks[index].0 = hash;
+            hits[index].reads = 0;
+            hits[index].writes = 0;
+            store(&mut hits[index].key);
+            index
         });
-        ranks[at].1 += weight;
-        *(if is_write { &mut hits[at].writes } else { &mut hits[at].reads }) += weight;
+        ranks[index].1 += weight;
+        if is_write {
+            hits[index].writes += weight;
+        } else {
+            hits[index].reads += weight;
+        }
     }
 
     /// Begins a new period, and forgets the one before the last.
     pub fn rotate(&mut self) {
-        std::mem::swap(&mut self.current, &mut self.before);
+        std::mem::swap(&mut self.current, &mut self.previous);
         self.current.ranks.clear();
     }
 
     /// The keys of both periods; one key may be there twice.
     pub fn copy(&self) -> Vec<Hit<K>> {
-        let periods = [&self.before, &self.current].into_iter();
+        let periods = [&self.previous, &self.current].into_iter();
         periods.flat_map(|period| &period.hits[..period.ranks.len()]).cloned().collect()
     }
 }
@@ -68,7 +77,8 @@ pub fn hottest<K: Ord>(mut hits: Vec<Hit<K>>, count: usize) -> Vec<Hit<K>> {
     hits.dedup_by(|later, first| {
         let is_same = later.key == first.key;
         if is_same {
-            (first.reads, first.writes) = (first.reads + later.reads, first.writes + later.writes);
+            first.reads += later.reads;
+            first.writes += later.writes;
         }
         is_same
     });

@@ -13,21 +13,21 @@ use zk_wire::{Op, Reader, path};
 use super::traffic::path_of;
 
 /// Three quarters of the default of `jute.maxbuffer`, which clients keep when the server's is raised.
-const LONG_BYTES: usize = APACHE_REQUEST_BYTES_MAX / 4 * 3;
+const WARNING_BYTES: usize = APACHE_REQUEST_BYTES_MAX / 4 * 3;
 /// A znode with fewer children is passed over: their names would need 8 KB each.
 const CHILDREN_MIN: usize = 100;
 /// Names from which the mean length is taken.
-const NAMES_MAX: usize = 16;
+const SAMPLED_NAMES: usize = 16;
 /// A znode is named again after this time, in ms.
-const AGAIN_MS: i64 = 600_000;
+const WARNING_INTERVAL_MS: i64 = 600_000;
 /// Znodes that are named within that time.
-const NAMED_MAX: usize = 32;
+const WARNINGS_MAX: usize = 32;
 
 /// The warnings so far.
 #[derive(Debug, Default)]
 pub struct LongLists {
     /// The znodes that were named lately, by number, and when.
-    named: Vec<(u32, i64)>,
+    recent_warnings: Vec<(u32, i64)>,
     pub warnings: u64,
 }
 
@@ -54,15 +54,17 @@ impl LongLists {
         let Some(path) = parent.map(|path| if path.is_empty() { "/" } else { path }) else {
             return;
         };
+
         let Some(number) = tree.find(path) else { return };
         let children = tree.stat(number).num_children as usize;
         if children < CHILDREN_MIN {
             return;
         }
-        let first = tree.children(number).take(NAMES_MAX);
-        let bytes = first.map(|child| 4 + tree.name_bytes(child).len()).sum::<usize>() * children
-            / NAMES_MAX;
-        if bytes >= LONG_BYTES && self.is_new(number, now_ms) {
+
+        let sampled = tree.children(number).take(SAMPLED_NAMES);
+        let bytes = sampled.map(|child| 4 + tree.name_bytes(child).len()).sum::<usize>() * children
+            / SAMPLED_NAMES;
+        if bytes >= WARNING_BYTES && self.should_warn(number, now_ms) {
             self.warnings += 1;
             log::warn!(
                 "server: long_list path={:?} children={children} bytes={bytes} (most clients cannot list \
@@ -72,11 +74,14 @@ impl LongLists {
         }
     }
 
-    fn is_new(&mut self, number: u32, now_ms: i64) -> bool {
-        self.named.retain(|(_, at_ms)| now_ms - at_ms < AGAIN_MS);
-        let is_new =
-            self.named.len() < NAMED_MAX && self.named.iter().all(|(known, _)| *known != number);
-        self.named.extend(is_new.then_some((number, now_ms)));
-        is_new
+    fn should_warn(&mut self, number: u32, now_ms: i64) -> bool {
+        self.recent_warnings.retain(|(_, warned_ms)| now_ms - warned_ms < WARNING_INTERVAL_MS);
+        if self.recent_warnings.len() >= WARNINGS_MAX
+            || self.recent_warnings.iter().any(|(warned, _)| *warned == number)
+        {
+            return false;
+        }
+        self.recent_warnings.push((number, now_ms));
+        true
     }
 }

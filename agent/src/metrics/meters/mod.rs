@@ -71,7 +71,7 @@ pub struct Meters {
     /// Reads since the start.
     pub reads: u64,
     /// The core's count of the frames that are no reads, after the last turn.
-    others: u64,
+    non_reads: u64,
     log: LogStats,
 }
 
@@ -97,10 +97,12 @@ impl Meters {
     pub fn end_turn(&mut self, core: &mut Replica, clients: &Clients, now: Now) {
         let ended_us = clock::mono_us();
         self.turn_us.add(ended_us - self.began_us);
+
         let counts = &core.measures().counts;
-        let others = counts.writes + counts.connects;
-        let new = others.saturating_sub(std::mem::replace(&mut self.others, others));
-        let reads = std::mem::take(&mut self.frames).saturating_sub(new);
+        let non_reads = counts.writes + counts.connects;
+        let new_non_reads =
+            non_reads.saturating_sub(std::mem::replace(&mut self.non_reads, non_reads));
+        let reads = std::mem::take(&mut self.frames).saturating_sub(new_non_reads);
         if reads > 0 {
             self.reads += reads;
             self.read_us.add_times(ended_us - self.began_us, reads);
@@ -108,6 +110,7 @@ impl Meters {
         if let Some(write) = core.measures().slowest.take() {
             self.add_slow_write(write, core, clients, now);
         }
+
         let phase = core.phase();
         if self.phases.is_new(phase) {
             self.phases.enter(phase, core.role(), now.mono_ms);
@@ -116,6 +119,7 @@ impl Meters {
         if self.commits.are_pending() {
             self.commits.on_applied(core.tree().last_zxid(), ended_us);
         }
+
         self.traffic.pass_time(now.mono_ms);
         self.traffic.take_written(&mut core.measures().written);
     }
@@ -128,7 +132,8 @@ impl Meters {
         clients: &Clients,
         now: Now,
     ) {
-        let (arrived_us, now_us) = (write.arrived_ms * 1000, self.began_us);
+        let arrived_us = write.arrived_ms * 1000;
+        let now_us = self.began_us;
         let (logged_us, durable_us) = self.commits.times_of(write.zxid).unwrap_or((now_us, now_us));
         let stages_us = [
             ("leader", logged_us - arrived_us),

@@ -9,7 +9,7 @@ pub struct Phases {
     /// The current phase and its beginning; `None` before the first turn.
     current: Option<(ZabPhase, i64)>,
     /// When the server last ceased to serve.
-    lost_ms: Option<i64>,
+    unavailable_since_ms: Option<i64>,
     /// When the last election ended.
     elected_ms: i64,
     /// Elections that were begun.
@@ -39,17 +39,21 @@ impl Phases {
             self.election_ms.add(now_ms - began_ms);
             self.elected_ms = now_ms;
         }
-        self.elections += u64::from(phase == ZabPhase::Election);
+        if phase == ZabPhase::Election {
+            self.elections += 1;
+        }
+
         if phase != ZabPhase::Broadcast {
-            if self.lost_ms.is_none() {
-                (self.lost_ms, self.elected_ms) = (Some(now_ms), now_ms);
+            if self.unavailable_since_ms.is_none() {
+                self.unavailable_since_ms = Some(now_ms);
+                self.elected_ms = now_ms;
             }
-        } else if let Some(lost_ms) = self.lost_ms.take() {
-            self.unavailable_ms.add(now_ms - lost_ms);
+        } else if let Some(unavailable_since_ms) = self.unavailable_since_ms.take() {
+            self.unavailable_ms.add(now_ms - unavailable_since_ms);
             match role {
                 ServerRole::Following => self.follower_sync_ms.add(now_ms - self.elected_ms),
                 ServerRole::Observing => self.observer_sync_ms.add(now_ms - self.elected_ms),
-                _ => self.leader_unavailable_ms.add(now_ms - lost_ms),
+                _ => self.leader_unavailable_ms.add(now_ms - unavailable_since_ms),
             }
         }
     }

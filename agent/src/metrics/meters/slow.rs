@@ -11,9 +11,9 @@ use super::traffic::Client;
 use crate::net::Clients;
 
 /// Requests that are kept.
-const KEPT_MAX: usize = 128;
+const REQUESTS_MAX: usize = 128;
 /// The least time between two log lines, in ms.
-const LINE_EVERY_MS: i64 = 1000;
+const LOG_INTERVAL_MS: i64 = 1000;
 
 /// A request that was answered late.
 #[derive(Clone, Debug)]
@@ -68,21 +68,25 @@ impl SlowLog {
         stages_us: &[(&'static str, i64)],
         now_ms: i64,
     ) {
-        if self.requests.len() == KEPT_MAX
+        if self.requests.len() == REQUESTS_MAX
             && let Some(oldest) = self.requests.pop_front()
         {
-            (request.path, request.stages_us) = (oldest.path, oldest.stages_us);
+            // Reuse the allocations of the discarded entry.
+            request.path = oldest.path;
+            request.stages_us = oldest.stages_us;
         }
         shortened(path).clone_into(&mut request.path);
         request.stages_us.clear();
         request.stages_us.extend(stages_us.iter().map(|(stage, us)| (*stage, (*us).max(0))));
+
         if now_ms >= self.next_line_ms {
-            self.next_line_ms = now_ms + LINE_EVERY_MS;
+            self.next_line_ms = now_ms + LOG_INTERVAL_MS;
             let mut stages = String::new();
             for (stage, us) in &request.stages_us {
                 let _ = write!(stages, " {stage}_ms={}", us / 1000);
             }
-            let (op, took_ms) = (request.op.name().unwrap_or("unknown"), request.total_us() / 1000);
+            let op = request.op.name().unwrap_or("unknown");
+            let took_ms = request.total_us() / 1000;
             let session = request.client.0;
             log::info!(
                 "server: slow_request op={op} session={session:#x} took_ms={took_ms}{stages}"

@@ -18,7 +18,7 @@ use zk_wire::{Op, Reader, path};
 use super::hot::Hot;
 
 /// Up to this many operations a second, all are samples.
-const EXACT_MAX: u64 = 2000;
+const EXACT_OPS_MAX: u64 = 2000;
 /// Sampled operations in a second of a busier server, about. One costs as much as several reads.
 const BUSY_SAMPLES: u64 = 500;
 /// In a second that has had `EXACT_MAX` samples, the distance doubles after this many further ones.
@@ -41,11 +41,15 @@ pub struct Traffic {
     /// Requests until the next sample.
     countdown: i64,
     /// The mean distance of samples.
-    distance: u64,
-    /// The sampled operations of this second, those that they stand for, and its end in ms.
-    second: (u64, u64, i64),
-    /// When the period before the current one began, and when the current one did, in ms.
-    periods_ms: (i64, i64),
+    sample_interval: u64,
+    /// The number of operations sampled in the current second.
+    sampled_ops: u64,
+    /// The total number of operations in the current second, as estimated from the samples.
+    estimated_ops: u64,
+    /// The time at which the current second ends, or 0 before the first turn.
+    second_end_ms: i64,
+    previous_period_start_ms: i64,
+    period_start_ms: i64,
     rng: Rng,
     /// The hottest paths.
     pub paths: Hot<String>,
@@ -66,9 +70,12 @@ impl Default for Traffic {
         Traffic {
             ops: [0; 256],
             countdown: 1,
-            distance: 1,
-            second: (0, 0, 0),
-            periods_ms: (0, 0),
+            sample_interval: 1,
+            sampled_ops: 0,
+            estimated_ops: 0,
+            second_end_ms: 0,
+            previous_period_start_ms: 0,
+            period_start_ms: 0,
             rng: Rng::new(1),
             paths: Hot::default(),
             clients: Hot::default(),
@@ -86,7 +93,8 @@ impl Traffic {
     pub fn count(&mut self, frame: &[u8]) -> bool {
         let op = frame.get(7).copied().unwrap_or(0);
         let count = &mut self.ops[usize::from(op)];
-        (*count, self.countdown) = (count.wrapping_add(1), self.countdown.wrapping_sub(1));
+        *count = count.wrapping_add(1);
+        self.countdown = self.countdown.wrapping_sub(1);
         self.countdown <= 0 || op == Op::GET_ALL_CHILDREN_NUMBER.0 as u8
     }
 
@@ -97,7 +105,7 @@ impl Traffic {
 
     /// The time that the hot tables cover, in ms.
     pub fn window_ms(&self, now_ms: i64) -> i64 {
-        (now_ms - self.periods_ms.0).max(1000)
+        (now_ms - self.previous_period_start_ms).max(1000)
     }
 
     /// Takes the request that was counted last as a sample, if one is due.
@@ -105,13 +113,16 @@ impl Traffic {
         if self.countdown > 0 {
             return;
         }
-        let weight = self.distance;
+
+        let weight = self.sample_interval;
         let paths = self.add_request(frame, client, weight, tree).max(1);
-        self.second = (self.second.0 + paths, self.second.1 + weight * paths, self.second.2);
-        if self.second.0 > EXACT_MAX {
-            (self.second.0, self.distance) = (EXACT_MAX - SAMPLES_PER_DOUBLING, weight * 2);
+        self.sampled_ops += paths;
+        self.estimated_ops += weight * paths;
+        if self.sampled_ops > EXACT_OPS_MAX {
+            self.sampled_ops = EXACT_OPS_MAX - SAMPLES_PER_DOUBLING;
+            self.sample_interval = weight * 2;
         }
-        self.draw();
+        self.schedule_sample();
     }
 
     /// Returns the number of its operations that were counted.
@@ -121,14 +132,16 @@ impl Traffic {
         if op == Op::PING || client.0 == 0 {
             return 0;
         }
+
         self.clients.add(client.0 as u64, is_write(op), weight, |key| *key = client);
         let host = client.1.map(|address| address.ip().to_canonical());
-        let of_host = match host {
+        let host_hash = match host {
             Some(IpAddr::V4(ip)) => ip.to_bits().into(),
             Some(IpAddr::V6(ip)) => hash(0, &ip.octets()),
             None => 0,
         };
-        self.hosts.add(of_host, is_write(op), weight, |key| *key = host);
+        self.hosts.add(host_hash, is_write(op), weight, |key| *key = host);
+
         let mut add = |path: Option<&str>| {
             if let Some(path) = path.filter(|path| path::check(shortened(path)).is_ok()) {
                 self.add_path(path, is_write(op), weight, tree);
@@ -138,27 +151,33 @@ impl Traffic {
             add(path_of(op, &mut body));
             return 1;
         }
+
         let mut requests = SubRequests::new(body);
-        let counted = std::iter::from_fn(|| requests.read_next().ok()?)
-            .take(MULTI_PATHS_MAX)
-            .filter(|request| !matches!(request, SubRequest::Check(_)));
-        counted.map(|request| add(request.path())).count() as u64
+        let mut count = 0;
+        for request in std::iter::from_fn(|| requests.read_next().ok()?).take(MULTI_PATHS_MAX) {
+            if !matches!(request, SubRequest::Check(_)) {
+                add(request.path());
+                count += 1;
+            }
+        }
+        count
     }
 
     fn add_path(&mut self, path: &str, is_write: bool, weight: u64, tree: &DataTree) {
-        let kept = shortened(path);
-        let store = |key: &mut String| kept.clone_into(key);
-        self.paths.add(hash(0, kept.as_bytes()), is_write, weight, store);
-        let slashes = kept.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
-        for subtree in slashes.take(SUBTREE_DEPTH_MAX).map(|(at, _)| &kept[..at]) {
+        let short_path = shortened(path);
+        let store = |key: &mut String| short_path.clone_into(key);
+        self.paths.add(hash(0, short_path.as_bytes()), is_write, weight, store);
+        let slashes = short_path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
+        for subtree in slashes.take(SUBTREE_DEPTH_MAX).map(|(index, _)| &short_path[..index]) {
             self.subtrees
                 .add(hash(0, subtree.as_bytes()), is_write, weight, |key| subtree.clone_into(key));
         }
+
         if !is_write
-            && let Some(found) = tree.find(path)
+            && let Some(number) = tree.find(path)
             && let Some(sizes) = by_namespace(&mut self.read_bytes, path)
         {
-            let bytes = path.len() + tree.node(found).data_bytes() + STAT_BYTES;
+            let bytes = path.len() + tree.node(number).data_bytes() + STAT_BYTES;
             sizes.add_times(bytes as i64, weight);
         }
     }
@@ -167,7 +186,7 @@ impl Traffic {
     /// not show whether it will succeed, and one that fails must not use up a namespace.
     #[inline]
     pub fn take_written(&mut self, written: &mut Written) {
-        written.set_distance(self.distance);
+        written.set_distance(self.sample_interval);
         while let Some((path, bytes, weight)) = written.samples.pop() {
             if let Some(sizes) = by_namespace(&mut self.write_bytes, &path) {
                 sizes.add_times(bytes as i64, weight);
@@ -178,21 +197,28 @@ impl Traffic {
     /// Adapts the distance of samples once a second, and rotates the hot tables.
     #[inline]
     pub fn pass_time(&mut self, now_ms: i64) {
-        if now_ms >= self.second.2 {
+        if now_ms >= self.second_end_ms {
             self.begin_second(now_ms);
         }
     }
 
     fn begin_second(&mut self, now_ms: i64) {
-        if self.second.2 == 0 {
-            self.periods_ms = (now_ms, now_ms);
+        if self.second_end_ms == 0 {
+            self.previous_period_start_ms = now_ms;
+            self.period_start_ms = now_ms;
         }
-        let operations = self.second.1;
-        self.distance = if operations <= EXACT_MAX { 1 } else { operations / BUSY_SAMPLES };
-        self.second = (0, 0, now_ms + 1000);
-        self.draw();
-        if now_ms >= self.periods_ms.1 + PERIOD_MS {
-            self.periods_ms = (self.periods_ms.1, now_ms);
+
+        let operations = self.estimated_ops;
+        self.sample_interval =
+            if operations <= EXACT_OPS_MAX { 1 } else { operations / BUSY_SAMPLES };
+        self.sampled_ops = 0;
+        self.estimated_ops = 0;
+        self.second_end_ms = now_ms + 1000;
+        self.schedule_sample();
+
+        if now_ms >= self.period_start_ms + PERIOD_MS {
+            self.previous_period_start_ms = self.period_start_ms;
+            self.period_start_ms = now_ms;
             self.paths.rotate();
             self.clients.rotate();
             self.subtrees.rotate();
@@ -201,8 +227,8 @@ impl Traffic {
     }
 
     /// A fixed distance could always meet the same request of a client's cycle.
-    fn draw(&mut self) {
-        self.countdown = 1 + self.rng.below(2 * self.distance - 1) as i64;
+    fn schedule_sample(&mut self) {
+        self.countdown = 1 + self.rng.below(2 * self.sample_interval - 1) as i64;
     }
 }
 
@@ -211,7 +237,8 @@ pub fn path_of<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
     // create through sync, getChildren2, create2, checkWatches through createTTL.
     let has_path = matches!(op.0, 1..=9 | 12 | 15 | 17..=21)
         || matches!(op, Op::GET_ALL_CHILDREN_NUMBER | Op::ADD_WATCH | Op::RESTORE_ZNODE);
-    std::str::from_utf8(body.buffer("path").ok()?.filter(|_| has_path)?).ok()
+    let bytes = body.buffer("path").ok()??;
+    if has_path { std::str::from_utf8(bytes).ok() } else { None }
 }
 
 #[cfg(test)]
@@ -228,7 +255,8 @@ mod tests {
             zk_wire::request::encode_path_watch(&mut frame, path, false);
             frame
         });
-        let (mut traffic, mut samples) = (Traffic::default(), 0);
+        let mut traffic = Traffic::default();
+        let mut samples = 0;
         for number in 0..2_000_000 {
             traffic.pass_time(1 + number as i64 / 400);
             let frame = &frames[number % 4];
@@ -247,11 +275,14 @@ mod tests {
 
     #[test]
     fn counts_are_exact_again_after_a_busy_time() {
-        let (tree, mut frame) = (DataTree::fresh(1, false), Vec::new());
+        let tree = DataTree::fresh(1, false);
+        let mut frame = Vec::new();
         RequestHeader { xid: 1, op: Op::SET_DATA }.encode(&mut frame);
         zk_wire::request::encode_set_data(&mut frame, "/a", None, -1);
-        let (mut traffic, mut before) = (Traffic::default(), 0);
-        let (mut second, mut written) = (0, Written::default());
+        let mut traffic = Traffic::default();
+        let mut before = 0;
+        let mut second = 0;
+        let mut written = Written::default();
         let counted = [2000, 100_000, 100_000, 1000, 2000].map(|requests| {
             second += 1;
             traffic.pass_time(second * 1000);

@@ -66,7 +66,7 @@ impl Secured {
     /// under way.
     pub fn metrics(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
         let mut out = Vec::new();
-        let mut tell = |stats: &Option<Arc<Stats>>, names: [&'static str; 3]| {
+        let mut add_port = |stats: &Option<Arc<Stats>>, names: [&'static str; 3]| {
             let Some(stats) = stats else { return };
             let days = stats
                 .expires_s()
@@ -74,26 +74,30 @@ impl Secured {
             out.extend(days);
             out.extend([(names[1], stats.done() as i64), (names[2], stats.failed() as i64)]);
         };
+
         // `unsuccessful_handshake` and `tls_handshake_exceeded` are Apache's names.
         let names = ["tls_certificate_days", "tls_handshakes", "unsuccessful_handshake"];
-        tell(&self.clients, names);
+        add_port(&self.clients, names);
         let names = [
             "quorum_tls_certificate_days",
             "quorum_tls_handshakes",
             "quorum_unsuccessful_handshake",
         ];
-        tell(&self.servers, names);
+        add_port(&self.servers, names);
         if self.clients.is_some() {
             out.push(("tls_handshake_exceeded", exceeded as i64));
         }
-        for (stats, refused, list) in [
+
+        for (stats, refused, crl_days) in [
             (&self.clients, "tls_files_refused", "tls_crl_days"),
             (&self.servers, "quorum_tls_files_refused", "quorum_tls_crl_days"),
         ] {
             let Some(stats) = stats else { continue };
             out.push((refused, i64::from(stats.files_refused())));
             out.extend(
-                stats.revoked_until_s().map(|at_s| (list, days_left(at_s, now.wall_ms / 1000))),
+                stats
+                    .revoked_until_s()
+                    .map(|expires_s| (crl_days, days_left(expires_s, now.wall_ms / 1000))),
             );
         }
         out
@@ -110,13 +114,14 @@ impl Secured {
     /// A warning for the status line: the first certificate to expire, if soon or already, or else
     /// refused files.
     pub fn warning(&self, now: Now) -> Option<String> {
-        let (whom, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
+        let (purpose, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
         let day = certificate::day(expires_s);
         match days_left(expires_s, now.wall_ms / 1000) {
-            ..0 => Some(format!("CERTIFICATE for {whom} expired on {day}")),
-            0..=WARNING_DAYS => Some(format!("CERTIFICATE for {whom} expires on {day}")),
+            ..0 => Some(format!("CERTIFICATE for {purpose} expired on {day}")),
+            0..=WARNING_DAYS => Some(format!("CERTIFICATE for {purpose} expires on {day}")),
             _ => {
-                let refused = self.clients.iter().chain(&self.servers).any(|t| t.files_refused());
+                let refused =
+                    self.clients.iter().chain(&self.servers).any(|stats| stats.files_refused());
                 refused.then(|| "CERTIFICATE files refused, see the log".to_owned())
             }
         }
@@ -124,8 +129,10 @@ impl Secured {
 
     /// The purpose of each certificate, and when it expires.
     fn certificates(&self) -> impl Iterator<Item = (&'static str, i64)> {
-        let all = [("clients", &self.clients), ("servers", &self.servers)];
-        all.into_iter().filter_map(|(whom, stats)| Some((whom, stats.as_ref()?.expires_s()?)))
+        let ports = [("clients", &self.clients), ("servers", &self.servers)];
+        ports
+            .into_iter()
+            .filter_map(|(purpose, stats)| Some((purpose, stats.as_ref()?.expires_s()?)))
     }
 }
 
@@ -136,7 +143,7 @@ mod tests {
     const DAY_S: i64 = 86_400;
 
     /// Counters of a certificate that expires at this time, in seconds since 1970.
-    fn end(expires_s: i64) -> Option<Arc<Stats>> {
+    fn expiring_at(expires_s: i64) -> Option<Arc<Stats>> {
         let stats = Stats::default();
         stats.set_expires_s(Some(expires_s));
         Some(Arc::new(stats))
@@ -148,8 +155,11 @@ mod tests {
 
     #[test]
     fn the_certificate_that_ends_first_is_named() {
-        let secured =
-            Secured { clients: end(100 * DAY_S), servers: end(90 * DAY_S), ..Secured::default() };
+        let secured = Secured {
+            clients: expiring_at(100 * DAY_S),
+            servers: expiring_at(90 * DAY_S),
+            ..Secured::default()
+        };
         assert_eq!(secured.warning(at_day(59)), None);
         let soon = "CERTIFICATE for servers expires on 1970-04-01";
         assert_eq!(secured.warning(at_day(60)).as_deref(), Some(soon));
@@ -165,7 +175,7 @@ mod tests {
         let secured = Secured::default();
         assert!(secured.metrics(0, at_day(0)).is_empty());
         assert!(secured.certificate_days(at_day(0)).is_empty());
-        let secured = Secured { clients: end(DAY_S), ..Secured::default() };
+        let secured = Secured { clients: expiring_at(DAY_S), ..Secured::default() };
         let metrics = secured.metrics(3, at_day(0));
         assert_eq!(metrics[0], ("tls_certificate_days", 1));
         assert_eq!(metrics[3..], [("tls_handshake_exceeded", 3), ("tls_files_refused", 0)]);

@@ -26,16 +26,21 @@ pub fn count_sasl(verifier: Option<&Verifier>, is_ok: bool) {
         Some(Verifier::Gssapi(_)) => 1,
         _ => 2,
     };
-    EXCHANGES[mechanism][usize::from(!is_ok)].fetch_add(1, Relaxed);
+    let [succeeded, failed] = &EXCHANGES[mechanism];
+    let counter = if is_ok { succeeded } else { failed };
+    counter.fetch_add(1, Relaxed);
 }
 
 impl Secured {
     /// Writes the families `zk_agent_tls_*` if a port has TLS, and `zk_agent_sasl_total` if clients
     /// can use SASL. `members`: the configuration in force.
     pub fn write_metrics(&self, out: &mut Exposition, members: Option<&Members>) {
-        let all = [("client", &self.clients), ("quorum", &self.servers), ("admin", &self.admin)];
-        let ports: Vec<(&str, &Stats)> =
-            all.into_iter().filter_map(|(port, stats)| Some((port, stats.as_deref()?))).collect();
+        let all_ports =
+            [("client", &self.clients), ("quorum", &self.servers), ("admin", &self.admin)];
+        let ports: Vec<(&str, &Stats)> = all_ports
+            .into_iter()
+            .filter_map(|(port, stats)| Some((port, stats.as_deref()?)))
+            .collect();
         if !ports.is_empty() {
             write_certificates(out, &ports);
             write_handshakes(out, &ports);
@@ -53,9 +58,10 @@ fn write_certificates(out: &mut Exposition, ports: &[(&str, &Stats)]) {
     out.begin(Metric::zk_agent_tls_certificate_expiry_seconds);
     for (port, stats) in ports {
         let [issuer, trust] = stats.authorities_expire_s();
-        for (role, at_s) in [("leaf", stats.expires_s()), ("issuer", issuer), ("trust", trust)] {
-            if let Some(at_s) = at_s {
-                out.sample(&[("use", port), ("role", role)], at_s as f64);
+        for (role, expires_s) in [("leaf", stats.expires_s()), ("issuer", issuer), ("trust", trust)]
+        {
+            if let Some(expires_s) = expires_s {
+                out.sample(&[("use", port), ("role", role)], expires_s as f64);
             }
         }
     }
@@ -91,11 +97,14 @@ fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
 /// Members are matched by their hosts, so those that share a name get the last certificate with it.
 fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Option<i64>) {
     out.begin(Metric::zk_agent_tls_peer_certificate_expiry_seconds);
-    let shown = stats.peers();
+    let presented = stats.peers();
     for (sid, member) in members.servers.iter().filter(|(sid, _)| Some(**sid) != me) {
-        let fits = |name: &String| member.quorum.iter().any(|(host, _)| is_named(host, name));
-        if let Some((_, at_s)) = shown.iter().rev().find(|(names, _)| names.iter().any(fits)) {
-            out.sample(&[("sid", &sid.to_string())], *at_s as f64);
+        let matches_member =
+            |name: &String| member.quorum.iter().any(|(host, _)| is_named(host, name));
+        if let Some((_, expires_s)) =
+            presented.iter().rev().find(|(names, _)| names.iter().any(matches_member))
+        {
+            out.sample(&[("sid", &sid.to_string())], *expires_s as f64);
         }
     }
 }
@@ -144,13 +153,14 @@ mod tests {
     fn each_other_member_has_the_last_certificate_that_names_it() {
         let list = "server.1=a:1:2\nserver.2=b.x:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nversion=1";
         let stats = Arc::new(Stats::default());
-        for (name, at_s) in [("a", 1), ("b.x", 9), ("c", 8), ("*.x", 2), ("c", 3), ("e", 5)] {
-            stats.note_peer(vec![name.to_owned()], at_s);
+        for (name, expires_s) in [("a", 1), ("b.x", 9), ("c", 8), ("*.x", 2), ("c", 3), ("e", 5)] {
+            stats.note_peer(vec![name.to_owned()], expires_s);
         }
         let secured = Secured { servers: Some(stats), me: Some(1), ..Secured::default() };
         let text = text(&secured, Some(&Members::parse(list).unwrap()));
         let family = "zk_agent_tls_peer_certificate_expiry_seconds";
-        let found: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix(family)).collect();
-        assert_eq!(found, [r#"{sid="2"} 2.0"#, r#"{sid="3"} 3.0"#]);
+        let samples: Vec<&str> =
+            text.lines().filter_map(|line| line.strip_prefix(family)).collect();
+        assert_eq!(samples, [r#"{sid="2"} 2.0"#, r#"{sid="3"} 3.0"#]);
     }
 }
