@@ -1,7 +1,8 @@
 //! Checksums of the users and trusted CAs, which `zkctl health --all` compares between members.
 //!
-//! The word `self` needs no login, so no password may ever be part of a checksum. Members of
-//! different releases are compared, so a new way to compute a checksum needs a new label.
+//! The four-letter word `self` requires no authentication, so a checksum must never include a
+//! password. The members may run different releases, so a checksum needs a new label whenever its
+//! calculation changes.
 
 use std::collections::BTreeSet;
 

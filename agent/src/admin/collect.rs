@@ -1,4 +1,6 @@
-//! Copies all metrics from the loop, in a few short queries. Other modules format them.
+//! Collects the current metric values from the event loop, using several short queries.
+//!
+//! The `metrics` module formats the values.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,12 +22,12 @@ use crate::metrics::table::Metric;
 use crate::net::Clients;
 use crate::sys::limits;
 
-/// Quotas that are copied by one query.
+/// The number of quotas that one query copies.
 const QUOTAS_PER_BATCH: usize = 32;
-/// The same for namespaces. Each has two histograms, of up to 8 KiB in use.
+/// The number of namespaces that one query copies. Each has two histograms of up to 8 KiB.
 const NAMESPACES_PER_BATCH: usize = 8;
 const PER_NAMESPACE: [Metric; 2] = [Metric::read_per_namespace, Metric::write_per_namespace];
-/// Operations by Apache's names for their counters.
+/// The names of ZooKeeper's request counters, with the operations that each one counts.
 const OPS: [(&str, &[Op]); 22] = [
     ("add_watch", &[Op::ADD_WATCH]),
     ("check", &[Op::CHECK]),
@@ -53,10 +55,10 @@ const OPS: [(&str, &[Op]); 22] = [
 
 type MetricValues = Vec<(Metric, Value)>;
 
-/// Asks the loop.
+/// Collects all metrics by querying the event loop.
 ///
 /// # Errors
-/// When it does not answer.
+/// Fails if the event loop does not respond.
 pub fn all(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
     let mut metrics = queries.ask(scalar_metrics)?;
     let values = &mut metrics.values;
@@ -69,7 +71,9 @@ pub fn all(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
     Ok(metrics)
 }
 
-/// The same in one piece and without open files, for the word `mntr`, which the loop answers.
+/// Collects all metrics except the file descriptor counts in a single step.
+///
+/// This is for the four-letter word `mntr`, which the event loop answers itself.
 pub fn of_view(view: &mut View<'_>) -> Metrics {
     let mut metrics = scalar_metrics(view);
     metrics.values.extend(all_summaries(view));
@@ -77,7 +81,7 @@ pub fn of_view(view: &mut View<'_>) -> Metrics {
     metrics
 }
 
-/// With the counters and gauges.
+/// Collects the counters, gauges and health checks.
 fn scalar_metrics(view: &mut View<'_>) -> Metrics {
     let mut metrics = of_gauges(view.core, view.clients, view.info, view.now.mono_ms);
     metrics.values.extend(counters(view));
@@ -89,7 +93,7 @@ fn scalar_metrics(view: &mut View<'_>) -> Metrics {
     metrics
 }
 
-/// Only Apache's gauges, and no checks.
+/// Collects only the ZooKeeper-compatible gauges, without running the health checks.
 pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Metrics {
     Metrics {
         values: gauges(core, clients, info, now_ms).into_iter().collect(),
@@ -102,8 +106,9 @@ pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64
     }
 }
 
-/// `srst`: counters and summaries begin again for `mntr` and `monitor`, unless Apache's provider for
-/// Prometheus is configured, which resets nothing.
+/// Resets the counters and summaries that `mntr` and `monitor` report, for the `srst` command.
+///
+/// As in ZooKeeper, they keep their values if the Prometheus metrics provider is configured.
 pub fn reset(view: &mut View<'_>) {
     view.core.measures().replies = Sizes::default();
     if view.info.has_metrics_port {
@@ -185,7 +190,7 @@ fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Me
         values.extend(metrics.into_iter().map(|(name, number)| (name, Value::Int(number))));
     }
     if role == ServerRole::Following {
-        // Observers connect only to the leader.
+        // A follower never has observers, because they always connect to the leader.
         values.push((Metric::synced_observers, Value::Int(0)));
     }
     if role == ServerRole::Observing {
@@ -320,7 +325,9 @@ fn summaries(view: &mut View<'_>) -> MetricValues {
     ]
 }
 
-/// A query of its own, so that neither copies many wide histograms.
+/// Collects the summaries for the write path.
+///
+/// These are kept apart from the other summaries so that no query copies too many histograms.
 fn write_summaries(view: &mut View<'_>) -> MetricValues {
     let measures = view.core.measures();
     let commits = &view.meters.commits;
@@ -343,7 +350,7 @@ fn write_summaries(view: &mut View<'_>) -> MetricValues {
     ]
 }
 
-/// The bytes of reads, and those of writes, by namespace.
+/// Collects the read sizes and the write sizes of each namespace, in that order.
 fn namespaces(queries: &QueryHandle) -> Result<[Value; 2], Unanswered> {
     let next_batch = |after: [String; 2], view: &mut View<'_>| {
         let traffic = &view.meters.traffic;
@@ -381,13 +388,13 @@ fn namespaces_after(
         .collect()
 }
 
-/// A subtree with its limits and its usage.
+/// The path, limits and current usage of a subtree that has a quota.
 pub type Quota = (String, Track, Track);
 
-/// All quotas, by path.
+/// Returns all quotas, sorted by path.
 ///
 /// # Errors
-/// When the loop does not answer.
+/// Fails if the event loop does not respond.
 pub fn quotas(queries: &QueryHandle) -> Result<Vec<Quota>, Unanswered> {
     let next_batch = |after: String, view: &mut View<'_>| {
         let batch = quotas_after(view, &after, QUOTAS_PER_BATCH);
@@ -404,7 +411,7 @@ fn quotas_after(view: &View<'_>, after: &str, count: usize) -> Vec<Quota> {
     remaining.map(|(path, limits, usage)| (path.to_owned(), limits, usage)).collect()
 }
 
-/// The sums of each namespace. A hard limit counts instead of a soft one.
+/// Sums the quota limits and usage per namespace. A hard limit takes precedence over a soft limit.
 fn quota_gauges(quotas: &[Quota]) -> MetricValues {
     let sum = |value: &dyn Fn(&Quota) -> i64| {
         let mut sums: BTreeMap<String, i64> = BTreeMap::new();

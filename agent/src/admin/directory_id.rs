@@ -1,7 +1,8 @@
-//! Lets a command that reads a data directory recognize the server that holds it, and report a backup.
+//! Lets a command identify the server that uses a data directory, and report a backup to it.
 //!
-//! Backup jobs have read-only access to the directory and no login, so they use the word `self`. The
-//! answer has a line `Directory: ID`. A request that ends with the backup token reports a good backup.
+//! Backup jobs have read-only access to the directory and no credentials, so they use the
+//! four-letter word `self`. Its response includes the line `Directory: ID`. A job reports a
+//! successful backup by appending the backup token to its request.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -11,14 +12,15 @@ use crate::disk::directory::identity::Identity;
 /// The two halves of the random ID in a data directory's `identity` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryId {
-    /// Includes the inode number, so that a copy of the directory has another value.
+    /// The public half. It is combined with the inode number so that a copy of the directory gets a
+    /// different ID.
     public: u64,
-    /// The server never sends this half, so knowing it proves access to the files.
+    /// The secret half. The server never sends it, so knowing it proves access to the files.
     pub backup_token: i64,
 }
 
 impl DirectoryId {
-    /// Returns `None` if the directory has no readable identity.
+    /// Reads the ID of a data directory. Returns `None` if the `identity` file cannot be read.
     pub fn read(folders: &Folders) -> Option<DirectoryId> {
         let random = Identity::load(&folders.identity_path()).ok()??.cluster;
         let inode = folders.data.metadata().ok()?.ino();

@@ -1,4 +1,4 @@
-//! Information and metrics about the ensemble, for operators.
+//! Ensemble status and metrics, as reported to operators.
 
 use std::fmt::Write;
 
@@ -13,33 +13,33 @@ use crate::settings::PeerSettings;
 
 pub use zk_wire::status::NOT_SERVING;
 
-/// The line before the members in `conf`.
+/// The heading that precedes the member list in the output of `conf`.
 const MEMBERSHIP: &str = "membership: \n";
 
-/// Information about this member of an ensemble that the core does not provide.
+/// The details about an ensemble member that the core does not provide.
 #[derive(Clone, Debug)]
 pub struct EnsembleInfo {
-    /// The server's id.
+    /// This server's ID.
     pub me: i64,
-    /// The current epoch on disk; 0 before the first.
+    /// The current epoch as stored on disk, or 0 before the first election.
     pub epoch: i64,
-    /// Voters of the ensemble.
+    /// The number of voters in the ensemble.
     pub voters: usize,
-    /// The other voters, and where they listen for votes.
+    /// The IDs and election addresses of the other voters.
     pub other_voters: Vec<(i64, Vec<HostPort>)>,
-    /// The lines of `conf` that depend on the ensemble but not on its members.
+    /// The ensemble settings in the output of `conf` that do not depend on the membership.
     limits: String,
     conf: String,
-    /// Sizes of the proposals since the server began to serve.
+    /// Size statistics for the proposals since the server started serving.
     pub proposals: Sizes,
-    /// When the server last began or ceased to serve, `Now::mono_ms`.
+    /// The monotonic time at which the server last started or stopped serving.
     pub since_ms: i64,
-    /// Repairs that this process has completed.
+    /// The number of repairs that this process has completed.
     pub repairs: i64,
 }
 
 impl EnsembleInfo {
-    /// From the settings; `None` for a standalone server.
+    /// Builds the ensemble details from the settings. Returns `None` for a standalone server.
     pub fn new(
         core: &Config,
         peers: Option<&PeerSettings>,
@@ -69,7 +69,7 @@ impl EnsembleInfo {
         Some(info)
     }
 
-    /// Another configuration is in force.
+    /// Updates the details after a membership change.
     pub fn set_members(&mut self, members: &Members) {
         match members.servers.get(&self.me) {
             Some(own) => self.update_membership(members, &own.election, &own.quorum),
@@ -98,9 +98,10 @@ impl EnsembleInfo {
         conf.push_str(&members.text);
     }
 
-    /// Which other voters cannot be reached, and why.
+    /// Returns a message that lists the unreachable voters and the cause for each.
     pub fn unreachable(&self, core: &Replica, peers: &Peers) -> String {
-        // A server that has connected by itself is not dialed again, so its last failure stays.
+        // A peer that has connected to this server is not dialed again, so its last recorded
+        // failure may be stale.
         let linked = core.overview().map(|overview| overview.linked).unwrap_or_default();
         let mut failures = Vec::new();
         for (id, addresses) in self.other_voters.iter().filter(|(id, _)| !linked.contains(id)) {
@@ -116,18 +117,18 @@ impl EnsembleInfo {
         }
     }
 
-    /// The lines of `conf`, without a newline after the last one.
+    /// Returns the ensemble section of the `conf` output, without a trailing newline.
     pub fn conf(&self) -> &str {
         &self.conf
     }
 
-    /// The lines of `conf` of a server that serves read-only: without the members.
+    /// Returns the ensemble section of `conf` for a read-only server, which omits the members.
     pub fn conf_read_only(&self) -> &str {
         self.conf.split_once(MEMBERSHIP).map_or(&self.conf, |(before, _)| before)
     }
 }
 
-/// The gauges of the ensemble.
+/// Returns the ensemble gauges that apply to the given role.
 pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(Metric, i64)> {
     let mut gauges = vec![(Metric::quorum_size, info.voters as i64)];
     if let ServerRole::Leading(leading) = role {
@@ -146,7 +147,7 @@ pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(Metr
     gauges
 }
 
-/// `zk_peer_state` of `mntr`; `None` for a standalone or read-only server.
+/// Returns the `zk_peer_state` value for `mntr`, or `None` for a standalone or read-only server.
 pub fn peer_state(role: &ServerRole) -> Option<&'static str> {
     match role {
         ServerRole::Standalone | ServerRole::ReadOnly => None,
@@ -157,7 +158,7 @@ pub fn peer_state(role: &ServerRole) -> Option<&'static str> {
     }
 }
 
-/// The role, for the status line of the service manager.
+/// Describes the server's role for the service manager's status line.
 pub fn role_line(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> String {
     let epoch = info.epoch;
     let elapsed_s = (now_ms - info.since_ms) / 1000;

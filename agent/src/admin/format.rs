@@ -1,4 +1,4 @@
-//! Pieces of text that several words share.
+//! Formatting helpers shared by the four-letter words and the admin commands.
 
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
@@ -11,17 +11,19 @@ use crate::net::Clients;
 use crate::net::clients::conn::Conn;
 use crate::sys::date::Date;
 
-/// An answer holds its text this many times: as a copy, and in a buffer that grows by doubling.
+/// The memory needed per byte of response text. The text is copied once and then written to a
+/// buffer that grows by doubling.
 const TEXT_MEMORY_FACTOR: usize = 3;
-/// The bytes that a value of an answer takes beside its text.
+/// The memory that each value in a response needs in addition to its text.
 const VALUE_OVERHEAD_BYTES: usize = 96;
 
-/// Estimates the memory needed to build an answer from `values` values with this much text in all.
+/// Estimates the memory needed to build a response with the given number of values and total text
+/// size.
 pub fn building_bytes(values: usize, text_bytes: usize) -> usize {
     values * VALUE_OVERHEAD_BYTES + text_bytes * TEXT_MEMORY_FACTOR
 }
 
-/// The mean as Apache prints it: up to four decimals, rounded half up, at least one.
+/// Formats a mean as ZooKeeper does, with one to four decimal places, rounded half up.
 pub fn average(total_ms: i64, count: u64) -> String {
     if count == 0 {
         return "0.0".to_owned();
@@ -36,17 +38,17 @@ pub fn average(total_ms: i64, count: u64) -> String {
     format!("{}.{fraction}", ten_thousandths / 10_000)
 }
 
-/// Java's bits for what a socket is polled for: 1 for reading, 4 for writing.
+/// Returns the connection's Java NIO interest set, in which 1 means read and 4 means write.
 pub fn interest(conn: &Conn) -> u8 {
     u8::from(conn.is_served()) | if conn.has_unsent() { 4 } else { 0 }
 }
 
-/// The smallest latency; 0 before the first request.
+/// Returns the minimum latency, or 0 if there have been no requests.
 pub fn minimum(min_ms: i64, count: u64) -> i64 {
     if count == 0 { 0 } else { min_ms }
 }
 
-/// An address as Java prints a socket's peer: `/127.0.0.1:2181`, `/[0:0:0:0:0:0:0:1]:2181`.
+/// Formats a peer address as Java does, such as `/127.0.0.1:2181` or `/[0:0:0:0:0:0:0:1]:2181`.
 pub fn peer(address: SocketAddr) -> String {
     match address.ip() {
         IpAddr::V4(ip) => format!("/{ip}:{}", address.port()),
@@ -58,7 +60,7 @@ pub fn peer(address: SocketAddr) -> String {
     }
 }
 
-/// One line for each connection, full or brief.
+/// Writes one line per connection. If `full` is set, the lines include session and TLS details.
 pub fn connections(out: &mut String, core: &Replica, clients: &Clients, full: bool) {
     for (slot, conn) in clients.iter() {
         connection(out, conn, core.conn_status(ConnId(slot)), full);
@@ -105,7 +107,8 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
     }
     out.push(')');
 
-    // After the bracket, so that patterns for Apache's lines still match.
+    // The TLS details follow the closing parenthesis so that patterns written for ZooKeeper's
+    // output still match.
     if full
         && let Some(protocol) = conn.place.tls()
         && !protocol.is_empty()
@@ -118,8 +121,9 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
     out.push('\n');
 }
 
-/// `n expire at DATE:` for each bucket, with one indented line per member. `sets` holds times of
-/// `Now::mono_ms`.
+/// Writes the heading `N expire at DATE:` for each expiry bucket, followed by its indented entries.
+///
+/// The expiry times in `sets` are on the monotonic clock.
 pub fn expiry_sets(out: &mut String, name: &str, now: Now, sets: &[(i64, Vec<String>)]) {
     let members: usize = sets.iter().map(|(_, members)| members.len()).sum();
     let _ = writeln!(out, "{name} ({})/({members}):", sets.len());
@@ -132,7 +136,7 @@ pub fn expiry_sets(out: &mut String, name: &str, now: Now, sets: &[(i64, Vec<Str
     }
 }
 
-/// A heading for each group, then its members, each after a tab; then an empty line.
+/// Writes each group as a heading followed by its indented entries, and ends with an empty line.
 pub fn groups(out: &mut String, groups: impl Iterator<Item = (String, Vec<String>)>) {
     for (heading, members) in groups {
         let _ = writeln!(out, "{heading}");
@@ -143,7 +147,7 @@ pub fn groups(out: &mut String, groups: impl Iterator<Item = (String, Vec<String
     out.push('\n');
 }
 
-/// A session id as all words print it.
+/// Formats a session ID for the output of a four-letter word.
 pub fn session(id: i64) -> String {
     format!("0x{id:x}")
 }

@@ -1,30 +1,32 @@
-//! The checks of `/health/live` and `/health/ready`.
+//! The health checks behind `/health/live` and `/health/ready`.
 //!
-//! A server is live unless a restart could help. It is ready when clients can read and write through it.
+//! The liveness probe fails only if a restart could help. The readiness probe passes when clients
+//! can read and write through this server.
 
 use zk_core::replica::{ServerRole, Trouble};
 
 use crate::admin::queries::{QueryHandle, Unanswered};
 use crate::admin::view::View;
 
-/// How long one write of the log may take before the server counts as hung, in ms. A restart rarely
-/// helps: the ensemble does not wait for a follower's disk, a leader with a hung disk steps down by
-/// itself, and a standalone server has no substitute. So this covers the kernel's retries of a disk
-/// (6 times 30 s); anything longer is a hung thread.
+/// How long a transaction log write may take before the server is considered hung.
+///
+/// A restart rarely helps with a slow disk. The ensemble does not wait for a slow follower, a
+/// leader with a hung disk steps down, and nothing can take over from a standalone server. The
+/// limit therefore allows for the kernel's I/O retries (six attempts of 30 s each). A longer delay
+/// indicates a hung thread.
 pub const STUCK_MS: i64 = 180_000;
 
-/// The result of one check.
+/// The result of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
-    /// What was checked.
     pub name: &'static str,
-    /// Whether a failure means that the server is not live.
+    /// Whether a failure affects liveness as well as readiness.
     pub is_vital: bool,
-    /// Why it failed.
+    /// The reason for the failure, or `None` if the check passed.
     pub failure: Option<String>,
 }
 
-/// All checks of a server whose loop turns.
+/// Runs all health checks from within the event loop.
 pub fn of_view(view: &View<'_>) -> Vec<Check> {
     let check = |name, is_vital, failure| Check { name, is_vital, failure };
     let busy_ms = view.disk.busy_ms();
@@ -63,12 +65,13 @@ fn quorum_failure(view: &View<'_>) -> Option<String> {
     Some(message)
 }
 
-/// All checks that can be made now.
+/// Runs all health checks. If the event loop does not respond, returns a single failed check.
 pub fn checks(queries: &QueryHandle) -> Vec<Check> {
     queries.ask_at_once(|view| of_view(view)).unwrap_or_else(|error| {
         let (name, is_vital) = match error {
             Unanswered::Starting => ("started", false),
-            // The loop itself loads the state again after a cut of the log, which may take long.
+            // The event loop reloads the state after truncating the log, which can take a long
+            // time.
             Unanswered::Stalled(stalled_ms) => ("loop", stalled_ms > STUCK_MS),
             Unanswered::Ended => ("running", false),
         };

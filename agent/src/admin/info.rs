@@ -1,4 +1,4 @@
-//! Information for operators that the core does not know.
+//! Server details that the admin commands report but the core does not track.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,50 +12,50 @@ use crate::metrics::readings::Baseline;
 use crate::metrics::tls::Secured;
 use crate::settings::Settings;
 
-/// Information from the settings, and the trace mask, which has no effect here.
+/// The settings and runtime state that the admin commands need in addition to the core's.
 #[derive(Clone, Debug)]
 pub struct Info {
-    /// Where clients connect.
+    /// The address of the client port.
     pub address: SocketAddr,
-    /// The port that accepts only TLS.
+    /// The address of the TLS-only client port.
     pub secure_address: Option<SocketAddr>,
-    /// Absolute directory of the snapshots, as Apache names it.
+    /// The absolute path of the snapshot directory, in the form that ZooKeeper reports.
     pub data_dir: String,
-    /// Absolute directory of the log.
+    /// The absolute path of the transaction log directory.
     pub log_dir: String,
-    /// `tickTime` in ms.
+    /// The `tickTime` setting.
     pub tick_ms: i32,
-    /// Least and largest session timeout in ms.
+    /// The minimum and maximum session timeouts.
     pub timeouts_ms: (i32, i32),
-    /// As configured; -1 when not.
+    /// The configured listen backlog, or -1 if it is not set.
     pub backlog: i32,
-    /// When the server was started, `Now::mono_ms`.
+    /// The monotonic time at which the server started.
     pub started_ms: i64,
-    /// Set by `stmk`, returned by `gtmk`.
+    /// The mask that `stmk` sets and `gtmk` returns. It has no effect on zk-agent.
     pub trace_mask: i64,
-    /// `None` for a standalone server.
+    /// The ensemble details, or `None` for a standalone server.
     pub ensemble: Option<EnsembleInfo>,
-    /// TLS.
     pub secured: Secured,
-    /// Whether Apache's provider for Prometheus is configured.
+    /// Whether the Prometheus metrics provider is configured.
     pub has_metrics_port: bool,
-    /// The metrics at the last reset.
+    /// The metric values at the time of the last reset.
     pub baseline: Arc<Baseline>,
-    /// `sslQuorum`.
+    /// The `sslQuorum` setting.
     pub quorum_tls: bool,
-    /// `quorum.auth.serverRequireSasl`.
+    /// The `quorum.auth.serverRequireSasl` setting.
     pub quorum_sasl: bool,
-    /// Identifies the data directory to the commands that read it.
+    /// The ID that lets backup and history commands match a data directory to this server.
     pub directory: Option<DirectoryId>,
-    /// When the latest backup since startup was completed, in ms since 1970.
+    /// The Unix time of the latest backup since startup.
     pub last_backup_ms: Option<i64>,
 }
 
 impl Info {
-    /// Apache's mask at the start.
+    /// ZooKeeper's default trace mask.
     pub const TRACE_MASK: i64 = 306;
 
-    /// From the settings, and the address that was bound.
+    /// Builds the server details from the settings and the address that the client port is bound
+    /// to.
     pub fn new(settings: &Settings, address: SocketAddr, epoch: i64, now: Now) -> Info {
         let reported_path = |dir: &std::path::Path| {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
@@ -88,7 +88,7 @@ impl Info {
         }
     }
 
-    /// The port that takes clients without TLS; -1 if there is none.
+    /// Returns the plaintext client port, or -1 if there is none.
     pub fn plain_port(&self) -> i32 {
         if self.secure_address == Some(self.address) { -1 } else { self.address.port().into() }
     }

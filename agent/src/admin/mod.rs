@@ -1,7 +1,8 @@
-//! What operators see of a running server: the four-letter words, and the admin [`port`].
+//! The operator interfaces of a running server: the four-letter words and the admin [`port`].
 //!
-//! Words and commands have Apache's exact formats, because scripts and exporters parse them. A word is
-//! answered by the loop. The admin port runs beside the loop, and asks it through the [`queries`].
+//! The output matches ZooKeeper's exactly, because scripts and exporters parse it. The event loop
+//! answers four-letter words itself. The admin port runs on separate threads, which send
+//! [`queries`] to the event loop.
 
 pub mod format;
 pub mod ensemble;

@@ -1,8 +1,8 @@
-//! Passes queries from the threads of the admin port to the loop, which answers one in a turn.
+//! Passes queries from the admin port's threads to the event loop, which runs one query per turn.
 //!
-//! A query is a closure that copies a bounded amount from a [`View`]; everything else is done by the
-//! thread that asks. Long lists are copied by many queries. A [`Pace`] keeps them to a small share of the
-//! loop's time. The loop takes no lock here.
+//! A query is a closure that copies a bounded amount of data from a `ServerView`. The calling
+//! thread does all other work, and fetches long lists in batches. A `WorkPacer` limits queries to a
+//! small share of the event loop's time. The event loop never takes a lock in this module.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -13,26 +13,28 @@ use crate::admin::view::View;
 use crate::sys::clock;
 use crate::worker::Wake;
 
-/// Queries that wait; more than there are connections.
+/// The capacity of the query queue, which exceeds the maximum number of admin connections.
 const QUERIES_MAX: usize = 128;
-/// The loop turns at least once a second. After this long without a turn it counts as stalled, in ms.
+/// The event loop is considered stalled after this long without a turn. It normally turns at least
+/// once a second.
 const STALLED_MS: i64 = 3000;
-/// After a query, the next one waits this many times as long as it took: 1 % of the loop's time.
+/// The pause after a query, as a multiple of its duration. This limits queries to 1% of the event
+/// loop's time.
 const PAUSE_FACTOR: u32 = 100;
-/// How much unused time a pace saves up.
+/// The maximum idle time that a pacer credits toward a later burst of work.
 const BURST_MAX: Duration = Duration::from_millis(500);
 
-/// A query with the way back for its answer.
+/// A closure that runs on the event loop and sends its result back to the calling thread.
 pub type Query = Box<dyn FnOnce(&mut View<'_>) + Send>;
 
-/// Why the loop does not answer.
+/// The reason why the event loop did not answer a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unanswered {
     /// The server is loading its data.
     Starting,
-    /// It has not turned for this many ms.
+    /// The event loop has been unresponsive for this many milliseconds.
     Stalled(i64),
-    /// The server has ended.
+    /// The server has shut down.
     Ended,
 }
 
@@ -48,15 +50,15 @@ impl std::fmt::Display for Unanswered {
     }
 }
 
-/// Locks a mutex. A panic aborts the daemon, so none is ever poisoned there.
+/// Locks a mutex and ignores poisoning, which cannot occur because a panic aborts the server.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Spreads the work of several threads over time, in the order of their arrival.
+/// A rate limiter that schedules work from several threads in order of arrival.
 #[derive(Debug)]
 pub struct Pace {
-    /// When the work so far is paid for.
+    /// The time at which the last reservation ends.
     free_at: Mutex<Instant>,
 }
 
@@ -68,33 +70,34 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Waits until earlier work is paid for, and books `cost`.
+    /// Reserves a time slot of length `cost` and sleeps until it starts.
     pub fn wait(&self, cost: Duration) {
         std::thread::sleep(self.reserve(cost).saturating_duration_since(Instant::now()));
     }
 
-    /// Books `cost`, and returns when the work before it is paid for.
+    /// Reserves a time slot of length `cost` and returns its start time.
     fn reserve(&self, cost: Duration) -> Instant {
         let mut free_at = lock(&self.free_at);
         let now = Instant::now();
         let start = (*free_at).max(now.checked_sub(BURST_MAX).unwrap_or(now));
-        // Time in which the loop was descheduled must not keep operators waiting for long.
+        // The cost may include time during which the event loop was descheduled. Cap it so that
+        // later requests are not delayed for long.
         *free_at = start + cost.min(BURST_MAX);
         start
     }
 }
 
-/// The loop's side.
+/// The receiving end of the query channel, owned by the event loop.
 #[derive(Debug)]
 pub struct QueryQueue {
     queries: Receiver<Query>,
-    /// When the loop last turned, `Now::mono_ms`; 0 before the first turn.
+    /// The monotonic time of the event loop's latest turn, or 0 before the first turn.
     last_turn_ms: Arc<AtomicI64>,
-    /// The last turn had a query, so another one may be waiting.
+    /// Whether the last turn received a query, in which case another one may be waiting.
     pub may_have_more: bool,
 }
 
-/// The side of the admin port.
+/// The sending end of the query channel, shared by the admin port's threads.
 pub struct QueryHandle {
     queries: SyncSender<Query>,
     last_turn_ms: Arc<AtomicI64>,
@@ -102,7 +105,7 @@ pub struct QueryHandle {
     pace: Pace,
 }
 
-/// Both sides.
+/// Creates a query channel that calls `wake` whenever a query is sent.
 pub fn open(wake: &Wake) -> (QueryQueue, QueryHandle) {
     let (sender, queries) = sync_channel(QUERIES_MAX);
     let last_turn_ms = Arc::default();
@@ -116,7 +119,7 @@ pub fn open(wake: &Wake) -> (QueryQueue, QueryHandle) {
 }
 
 impl QueryQueue {
-    /// Notes a turn, and takes the next query.
+    /// Records that the event loop is responsive, and returns the next query if there is one.
     #[inline]
     pub fn next(&mut self, now_ms: i64) -> Option<Query> {
         self.last_turn_ms.store(now_ms.max(1), Relaxed);
@@ -127,10 +130,10 @@ impl QueryQueue {
 }
 
 impl QueryHandle {
-    /// Has the loop run a closure, when the pace allows.
+    /// Waits for the pacer, then runs `query` on the event loop and returns its result.
     ///
     /// # Errors
-    /// When the loop does not turn. The closure may still run later.
+    /// Fails if the event loop is stalled or not running. The query may still run later.
     pub fn ask<T: Send + 'static>(
         &self,
         query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
@@ -144,10 +147,13 @@ impl QueryHandle {
         Ok(answer)
     }
 
-    /// Asks for `piece` with a cursor until it returns no next one, and gives each result to `take`.
+    /// Fetches a list in batches and passes each batch to `on_batch`.
+    ///
+    /// `next_batch` runs on the event loop. It takes a cursor and returns a batch together with the
+    /// next cursor, which is `None` at the end of the list.
     ///
     /// # Errors
-    /// As [`QueryHandle::ask`].
+    /// Fails if the event loop is stalled or not running.
     pub fn in_pieces<C: Send + 'static, T: Send + 'static>(
         &self,
         first: C,
@@ -164,10 +170,10 @@ impl QueryHandle {
         Ok(())
     }
 
-    /// As [`QueryHandle::ask`], without the pace: for probes, and for the slices of a snapshot.
+    /// Runs `query` without waiting for the pacer, as health probes and snapshot exports require.
     ///
     /// # Errors
-    /// As [`QueryHandle::ask`].
+    /// Fails if the event loop is stalled or not running. The query may still run later.
     pub fn ask_at_once<T: Send + 'static>(
         &self,
         query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
@@ -183,10 +189,12 @@ impl QueryHandle {
         }
     }
 
-    /// Asks, and waits however long the loop takes: for a query whose effect must be known.
+    /// Runs `query` and waits for its result even if the event loop is stalled.
+    ///
+    /// Use this when the caller must know whether the query took effect.
     ///
     /// # Errors
-    /// When the server ends first.
+    /// Fails if the server shuts down first.
     pub fn insist<T: Send + 'static>(
         &self,
         query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
@@ -199,7 +207,7 @@ impl QueryHandle {
         query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
     ) -> Receiver<T> {
         let (reply, answer) = sync_channel(1);
-        // If either side is gone, the receiver reports that.
+        // If the event loop has shut down, the caller finds out through the returned receiver.
         let _ = self.queries.send(Box::new(move |view| {
             let _ = reply.try_send(query(view));
         }));

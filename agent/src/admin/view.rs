@@ -1,4 +1,4 @@
-//! What the admin port can see of the server, and ask it to do, between two turns of the loop.
+//! The server state that admin queries can access, and the actions that they can request.
 
 use std::net::SocketAddr;
 
@@ -12,62 +12,58 @@ use crate::metrics::meters::Meters;
 use crate::net::{Clients, Peers};
 use crate::settings::SaslSettings;
 
-/// Something that only the loop can do. It does so right after the query that gave the order.
+/// An action that the event loop performs immediately after the query that requested it.
 #[derive(Debug)]
 pub enum Order {
-    /// Takes a snapshot, unless one runs.
+    /// Takes a snapshot, unless one is already in progress.
     Snapshot,
-    /// End the session with this id.
+    /// Ends the session with this ID.
     EndSession(i64),
-    /// Replaces the state of a standalone server. The same state is in the file `received`.
+    /// Replaces the state of a standalone server. The new state must already be saved in the
+    /// `received` file.
     Restore(Box<Recovered>),
-    /// Passes an order with this number to the leader.
+    /// Forwards an operator's request to the leader. The number identifies the leader's reply.
     Leader(i64, zk_core::order::Order),
-    /// Serves a socket as the connection of a client with this identity.
+    /// Adds the socket as a client connection with the given identity.
     Admit(TcpStream, CallerIdentity),
 }
 
-/// What the admin port has verified about a caller for whom it opens a session.
+/// The verified identity of a caller on whose behalf the admin port opens a session.
 #[derive(Debug)]
 pub struct CallerIdentity {
     pub address: SocketAddr,
     /// The `x509` ID of the caller's certificate.
     pub certificate: Option<String>,
-    /// The `sasl` ID of the user whose password the caller has given.
+    /// The `sasl` ID of the user that the caller has logged in as.
     pub sasl_user: Option<String>,
     /// Whether the caller is on the admin socket, and therefore the superuser.
     pub is_socket: bool,
 }
 
-/// The server, as one query sees it.
+/// The server state that a query borrows between two turns of the event loop.
 pub struct View<'a> {
-    /// The core. Only statistics and exports may be changed through it.
+    /// The core state machine. Queries may modify only its statistics and snapshot exports.
     pub core: &'a mut Replica,
-    /// The connections of clients.
     pub clients: &'a mut Clients,
-    /// Information from the settings.
     pub info: &'a mut Info,
-    /// The loop's measurements.
     pub meters: &'a mut Meters,
     pub disk: &'a Disk,
-    /// The connections of other servers.
+    /// The connections to other members, or `None` for a standalone server.
     pub peers: Option<&'a Peers>,
-    /// The settings as they were last read, as text.
+    /// The most recently loaded settings, formatted as text.
     pub settings: &'a str,
     /// The SASL settings that the client port uses, including reloaded users.
     pub sasl: Option<&'a SaslSettings>,
-    /// The current time.
     pub now: Now,
-    /// The time of the core's last step, `Now::mono_ms`.
+    /// The monotonic time of the core's last step.
     pub stepped_ms: i64,
-    /// Whether the server is stopping.
     pub is_stopping: bool,
-    /// The query's order.
+    /// The action to perform after the query returns. The query sets this field.
     pub order: Option<Order>,
 }
 
 impl View<'_> {
-    /// What an operator should know, although no check fails for it.
+    /// Returns the problems that need an operator's attention but do not fail a health check.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.core.warnings(self.now);
         warnings.extend(crate::service::memory::tree_warning(self.core));
@@ -75,7 +71,7 @@ impl View<'_> {
         warnings
     }
 
-    /// Whether clients are served, perhaps only readers.
+    /// Returns whether the server is serving clients, including in read-only mode.
     pub fn serves(&self) -> bool {
         self.core.role() != ServerRole::Looking
     }

@@ -1,7 +1,8 @@
-//! The metrics of Apache's server, as `mntr`, the command `monitor` and its provider for Prometheus show them.
+//! Formats the ZooKeeper-compatible metrics for `mntr`, the `monitor` command and Prometheus.
 //!
-//! A counter or a summary of something that this server does not have, such as a stage of Apache's commit
-//! processor, stays at zero: panels keep their place, and no alert fires. A gauge without a value is left out.
+//! Some metrics describe components that zk-agent does not have, such as the stages of ZooKeeper's
+//! commit processor. These counters and summaries are reported as zero, so that existing dashboards
+//! keep working and no alerts fire. Gauges without a value are omitted.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use super::window::Window;
 use crate::json::Json;
 use crate::settings::admin::Naming;
 
-/// Each metric of 3.9 with its value; zero if it is not measured.
+/// Returns each ZooKeeper 3.9 metric with its value. Unmeasured counters and summaries are zero.
 fn compatible_metrics(
     metrics: &Metrics,
     with_pauses: bool,
@@ -32,7 +33,7 @@ fn compatible_metrics(
     })
 }
 
-/// The fields of the command `monitor`.
+/// Returns the metric fields for the `monitor` command.
 pub fn monitor(metrics: &Metrics) -> Json {
     let mut fields: Vec<(String, Json)> = Vec::new();
     let keyed = |key: &str, name: &str| {
@@ -59,14 +60,14 @@ pub fn monitor(metrics: &Metrics) -> Json {
     Json::Object(fields)
 }
 
-/// Adds to the answer of `mntr` the fields of `monitor` that it lacks.
+/// Appends the `monitor` fields that are not yet present in an `mntr` response.
 pub fn complete_mntr(text: &mut String, metrics: &Metrics) {
     let Json::Object(fields) = monitor(metrics) else { return };
     let existing: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let mut extra_lines = String::new();
     for (name, value) in fields.iter().filter(|(name, _)| !existing.contains(name.as_str())) {
-        // A namespace may hold a space, at which exporters cut the line.
+        // Exporters split lines at whitespace, which a namespace name may contain.
         extra_lines.extend([
             "zk_",
             &name.replace(char::is_whitespace, "_"),
@@ -100,7 +101,7 @@ fn summary_fields(
     fields
 }
 
-/// Writes them for Prometheus. Quantiles are those of the `window`.
+/// Writes the ZooKeeper-compatible metrics in Prometheus format, with quantiles over `window`.
 pub fn write(
     out: &mut Exposition,
     metrics: &Metrics,
@@ -146,6 +147,7 @@ pub fn write(
     }
 }
 
+/// Writes a counter under its ZooKeeper 3.10 name, which ends in `_total`.
 fn write_total_counter(out: &mut Exposition, name: &str, value: &Value) {
     write_numbers(
         out.family(&format!("{name}_total"), Kind::Counter, &format!("{name} counter")),

@@ -1,4 +1,4 @@
-//! Writes Prometheus' text format, version 0.0.4.
+//! Writes the Prometheus text exposition format, version 0.0.4.
 
 use std::fmt::Write;
 
@@ -7,32 +7,32 @@ use super::table::{Family, Kind, Metric};
 /// The labels of a sample, as names and values.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
-/// The text of a scrape. Each sample belongs to the family that was begun last.
+/// A builder for a scrape response. Each sample belongs to the most recently started metric family.
 #[derive(Debug, Default)]
 pub struct Exposition {
     text: String,
     family: String,
-    /// Only these families are written; all if it is empty.
+    /// The names of the families to write. An empty list selects all families.
     requested: Vec<String>,
     skips_family: bool,
-    /// The labels that the family declares.
+    /// The label names that the current family declares, if they are known.
     labels: Option<&'static [&'static str]>,
 }
 
 impl Exposition {
-    /// A text that holds only the `wanted` families, or all if none is named.
+    /// Creates a writer for the `requested` families, or for all families if the list is empty.
     pub fn of(requested: Vec<String>) -> Exposition {
         Exposition { requested, ..Exposition::default() }
     }
 
-    /// Begins the family of a metric. Its samples must have the labels that it declares.
+    /// Starts a metric family. The samples that follow must have the labels that it declares.
     pub fn begin(&mut self, metric: Metric) -> &mut Exposition {
         let Family { name, kind, labels, help } = metric.family();
         self.family(name, kind, help).labels = Some(labels);
         self
     }
 
-    /// Begins a family whose name is derived from that of a metric.
+    /// Starts a family that is not declared in the metric table, such as a `_total` alias.
     pub fn family(&mut self, name: &str, kind: Kind, help: &str) -> &mut Exposition {
         let is_named = |requested: &String| {
             matches!(requested.strip_prefix(name), Some("" | "_count" | "_sum" | "_bucket"))
@@ -52,7 +52,7 @@ impl Exposition {
         self
     }
 
-    /// Adds a sample.
+    /// Adds a counter or gauge sample to the current family.
     pub fn sample(&mut self, labels: Labels<'_>, value: f64) -> &mut Exposition {
         self.write_line("", labels, None, value);
         self
@@ -66,7 +66,7 @@ impl Exposition {
         self.write_totals(labels, count, sum);
     }
 
-    /// Adds the samples of a histogram. `buckets` holds each upper bound and the count up to it.
+    /// Adds the samples of a histogram. `buckets` holds each upper bound and its cumulative count.
     pub fn histogram(&mut self, labels: Labels<'_>, buckets: &[(f64, u64)], count: u64, sum: f64) {
         for (bound, cumulative) in buckets {
             self.write_line(
@@ -80,7 +80,6 @@ impl Exposition {
         self.write_totals(labels, count, sum);
     }
 
-    /// The whole text.
     pub fn into_text(self) -> String {
         self.text
     }

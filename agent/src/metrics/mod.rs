@@ -1,4 +1,4 @@
-//! Metrics: what the loop measures, and the formats in which operators get it.
+//! Records the server's metrics and formats them for monitoring systems.
 
 pub mod meters;
 pub mod table;

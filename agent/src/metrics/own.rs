@@ -1,4 +1,4 @@
-//! The metrics that only this server has, and those of its process.
+//! Formats the `zk_agent_*` metrics and the process metrics for Prometheus.
 
 use std::path::Path;
 
@@ -12,14 +12,14 @@ use crate::service::memory;
 use crate::settings::admin::Naming;
 use crate::sys::{clock, file, process};
 
-/// The upper bounds of the buckets of all times, in µs.
+/// The upper bucket bounds for the latency histograms.
 const BUCKET_BOUNDS_US: [u64; 18] = [
     10, 25, 50, 100, 200, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000,
     500_000, 1_000_000, 2_500_000, 10_000_000,
 ];
 const ROLES: [&str; 6] = ["standalone", "leader", "follower", "observer", "looking", "read-only"];
 
-/// Writes what the loop has measured.
+/// Writes the `zk_agent_*` metrics that were collected from the event loop.
 pub fn write(out: &mut Exposition, metrics: &Metrics) {
     let version = [("version", env!("CARGO_PKG_VERSION")), ("revision", env!("ZK_AGENT_COMMIT"))];
     out.begin(Metric::zk_agent_build_info).sample(&version, 1.0);
@@ -130,7 +130,7 @@ fn write_members(out: &mut Exposition, overview: &Overview, metrics: &Metrics) {
     }
 }
 
-/// Writes the free space of the two directories, and the time of the newest snapshot.
+/// Writes the disk space of the data and log directories, and the time of the newest snapshot.
 pub fn write_disk(out: &mut Exposition, data_dir: &Path, log_dir: &Path, snapshot_s: Option<i64>) {
     let spaces = [("data", file::space(data_dir).ok()), ("log", file::space(log_dir).ok())];
     let spaces = || spaces.iter().filter_map(|(dir, space)| Some((*dir, (*space)?)));
@@ -147,7 +147,9 @@ pub fn write_disk(out: &mut Exposition, data_dir: &Path, log_dir: &Path, snapsho
     }
 }
 
-/// Writes the metrics that every client library of Prometheus has. With `jvm`, the memory also as a heap.
+/// Writes the standard Prometheus process metrics.
+///
+/// If `jvm` is set, memory use is also reported under the names of the JVM heap metrics.
 pub fn write_process(out: &mut Exposition, metrics: &Metrics, jvm: Option<Naming>) {
     let usage = process::usage();
     let limit = memory::limit().map(|limit| limit.bytes as f64);

@@ -1,4 +1,4 @@
-//! The values of all metrics at about one time.
+//! The types that hold collected metric values, and helpers for derived values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,29 +13,31 @@ use super::table::Metric;
 /// The value of a metric.
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// A counter or a gauge.
+    /// An integer counter or gauge.
     Int(i64),
-    /// A gauge with a fraction.
+    /// A floating-point gauge.
     Decimal(f64),
     /// One counter or gauge for each key.
     Keyed(Vec<(String, i64)>),
-    /// Distributions by key, which is empty if the metric has only one. The number is how many of their
-    /// units make one of the metric: 1000 for µs in a metric of ms.
+    /// One distribution per key, and the divisor that converts samples to the metric's unit.
+    ///
+    /// The key is empty for an unlabeled metric. The divisor is 1000 if samples are recorded in
+    /// microseconds and reported in milliseconds.
     Summary(Vec<(String, Distribution)>, f64),
 }
 
 impl Value {
-    /// The summary of a histogram in the metric's own unit.
+    /// Creates a summary from a histogram that already uses the metric's unit.
     pub fn of(histogram: &Histogram) -> Value {
         Value::Summary(vec![(String::new(), histogram.distribution())], 1.0)
     }
 
-    /// The same for a histogram of µs in a metric of ms.
+    /// Creates a summary in milliseconds from a histogram in microseconds.
     pub fn of_us(histogram: &Histogram) -> Value {
         Value::Summary(vec![(String::new(), histogram.distribution())], 1000.0)
     }
 
-    /// One summary for each key.
+    /// Creates a summary with one distribution per key.
     pub fn by_key<'h, K: ToString>(
         histograms: impl IntoIterator<Item = (K, &'h Histogram)>,
     ) -> Value {
@@ -46,32 +48,35 @@ impl Value {
     }
 }
 
-/// The metrics at the last `srst`. Prometheus needs values that only grow, so the loop's are never
-/// reset; `mntr` and `monitor` subtract these. The key is empty if the metric has one value.
+/// The metric values at the time of the last `srst` command.
+///
+/// Prometheus needs monotonic counters, so the event loop never resets its own values. Instead,
+/// `mntr` and `monitor` subtract this baseline. The key is empty for an unlabeled metric.
 #[derive(Debug, Default)]
 pub struct Baseline {
     pub counts: BTreeMap<(Metric, String), i64>,
     pub distributions: BTreeMap<(Metric, String), Distribution>,
 }
 
-/// All metrics at about one time.
+/// The values of all metrics, collected at approximately the same time.
 #[derive(Debug)]
 pub struct Metrics {
     pub values: BTreeMap<Metric, Value>,
     pub role: ServerRole,
-    /// Each check of its health, and whether it passes.
+    /// The name of each health check, and whether it passed.
     pub checks: Vec<(&'static str, bool)>,
-    /// The ensemble, if it is a member.
+    /// The ensemble state, or `None` for a standalone server.
     pub overview: Option<Overview>,
-    /// The newest txn that it has logged.
+    /// The zxid of the latest transaction in this server's log.
     pub logged: Zxid,
-    /// The time, `Now::mono_ms`.
+    /// The monotonic time at which the values were collected.
     pub now_ms: i64,
     pub baseline: Arc<Baseline>,
 }
 
 impl Metrics {
-    /// What was added since the last `srst`. Keys without anything new are left out.
+    /// Returns the values relative to the last `srst`. Summary keys without new samples are
+    /// omitted.
     pub fn since_reset(mut self) -> Metrics {
         let Baseline { counts, distributions } = &*self.baseline;
         for (name, value) in &mut self.values {
@@ -102,7 +107,7 @@ impl Metrics {
     }
 }
 
-/// The mode as `srvr` calls it.
+/// Returns the name that `srvr` reports for this role.
 pub fn mode(role: &ServerRole) -> &'static str {
     server_mode(role).name()
 }
@@ -119,19 +124,19 @@ pub fn server_mode(role: &ServerRole) -> ServerMode {
     }
 }
 
-/// A mean with four decimals, as Apache rounds it.
+/// Returns the mean rounded to four decimal places, as in ZooKeeper.
 pub fn mean(total: f64, count: u64) -> f64 {
     (total * 1e4 / count.max(1) as f64).round() / 1e4
 }
 
-/// How many txns a learner lacks, when `last` is the newest.
+/// Returns how many transactions a learner is behind `last`, counting only the epoch of `last`.
 pub fn lag_txns(last: Zxid, acknowledged: Zxid) -> i64 {
     let acknowledged_count =
         if acknowledged.epoch() >= last.epoch() { i64::from(acknowledged.counter()) } else { 0 };
     (i64::from(last.counter()) - acknowledged_count).max(0)
 }
 
-/// For how many ms a follower has owed an acknowledgement.
+/// Returns how long the leader has been waiting for a follower's acknowledgment.
 pub fn lag_ms(learner: &LearnerStatus, now_ms: i64) -> i64 {
     learner.owes_since_ms.map_or(0, |since_ms| now_ms - since_ms)
 }

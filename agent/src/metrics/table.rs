@@ -1,12 +1,14 @@
-//! Every metric, declared once. Other code names one by its variant of [`Metric`], which is spelt as
-//! Prometheus shows it.
+//! Declares every metric with its type, labels and help text.
+//!
+//! Other modules refer to a metric by its [`Metric`] variant, which is spelled exactly like its
+//! Prometheus name.
 
-/// The type of a family in Prometheus.
+/// The Prometheus type of a metric family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It only grows.
+    /// A value that only increases.
     Counter,
-    /// It goes up and down.
+    /// A value that can increase or decrease.
     Gauge,
     /// Quantiles, a count and a sum.
     Summary,
@@ -14,22 +16,22 @@ pub enum Kind {
     Histogram,
 }
 
-/// The type of a metric in Apache's server.
+/// The type of a metric in ZooKeeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApacheType {
     Gauge,
     Counter,
-    /// A counter that 3.9 lacks.
+    /// A counter that was added in ZooKeeper 3.10.
     CounterOf3_10,
-    /// A summary with one quantile.
+    /// A summary whose only quantile is the median.
     Median,
-    /// A summary with several.
+    /// A summary with several quantiles.
     Quantiles,
-    /// The same for pauses of the JVM. Here it holds the stalls of the process.
+    /// The summary of JVM pauses, which zk-agent uses to report event loop stalls.
     Pauses,
 }
 
-/// What a scrape and the manual say of a metric.
+/// The description of a metric, as shown in a scrape and in the manual.
 #[derive(Clone, Copy, Debug)]
 pub struct Family {
     pub name: &'static str,
@@ -57,15 +59,16 @@ macro_rules! metrics {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Metric { $($($apache,)*)* $($own,)* }
 
-        /// The metrics of Apache's server, with their type and whether they have the label `key`.
+        /// The ZooKeeper-compatible metrics, each with its type and whether it has a `key` label.
         pub const APACHE: &[(Metric, ApacheType, bool)] =
             &[$($((Metric::$apache, ApacheType::$type, $has_key),)*)*];
 
-        /// The metrics that only this server has, and those of its process.
+        /// The metrics specific to zk-agent, and the process metrics.
         pub const OWN: &[Metric] = &[$(Metric::$own,)*];
 
         impl Metric {
-            /// Its declaration. Apache's help is the name.
+            /// Returns the metric's description. ZooKeeper's metrics use their name as the help
+            /// text.
             pub fn family(self) -> Family {
                 let (name, kind, labels, help): (_, _, &[&str], _) = match self {
                     $($(Metric::$apache => {

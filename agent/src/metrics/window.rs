@@ -1,4 +1,6 @@
-//! Makes quantiles recent. The loop's histograms only grow; a reader subtracts an earlier copy.
+//! Restricts quantiles to recent samples.
+//!
+//! The event loop's histograms are cumulative, so a reader subtracts an earlier copy from them.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +10,23 @@ use super::readings::Value;
 
 type SavedDistributions<K> = BTreeMap<K, Vec<(String, Distribution)>>;
 
-/// Earlier copies of distributions. For regular readers the window is one to two periods long. After a
-/// pause it reaches back to the last reading.
+/// A sliding time window over cumulative distributions.
+///
+/// If the window is read regularly, it covers one to two periods. After a gap, it extends back to
+/// the previous reading.
 #[derive(Debug)]
 pub struct Window<K> {
     period_ms: i64,
     older: SavedDistributions<K>,
     newer: SavedDistributions<K>,
-    /// When `newer` was taken.
+    /// The time at which `newer` was saved.
     newer_ms: Option<i64>,
-    /// The reading that `newer` comes from ended a pause.
+    /// Whether `newer` was saved after a gap of more than two periods.
     was_late: bool,
 }
 
 impl<K: Copy + Ord> Window<K> {
-    /// A window that begins at the start of the server.
+    /// Creates a window that initially covers all samples since startup.
     pub fn new(period_ms: i64) -> Window<K> {
         Window {
             period_ms,
@@ -33,7 +37,7 @@ impl<K: Copy + Ord> Window<K> {
         }
     }
 
-    /// Moves the window on, before a reading of these values.
+    /// Advances the window if that is due. Call this before each reading.
     pub fn advance(&mut self, values: &BTreeMap<K, Value>, now_ms: i64) {
         let age_ms = self.newer_ms.map_or(i64::MAX, |newer_ms| now_ms - newer_ms);
         if age_ms < self.period_ms && !self.was_late {
@@ -49,7 +53,7 @@ impl<K: Copy + Ord> Window<K> {
         self.was_late = age_ms > 2 * self.period_ms;
     }
 
-    /// The values of a distribution that lie in the window.
+    /// Returns the part of a cumulative distribution that falls within the window.
     pub fn recent(&self, name: K, key: &str, cumulative: &Distribution) -> Distribution {
         let before = self
             .older

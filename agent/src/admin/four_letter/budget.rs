@@ -1,6 +1,7 @@
-//! Limits the memory of the four-letter words that list connections, sessions, watches or znodes.
+//! Limits the memory used by four-letter words that list connections, sessions, watches or znodes.
 //!
-//! An answer is measured before it is built, so it is either complete or refused.
+//! The size of a response is estimated before it is built, so a response is never truncated. It is
+//! either sent in full or refused.
 
 use std::iter::repeat_n;
 
@@ -21,7 +22,7 @@ const BRIEF_CONNECTION_BYTES: usize = 80;
 /// The approximate length of a connection's line in `cons`, without its certificate's subject.
 const FULL_CONNECTION_BYTES: usize = 256;
 
-/// Returns the line to send instead of an answer that would need too much memory.
+/// Returns an error line if building the response would need more than `bytes_max` of memory.
 pub fn refusal(word: Word, core: &Replica, clients: &Clients, bytes_max: usize) -> Option<String> {
     let mut needed_bytes = 0;
     for line_bytes in line_lengths(word, core, clients)? {
@@ -38,7 +39,7 @@ pub fn refusal(word: Word, core: &Replica, clients: &Clients, bytes_max: usize) 
     None
 }
 
-/// Estimates the length of each line of an answer. Returns `None` for answers of a bounded size.
+/// Estimates the length of each response line. Returns `None` if the response size is bounded.
 fn line_lengths<'a>(
     word: Word,
     core: &'a Replica,
@@ -61,7 +62,8 @@ fn line_lengths<'a>(
             let paths = ephemerals.map(move |number| core.tree().path(number).len());
             Some(Box::new(sessions.chain(connections).chain(paths)))
         }
-        // There is no wildcard, so that the size of a new word has to be considered here.
+        // The words are listed explicitly so that adding a new one forces a decision about its
+        // size.
         Word::Conf
         | Word::Crst
         | Word::Dirs

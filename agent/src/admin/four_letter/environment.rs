@@ -1,5 +1,7 @@
-//! The word `envi`. Scripts look for `zookeeper.version` and `host.name`; Java's own keys stay,
-//! with `<NA>` where there is no such thing here.
+//! Builds the response to the four-letter word `envi`.
+//!
+//! Scripts rely on `zookeeper.version` and `host.name`. The Java-specific keys are kept for
+//! compatibility, and have the value `<NA>` if zk-agent has no equivalent.
 
 use std::env;
 use std::fmt::Write;
@@ -8,10 +10,10 @@ use std::fs;
 use nix::sys::sysinfo::sysinfo;
 use nix::sys::utsname::uname;
 
-/// The value of a key that has no meaning here.
+/// The placeholder for a value that is unknown or does not apply to zk-agent.
 const NOT_AVAILABLE: &str = "<NA>";
 
-/// All lines.
+/// Returns the complete response to `envi`.
 pub fn text(version: &str) -> String {
     let mut out = String::from("Environment:\n");
     for (key, value) in pairs(version) {
@@ -20,7 +22,7 @@ pub fn text(version: &str) -> String {
     out
 }
 
-/// All keys with their values.
+/// Returns the environment properties in the order in which ZooKeeper lists them.
 pub fn pairs(version: &str) -> [(&'static str, String); 18] {
     let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
     let kernel = uname().map(|names| names.release().to_string_lossy().into_owned());
@@ -52,7 +54,7 @@ pub fn pairs(version: &str) -> [(&'static str, String); 18] {
     ]
 }
 
-/// Java's names of processors.
+/// Returns Java's name for the CPU architecture.
 fn java_arch() -> &'static str {
     match env::consts::ARCH {
         "x86_64" => "amd64",
@@ -62,8 +64,8 @@ fn java_arch() -> &'static str {
 
 /// Returns the machine's total and available memory in MiB, given the text of `/proc/meminfo`.
 ///
-/// The systemd unit hides that file. The system call that replaces it reports only unused memory
-/// as available, without the caches that the kernel could reclaim.
+/// The systemd unit hides that file, in which case this falls back to `sysinfo`. That system call
+/// does not count reclaimable caches as available.
 fn memory_mib(meminfo: &str) -> (u64, u64) {
     let value = |key: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(key))?;

@@ -1,5 +1,7 @@
-//! The lines of the word `mntr` that Apache's `monitor` lacks or that are text. `apache_metrics`
-//! adds all others.
+//! Builds the first part of the response to the four-letter word `mntr`.
+//!
+//! This part contains the text values and the values that the `monitor` command does not report.
+//! `metrics::apache::complete_mntr` appends the remaining metrics.
 
 use std::fmt::{Display, Write};
 
@@ -11,7 +13,7 @@ use crate::metrics::readings;
 use crate::net::Clients;
 use crate::sys::limits;
 
-/// The first lines.
+/// Returns the opening lines of the `mntr` response.
 pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: Now) -> String {
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn Display| {

@@ -1,4 +1,4 @@
-//! The answers to the four-letter words.
+//! Builds the responses to four-letter words.
 
 mod budget;
 pub mod environment;
@@ -25,11 +25,11 @@ use crate::settings::{Whitelist, Word};
 use crate::sys::date::Date;
 use zk_core::replica::ServerRole;
 
-/// The words that a server answers without a quorum.
+/// The four-letter words that a server answers even without a quorum.
 const WITHOUT_QUORUM: [Word; 6] =
     [Word::Ruok, Word::Envi, Word::Gtmk, Word::Stmk, Word::Itself, Word::Telnet];
 
-/// The version as clients and operators parse it.
+/// Returns the version string in ZooKeeper's format, which clients and scripts parse.
 pub fn version() -> String {
     let seconds: i64 = env!("ZK_AGENT_BUILT").parse().unwrap_or(0);
     format!(
@@ -40,20 +40,20 @@ pub fn version() -> String {
     )
 }
 
-/// A four-letter word from a client, with what is needed to answer it.
+/// A four-letter word received from a client, with the context needed to answer it.
 pub struct Asked<'a> {
     pub word: Word,
     /// The mask after `stmk` or the backup token after `self`, if there is one.
     pub mask: Option<i64>,
-    /// The words that are answered.
+    /// The four-letter words that are enabled.
     pub whitelist: &'a Whitelist,
-    /// The current time.
     pub now: Now,
-    /// The time of the core's last step, `Now::mono_ms`.
+    /// The monotonic time of the core's last step.
     pub stepped_ms: i64,
-    /// Bytes on disk: of snapshots, of the log. Called only if needed: it reads directories.
+    /// Returns the sizes of the snapshots and the transaction log in bytes. It scans directories,
+    /// so it is called only when needed.
     pub sizes: &'a dyn Fn() -> (u64, u64),
-    /// What takes up scarce disk space, if only the operator may remove it.
+    /// If disk space is low, a message that describes what the operator can remove.
     pub obstacles: Option<&'a str>,
     /// The voters that this server cannot connect to, with the cause. Only `self` reports them.
     pub unreachable: BTreeMap<i64, String>,
@@ -61,7 +61,7 @@ pub struct Asked<'a> {
     pub checksums: AccessChecksums,
 }
 
-/// The answer to a word.
+/// Executes a four-letter word and returns its response.
 pub fn answer(
     request: Asked<'_>,
     core: &mut Replica,
@@ -162,8 +162,10 @@ fn watch_counts(core: &Replica, clients: &Clients) -> String {
     format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
 }
 
-/// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
-/// the settings of a new one.
+/// Builds the response to `self`.
+///
+/// zkctl uses it to identify members, to compare their data when there is no quorum, and to check
+/// the settings of a new member.
 fn member_status(
     core: &Replica,
     info: &Info,
@@ -247,7 +249,7 @@ fn conf(
     out
 }
 
-/// Unlike `stat`, `srvr` also reports why the server's data cannot be trusted.
+/// Formats the response to `srvr`. Unlike `stat`, it also reports problems with the server's data.
 fn srvr(core: &Replica, status: ServerStatus) -> String {
     ServerStatus { trouble: core.trouble().map(|(_, reason)| reason), ..status }.to_string()
 }
@@ -345,7 +347,9 @@ fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String 
     out
 }
 
-/// The sessions of `dump`. A learner does not know when global sessions expire.
+/// Writes the session section of `dump`.
+///
+/// A learner does not know when global sessions expire, so it lists their timeouts instead.
 fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
     let format_ids = |ids: Vec<i64>| ids.into_iter().map(session).collect();
     let format_sets = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
@@ -371,7 +375,7 @@ fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
     }
 }
 
-/// Groups the connections by when Apache's server would expire them if they stayed silent.
+/// Groups the connections by the time at which ZooKeeper would close them if they stayed idle.
 fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec<String>)> {
     let bucket_ms = clients.limits().handshake_ms;
     let mut sets: BTreeMap<i64, Vec<String>> = BTreeMap::new();
@@ -398,7 +402,8 @@ mod tests {
     const FIRST: i64 = 0x1000026d6a20000;
     const SECOND: i64 = 0x1000026d6a20001;
 
-    /// The tree and the sessions of the Apache server whose answers the tests expect.
+    /// Recreates the tree and sessions of the ZooKeeper server that produced the expected
+    /// responses.
     fn sample(config: &zk_core::Config, now: Now) -> Replica {
         let mut loader = zk_core::Loader::new(config);
         loader.session(FIRST, 4000);
@@ -441,9 +446,10 @@ mod tests {
         text
     }
 
-    /// Goal: answers are Apache's to the byte.
-    /// Method: what an Apache 3.9.5 answered with this state; words that need connections
-    /// are tested in `tests/system/event_loop.rs`.
+    /// Goal: the responses match ZooKeeper's byte for byte.
+    ///
+    /// Method: compare them with responses recorded from ZooKeeper 3.9.5 in the same state. The
+    /// words that need connections are covered by `tests/system/event_loop.rs`.
     #[test]
     fn answers_are_apaches() {
         let srvr = "Latency min/avg/max: 0/0.0/0\nReceived: 23\nSent: 23\nConnections: 0\n\

@@ -1,25 +1,25 @@
-//! The body of a request. It is read only when the caller has been allowed to send one.
+//! Reads HTTP request bodies. A body is read only after the request has been authorized.
 
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 
 use super::request::{Framing, Request};
 
-/// Bytes of a chunk's first line, and of a trailer line.
+/// The maximum length of a chunk size line or a trailer line.
 const LINE_BYTES_MAX: u64 = 1024;
-/// Trailer lines at most.
+/// The maximum number of trailer lines.
 const TRAILERS_MAX: usize = 32;
 
-/// The body, on its connection.
+/// A request body that is read from the connection on demand.
 pub struct Body<'a, L> {
     link: &'a mut L,
-    /// `None` once it was read to its end.
+    /// The body's framing, or `None` if there is nothing left to read.
     framing: Option<Framing>,
-    /// The caller waits for "100 Continue".
+    /// Whether the caller is waiting for `100 Continue` before it sends the body.
     expects_continue: bool,
 }
 
 impl<'a, L: BufRead + Write> Body<'a, L> {
-    /// The body of a request whose head was read just now.
+    /// Prepares to read the body of `request`, whose headers have just been read from `link`.
     pub fn of(request: &Request, link: &'a mut L) -> Body<'a, L> {
         let expects_continue = request
             .header("expect")
@@ -28,15 +28,16 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
         Body { link, framing: has_body.then_some(request.framing), expects_continue }
     }
 
-    /// Whether the next request can follow.
+    /// Returns whether the entire body has been read, so that the connection can be reused.
     pub fn is_consumed(&self) -> bool {
         self.framing.is_none()
     }
 
-    /// Copies the body and returns its length. Call it once.
+    /// Copies the body to `out` and returns its length. Call this at most once.
     ///
     /// # Errors
-    /// `FileTooLarge` above `bytes_max`, `InvalidData` for wrong chunks, and those of both sides.
+    /// Returns `FileTooLarge` if the body exceeds `bytes_max`, and `InvalidData` if its chunked
+    /// encoding is malformed. I/O errors from the connection or from `out` are passed on.
     pub fn copy_to(&mut self, out: &mut impl Write, bytes_max: u64) -> io::Result<u64> {
         let Some(framing) = self.framing else { return Ok(0) };
         if matches!(framing, Framing::Length(length) if length > bytes_max) {

@@ -1,4 +1,4 @@
-//! A connection that is read and written with deadlines, with or without TLS.
+//! Blocking I/O with timeouts for an HTTP or HTTPS connection.
 
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 use std::net::Shutdown;
@@ -11,28 +11,28 @@ use zk_secure::tls::Server;
 use super::request::{HEAD_BYTES_MAX, Malformed, Request};
 use crate::net::stream::{Readiness, Stream};
 
-/// The time for a handshake, and for a head from its first byte on.
+/// The time allowed for a TLS handshake, and for receiving a request's headers after the first
+/// byte.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum time spent discarding unread input before a socket is closed.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum amount of unread input that is discarded before a socket is closed.
 const LINGER_BYTES_MAX: u64 = 4 << 20;
 
-/// A connection.
+/// A buffered connection to an HTTP client.
 pub struct Link {
-    /// Its bytes.
     pub stream: Stream,
     buffer: Box<[u8]>,
-    /// The part of the buffer that is not consumed.
+    /// The part of the buffer that has not been consumed yet.
     unread: std::ops::Range<usize>,
-    /// How long the other side may be silent, or not read.
+    /// How long a single read or write may wait for the client.
     idle_timeout: Duration,
-    /// When what is under way must be complete.
+    /// The deadline for the current operation, if it has one.
     deadline: Option<Instant>,
 }
 
 impl Link {
-    /// A connection without TLS so far.
+    /// Wraps a newly accepted stream, before any TLS handshake.
     pub fn new(stream: Stream, idle_timeout: Duration) -> Link {
         Link {
             stream,
@@ -43,10 +43,10 @@ impl Link {
         }
     }
 
-    /// Waits for the first byte, and returns whether it begins a TLS handshake.
+    /// Waits for the first byte and returns whether it starts a TLS handshake.
     ///
     /// # Errors
-    /// When the connection ends or stays silent.
+    /// Fails if the connection is closed or times out.
     pub fn begins_with_tls(&mut self) -> io::Result<bool> {
         loop {
             match self.stream.begins_with_tls()? {
@@ -56,10 +56,10 @@ impl Link {
         }
     }
 
-    /// Makes the TLS handshake.
+    /// Performs the TLS handshake.
     ///
     /// # Errors
-    /// When it fails or takes too long.
+    /// Returns an error if the handshake fails or times out.
     pub fn shake_hands(&mut self, tls: &Server) -> io::Result<()> {
         self.deadline = Some(Instant::now() + HEAD_TIMEOUT);
         self.stream.seal(Box::new(tls.open()));
@@ -73,10 +73,12 @@ impl Link {
         Ok(())
     }
 
-    /// Reads the next head; `None` if the connection ends, or stays silent, before one begins.
+    /// Reads the next request line and its headers.
+    ///
+    /// Returns `None` if the connection is closed or times out before a request starts.
     ///
     /// # Errors
-    /// When the head is malformed, too large, incomplete or late.
+    /// Fails if the headers are malformed, too large or incomplete, or do not arrive in time.
     pub fn read_request(&mut self) -> Result<Option<Request>, Malformed> {
         if !self.fill_buf().is_ok_and(|bytes| !bytes.is_empty()) {
             return Ok(None);
@@ -108,7 +110,10 @@ impl Link {
         Request::parse(&head).map(Some)
     }
 
-    /// Ends the connection. Closing it with unread input would reset it, and could destroy the response.
+    /// Closes the connection gracefully.
+    ///
+    /// Unread input is discarded first. Otherwise the kernel would reset the connection, and the
+    /// client could lose the response.
     pub fn close(mut self) {
         self.stream.end();
         if self.stream.socket().shutdown(Shutdown::Write).is_ok() {

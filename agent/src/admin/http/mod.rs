@@ -1,6 +1,8 @@
-//! HTTP/1.1 for one connection on a thread of its own: no decisions, and bounded memory.
+//! A minimal, blocking HTTP/1.1 implementation with bounded memory use.
 //!
-//! It is strict. A request whose end could be read in two ways is refused, and its connection is closed.
+//! Each connection runs on its own thread. Routing and authorization are left to the `port` module.
+//! Parsing is strict: if the length of a request is ambiguous, the request is rejected and its
+//! connection is closed.
 
 pub mod request;
 pub mod link;

@@ -1,45 +1,44 @@
-//! The head of a request.
+//! Parses the head of an HTTP request, which consists of the request line and the headers.
 
 use std::str::FromStr;
 
-/// Bytes of a head at most.
+/// The maximum combined size of the request line and headers.
 pub const HEAD_BYTES_MAX: usize = 8 << 10;
-/// Header fields at most.
+/// The maximum number of header fields.
 const FIELDS_MAX: usize = 32;
 
-/// Why a request is refused: the status, and the reason.
+/// The HTTP status code and error message for a malformed request.
 pub type Malformed = (u16, &'static str);
 
-/// How the end of a body is known.
+/// The way in which the end of a request body is determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
-    /// It has this many bytes; 0 without a body.
+    /// The body has this many bytes. The length is 0 if there is no body.
     Length(u64),
-    /// It comes in chunks.
+    /// The body uses chunked transfer encoding.
     Chunked,
 }
 
-/// A request without its body.
+/// A parsed HTTP request, without its body.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     pub method: String,
-    /// The path, decoded.
+    /// The percent-decoded path.
     pub path: String,
-    /// The arguments of the query, decoded.
+    /// The percent-decoded query parameters.
     pub query: Vec<(String, String)>,
-    /// The header fields, with their names in lower case.
+    /// The header fields, with lowercase names.
     fields: Vec<(String, String)>,
-    /// The framing of its body.
     pub framing: Framing,
     /// Whether the connection may stay open after the response.
     pub keeps_alive: bool,
 }
 
 impl Request {
-    /// Reads a head, which ends with an empty line.
+    /// Parses the request line and the headers, which end at the first empty line.
     ///
     /// # Errors
-    /// When it is malformed, ambiguous or too large.
+    /// Fails if the request is malformed or ambiguous, or has too many headers.
     pub fn parse(head: &[u8]) -> Result<Request, Malformed> {
         let text = String::from_utf8_lossy(head);
         let mut lines =
@@ -98,25 +97,25 @@ impl Request {
         })
     }
 
-    /// The values of a header field, whose name is given in lower case.
+    /// Returns all values of a header. `name` must be lowercase.
     pub fn headers<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.fields.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    /// The first of them.
+    /// Returns the first value of a header. `name` must be lowercase.
     pub fn header<'a>(&'a self, name: &'a str) -> Option<&'a str> {
         self.headers(name).next()
     }
 
-    /// An argument of the query.
+    /// Returns the value of a query parameter.
     pub fn argument(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    /// A number in the query, or `default` if there is none.
+    /// Parses a numeric query parameter. Returns `default` if the parameter is absent.
     ///
     /// # Errors
-    /// A line for the caller, when it is no such number.
+    /// Returns a message for the caller if the value is not a number or is out of range.
     pub fn number<T: FromStr>(&self, name: &str, default: T) -> Result<T, String> {
         let Some(text) = self.argument(name) else { return Ok(default) };
         text.parse()
@@ -129,7 +128,9 @@ fn is_token(text: &str) -> bool {
     !text.is_empty() && text.chars().all(is_allowed)
 }
 
-/// A folded line, or a space before the colon, gives no token.
+/// Parses a header line.
+///
+/// Folded lines and spaces before the colon are rejected, because the name must be a token.
 fn parse_field(line: &str) -> Result<(String, String), Malformed> {
     match line.split_once(':') {
         Some((name, value))
@@ -163,7 +164,6 @@ fn framing(fields: &[(String, String)], version: &str) -> Result<Framing, Malfor
     }
 }
 
-/// Undoes percent-encoding.
 fn percent_decode(text: &str) -> Result<String, Malformed> {
     const INVALID_ENCODING: Malformed = (400, "the target is not percent-encoded UTF-8");
     let mut bytes = text.bytes();

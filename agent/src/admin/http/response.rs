@@ -1,4 +1,7 @@
-//! A response. Each one has a length, and headers that keep a browser from caching, guessing or framing it.
+//! Builds and sends HTTP responses.
+//!
+//! Every response has a `Content-Length`, and headers that stop browsers from caching it, sniffing
+//! its content type or embedding it in a frame.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -9,74 +12,72 @@ use crate::json::{Json, object};
 use crate::sys::clock;
 use crate::sys::date::Date;
 
-/// The console may load its own files and call its own server, and nothing else.
+/// The content security policy, which lets the console load only its own files and call only its
+/// own server.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
-/// The challenge of a 401. For `digest` a browser would open its own dialog, for HTTP's scheme of that name.
+/// The challenge sent with status 401. It does not name the `digest` scheme, because browsers would
+/// mistake that for HTTP Digest authentication and open their own login dialog.
 const CHALLENGE: &str = "ZooKeeper realm=\"zk-agent\"";
-/// A body up to this size is sent in one write with its head.
+/// The largest body that is sent in the same write as the headers.
 const SINGLE_WRITE_BYTES_MAX: usize = 16 << 10;
 
-/// What follows the head.
 #[derive(Debug)]
 pub enum Content {
-    /// Text in memory.
     Text(Cow<'static, str>),
-    /// This many bytes of a file, from its position on.
+    /// A file and the number of bytes to send, starting at its current position.
     File(File, u64),
 }
 
 #[derive(Debug)]
 pub struct Response {
     pub status: u16,
-    /// Its body.
     pub content: Content,
-    /// Header lines, each with its end.
+    /// The header lines, each terminated by CRLF.
     headers: String,
 }
 
 impl Response {
-    /// A response with a body of this type.
     pub fn new(status: u16, media_type: &str, content: Content) -> Response {
         Response { status, content, headers: format!("Content-Type: {media_type}\r\n") }
     }
 
-    /// A response with a text of this type.
+    /// Creates a response with a text body of the given media type.
     pub fn text(status: u16, media_type: &str, text: impl Into<Cow<'static, str>>) -> Response {
         Response::new(status, media_type, Content::Text(text.into()))
     }
 
-    /// A response with compact JSON.
+    /// Creates a response with a compact JSON body.
     pub fn json(status: u16, value: &Json) -> Response {
         Response::text(status, "application/json", value.compact())
     }
 
-    /// A failure with its reason.
+    /// Creates a JSON response with `reason` in its `error` field.
     pub fn error(status: u16, reason: impl ToString) -> Response {
         Response::json(status, &object! { "error": reason.to_string() })
     }
 
-    /// Adds a header field. Neither part may come from a caller.
+    /// Adds a header. The name and value are not escaped, so they must not come from the request.
     pub fn with(mut self, name: &str, value: impl std::fmt::Display) -> Response {
         let _ = write!(self.headers, "{name}: {value}\r\n");
         self
     }
 
-    /// Whether the body is a file. Only a backup is sent as one.
+    /// Returns whether the body is a file, which is the case only for backups.
     pub fn is_download(&self) -> bool {
         matches!(self.content, Content::File(..))
     }
 
-    /// The bytes of memory that its body holds.
+    /// Returns the amount of heap memory that the body uses.
     pub fn memory_bytes(&self) -> usize {
         if let Content::Text(Cow::Owned(text)) = &self.content { text.len() } else { 0 }
     }
 
-    /// Sends it; for HEAD without its body.
+    /// Writes the response to `out`. Set `has_body` to false for a `HEAD` request.
     ///
     /// # Errors
-    /// When the connection is broken, or the other side does not read.
+    /// Fails if the connection breaks or the client stops reading.
     pub fn send(self, out: &mut impl Write, has_body: bool, keeps_alive: bool) -> io::Result<()> {
         let mut response = self.with("Date", Date::from_ms(clock::now().wall_ms).http());
         if response.status == 401 {

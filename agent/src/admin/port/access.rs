@@ -1,7 +1,8 @@
-//! Who a caller is, and what it may do.
+//! Authenticates and authorizes callers of the admin port.
 //!
-//! Apache's commands that need authorization count only the identity that the header names, as there. All
-//! other checks count the caller's address, its certificate and its login together, as the client port does.
+//! As in ZooKeeper, the privileged AdminServer commands consider only the identity named in the
+//! `Authorization` header. All other checks combine the caller's address, certificate and login, as
+//! the client port does.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use crate::settings::admin::Console;
 
 const PERMISSIONS: [i32; 5] =
     [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
-/// Headers by which a proxy shows that the caller is somewhere else.
+/// The headers that indicate that a request came through a proxy.
 const FORWARDING_HEADERS: [&str; 7] = [
     "via",
     "forwarded",
@@ -39,32 +40,35 @@ const REMEDY: &str = "run the command as root on the server's host, or log in as
 const AUTH_MISSING: &str = "Auth info is missing for the command";
 const NOT_AUTHENTICATED: &str = "Not authenticated";
 const NOT_AUTHORIZED: &str = "Not authorized";
-/// The reasons that ZooKeeper's AdminServer gives. Unlike all others, they name no remedy.
+/// The error messages of ZooKeeper's AdminServer. Unlike zk-agent's own, they suggest no remedy.
 pub const ZOOKEEPER_REASONS: [&str; 3] = [AUTH_MISSING, NOT_AUTHENTICATED, NOT_AUTHORIZED];
 
-/// A status and its reason.
+/// The HTTP status code and error message for a refused request.
 pub type Refusal = (u16, String);
 
-/// The caller of one request.
+/// The sender of a request, with the identities that have been established for it.
 pub struct Caller {
     pub origin: Origin,
-    /// All its identities.
+    /// The access rights that result from all of the caller's identities.
     pub rights: Rights,
-    /// Those that its Authorization header names: `None` without the header, empty if they are refused.
+    /// The identities from the `Authorization` header. This is `None` if the header is absent, and
+    /// empty if it was rejected.
     header_ids: Option<Vec<Id>>,
-    /// `user:password` of a digest login.
+    /// The `user:password` credentials of a digest login.
     pub login: Option<String>,
-    /// It is on this host, as far as its address and headers show. That alone gives no access to data.
+    /// Whether the address and headers indicate a caller on this host. This alone does not grant
+    /// access to data.
     is_local: bool,
-    /// Why its address may be a proxy's.
+    /// The reason to suspect that the address belongs to a proxy, if there is one.
     doubt: Option<String>,
-    /// A header shows that it is.
+    /// Whether a forwarding header confirms that the address belongs to a proxy.
     has_proxy_address: bool,
-    /// Why the login could not be checked against the SASL users.
+    /// The error that prevented the login from being checked against the SASL users.
     login_error: Option<Unanswered>,
 }
 
 impl Caller {
+    /// Authenticates the sender of `request`.
     pub fn of(shared: &Arc<Shared>, request: &Request, origin: &Origin) -> Caller {
         let header = FORWARDING_HEADERS.iter().find(|name| request.header(name).is_some());
         let is_loopback = origin.address.ip().is_loopback();
@@ -111,7 +115,7 @@ impl Caller {
         let is_trusted = is_local && doubt.is_none();
         let is_private = origin.has_tls || is_local;
         let mut login_error = None;
-        // A user's password must not replace a certificate that the client port requires.
+        // A password must not substitute for a certificate that the client port requires.
         if let (Some(login), Some(header_ids)) = (login, &mut header_ids)
             && is_private
             && (is_trusted || admits_sasl_user(shared, &ids))
@@ -141,17 +145,18 @@ impl Caller {
         }
     }
 
-    /// The ID of the SASL user whose password the caller has given.
+    /// Returns the ID of the SASL user that the caller has logged in as.
     pub fn sasl_user(&self) -> Option<&str> {
         self.rights.ids().iter().find(|id| id.scheme() == "sasl").map(|id| id.id())
     }
 
-    /// It is on this host, and is known to be root, the server's user or one that the settings name.
+    /// Returns whether the caller is a local process that runs as root, as the server's user or as
+    /// one of `admin.trustedUsers`.
     fn is_trusted(&self) -> bool {
         self.is_local && self.doubt.is_none()
     }
 
-    /// Returns whether the caller is the superuser, or the owner of the files that hold the history.
+    /// Returns whether the caller is the superuser or the owner of the history files.
     ///
     /// A proxy may run as the same user as the server. The owner therefore qualifies only if its
     /// address already lets it browse the tree and download a snapshot.
@@ -166,13 +171,17 @@ impl Caller {
             && self.refusal_as_administrator()?.is_none())
     }
 
-    /// Refuses unless the identity that the header names has all five permissions on `/`.
+    /// Returns a refusal unless the identity in the `Authorization` header has all five permissions
+    /// on `/`.
     pub fn refusal_as_administrator(&self) -> Result<Option<Refusal>, Unanswered> {
         self.refusal_without_full_access(self.header_ids.as_deref())
     }
 
-    /// The same for the log. A browser cannot name its certificate in the header, so a caller with a
-    /// certificate needs none, and all its identities count.
+    /// Returns a refusal unless the caller may read the log, change the log level and end sessions.
+    ///
+    /// This requires all five permissions on `/`. A browser cannot name its certificate in the
+    /// `Authorization` header, so a caller with a certificate may omit the header and is checked
+    /// with all of its identities.
     pub fn refusal_for_the_log(&self) -> Result<Option<Refusal>, Unanswered> {
         match self.origin.certificate {
             Some(_) => self.refusal_without_full_access(Some(self.rights.ids())),
@@ -194,7 +203,8 @@ impl Caller {
             Some(ids) => ids,
         };
 
-        // A snapshot bypasses all ACLs, which on the client port only a SASL superuser can do.
+        // SASL identities are ignored because a snapshot bypasses all ACLs, which an ordinary SASL
+        // user cannot do on the client port.
         let ids: Vec<Id> = ids.iter().filter(|id| id.scheme() != "sasl").cloned().collect();
         let verified_ids = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
         let verified = Rights::new(shared, verified_ids.cloned().collect());
@@ -222,7 +232,8 @@ impl Caller {
         Ok(Some((403, reason)))
     }
 
-    /// The same for `admin.authRequired`: the caller needs READ on `/`.
+    /// Returns a refusal if `admin.authRequired` is set and the caller lacks read permission on
+    /// `/`.
     pub fn refusal_as_reader(&self) -> Result<Option<Refusal>, Unanswered> {
         let shared = self.rights.shared();
         if !shared.settings.needs_read {
@@ -245,7 +256,7 @@ impl Caller {
         })
     }
 
-    /// Refuses a login that was not accepted, or whose password has crossed the network in the open.
+    /// Rejects a login that failed, or whose password was sent over the network unencrypted.
     pub fn check_login(&self) -> Outcome<()> {
         if let Some(error) = self.login_error
             && !self.rights.is_super()
@@ -268,7 +279,7 @@ impl Caller {
         Ok(())
     }
 
-    /// Refuses a caller for whom the console is off.
+    /// Rejects the request if the console is disabled for this caller.
     pub fn check_console(&self) -> Outcome<()> {
         match self.rights.shared().settings.console {
             Console::Off if !self.origin.is_socket => {
@@ -283,7 +294,8 @@ impl Caller {
         }
     }
 
-    /// Refuses a caller who may come from another host through a proxy, unless the console is for all.
+    /// Rejects a caller that may be on another host behind a proxy, unless the console is enabled
+    /// for remote callers.
     fn check_user(&self) -> Outcome<()> {
         let is_public = self.rights.shared().settings.console == Console::On;
         if is_public || self.origin.certificate.is_some() {
@@ -296,7 +308,7 @@ impl Caller {
         Err(Response::error(403, format!("{doubt}; {REMEDY}, or set admin.console.enabled=true")))
     }
 
-    /// Refuses a caller whom the client port would not let at the tree.
+    /// Rejects a caller that could not access the tree through the client port.
     pub fn check_tree(&self) -> Outcome<()> {
         self.check_console()?;
         self.check_user()?;
@@ -312,15 +324,18 @@ impl Caller {
     }
 }
 
-/// The caller's address by a trusted proxy's word. Only the last element is the proxy's own.
+/// Returns the caller's address as reported by a trusted proxy.
+///
+/// Only the last entry of `X-Forwarded-For` is used, because the caller can forge the others.
 fn forwarded_address(shared: &Shared, request: &Request, origin: &Origin) -> Option<IpAddr> {
     let proxy = origin.address.ip().to_string();
     shared.settings.proxies.iter().find(|rule| ip::matches(&proxy, rule))?;
     request.headers("x-forwarded-for").last()?.rsplit(',').next()?.trim().parse().ok()
 }
 
-/// Whether the header Host names this host's loopback. A page whose name was made to point here (DNS
-/// rebinding) sends its own name.
+/// Returns whether the `Host` header names a loopback address or the configured admin address.
+///
+/// This guards against DNS rebinding, in which the header contains the name of the attacking site.
 pub fn names_this_host(shared: &Shared, request: &Request) -> bool {
     let Some(host) = request.header("host") else { return true };
     let name = match host.strip_prefix('[') {
@@ -334,8 +349,10 @@ pub fn names_this_host(shared: &Shared, request: &Request) -> bool {
         || admin_port.is_some_and(|port| port.host.eq_ignore_ascii_case(name))
 }
 
-/// Whether a browser sends the request for a page of another site. Over plain HTTP to another host it
-/// leaves out Sec-Fetch-Site, and the page can hide where it is from.
+/// Returns whether a browser sent the request on behalf of another site.
+///
+/// Browsers omit `Sec-Fetch-Site` from plain HTTP requests to remote hosts. The check then relies
+/// on `Origin` and `Referer`, which a page can suppress.
 pub fn is_from_another_site(request: &Request) -> bool {
     if let Some(site) = request.header("sec-fetch-site") {
         return site.ends_with("-site");
@@ -345,7 +362,8 @@ pub fn is_from_another_site(request: &Request) -> bool {
         let mut names = request.headers("host").chain(request.headers("x-forwarded-host"));
         names.any(|name| name.eq_ignore_ascii_case(site))
     };
-    // Only this port's own pages can set that header, whatever a proxy makes of Host.
+    // Only same-origin pages can set `X-Requested-With`, so it is reliable even if a proxy rewrites
+    // `Host`.
     request.header("x-requested-with").is_none()
         && !request.headers("origin").chain(request.headers("referer")).all(is_own)
 }

@@ -1,7 +1,8 @@
-//! The commands `snapshot` and `restore`. Both use the snapshot format of Apache's server, so that a backup
-//! can be restored into either program.
+//! The `snapshot` and `restore` admin commands.
 //!
-//! Each goes through a file without a name in the data directory, so a slow caller holds nothing but that.
+//! Both use ZooKeeper's snapshot format, so a backup can be restored to either zk-agent or
+//! ZooKeeper. The data is staged in an unlinked temporary file in the data directory, so a slow
+//! caller ties up only that file.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek};
@@ -26,11 +27,11 @@ use crate::disk::recovery::restore;
 use crate::metrics::table::Metric;
 use crate::sys::file::{random_u64, space};
 
-/// Bytes of the database that one turn of the loop encodes, as for a snapshot of its own.
+/// The number of bytes that the event loop encodes per turn, the same as for a regular snapshot.
 const SLICE_BYTES: usize = 32 << 10;
-/// How often the loop is asked whether its snapshot is done.
+/// How often to check whether a snapshot has finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// How long a snapshot may wait for the one that runs, and for the disk.
+/// How long to wait for a snapshot, including any snapshot that is already in progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 const INVALID_SNAPSHOT: &str = "nothing is changed, the body is no whole snapshot";
 const NOT_STANDALONE: &str = "this server is a member of an ensemble, and would differ from the others after a \
@@ -41,19 +42,18 @@ pub fn unanswered(error: Unanswered) -> Refusal {
     (503, error.to_string())
 }
 
-/// A snapshot that was taken.
+/// The result of the `snapshot` command.
 pub struct Taken {
     pub zxid: Zxid,
     pub bytes: u64,
-    /// Its content, if the caller wants that.
+    /// The snapshot's contents, if the caller asked to download them.
     pub file: Option<File>,
 }
 
-/// Why a restore failed.
 enum RestoreError {
-    /// The message contains no client data.
+    /// A failure whose message contains no client data and is safe to log.
     Refused(Refusal),
-    /// The detail may name a znode, so only the caller sees it.
+    /// The upload is not a valid snapshot. `detail` may name a znode, so it must not be logged.
     InvalidSnapshot { detail: String },
 }
 
@@ -132,7 +132,8 @@ fn begin(
     Ok(limits)
 }
 
-/// Has the server write a snapshot of its own, and with `streams` returns the database.
+/// Writes a snapshot to the data directory. If `is_streaming` is set, also exports one for
+/// download.
 pub fn snapshot(shared: &Shared, caller: &Caller, is_streaming: bool) -> Result<Taken, Refusal> {
     let _running = begin(shared, BackupCommand::Snapshot)?;
     let taken = match write_local_snapshot(shared) {
@@ -155,7 +156,9 @@ pub fn snapshot(shared: &Shared, caller: &Caller, is_streaming: bool) -> Result<
     taken
 }
 
-/// Waits until a snapshot on disk holds all that is applied now; `None` on a server that only serves readers.
+/// Requests a snapshot and waits until it is on disk with all transactions applied so far.
+///
+/// Returns `None` if the server is in read-only mode.
 fn write_local_snapshot(shared: &Shared) -> Result<Option<Taken>, Refusal> {
     let result =
         shared.queries.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
@@ -190,7 +193,7 @@ fn write_local_snapshot(shared: &Shared) -> Result<Option<Taken>, Refusal> {
     Ok(Some(Taken { zxid, bytes, file: None }))
 }
 
-/// Ends the export however its thread leaves it.
+/// A guard that ends the export when dropped, including after an error.
 struct ExportGuard<'a>(&'a Shared);
 
 impl Drop for ExportGuard<'_> {
@@ -242,6 +245,7 @@ fn export(shared: &Shared) -> Result<Taken, Refusal> {
     Ok(Taken { zxid, bytes, file: Some(file) })
 }
 
+/// Creates an unlinked temporary file in `dir`.
 fn scratch_file(dir: &Path) -> io::Result<File> {
     let path = temporary_path(&dir.join(format!("admin-{:x}", random_u64()?)));
     let file = File::options().read(true).write(true).create_new(true).open(&path)?;
@@ -249,7 +253,7 @@ fn scratch_file(dir: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Replaces the state of a standalone server by the snapshot in the body, and returns its zxid.
+/// Replaces the state of a standalone server with the uploaded snapshot, and returns its zxid.
 pub fn restore(
     shared: &Shared,
     caller: &Caller,
@@ -291,7 +295,7 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Res
         (500, format!("cannot write in {}: {error}", dir.display()))
     };
 
-    // The upload, the snapshot that is made of it, and as much again for the log.
+    // Leave equal amounts of disk space for the upload, the converted snapshot and the log.
     let mut file = scratch_file(&dir).map_err(write_error)?;
     let bytes_max = space(&dir).map_err(write_error)?.0 / 3;
     body.copy_to(&mut file, bytes_max).map_err(|error| match error.kind() {
@@ -313,7 +317,7 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Res
     let zxid = state.tree.last_zxid();
     let order = Order::Restore(Box::new(state));
     shared.queries.insist(|view| view.order = Some(order)).map_err(unanswered)?;
-    // The loop answers again only if the disk has taken the new state.
+    // The event loop runs this second query only after the new state is installed on disk.
     shared.queries.insist(|_| ()).map_err(unanswered)?;
     Ok(zxid)
 }

@@ -1,4 +1,6 @@
-//! The commands of Apache's AdminServer, with its fields, its codes and the order of its checks.
+//! Implements the commands of ZooKeeper's AdminServer.
+//!
+//! The JSON fields, the status codes and the order of the checks all match ZooKeeper.
 
 use std::fmt::Write;
 
@@ -24,7 +26,7 @@ use crate::metrics::apache;
 use crate::metrics::readings::{mean, mode};
 use crate::sys::file::dir_bytes;
 
-/// Every command, sorted: its name, then its aliases.
+/// All commands in alphabetical order. Each entry has the primary name followed by its aliases.
 const COMMANDS: [&[&str]; 29] = [
     &["configuration", "conf", "config"],
     &["connection_stat_reset", "crst"],
@@ -56,21 +58,21 @@ const COMMANDS: [&[&str]; 29] = [
     &["watches_by_path", "wchp"],
     &["zabstate"],
 ];
-/// Commands that a server answers also while it does not serve.
+/// The commands that work even while the server is not serving clients.
 const ALWAYS_AVAILABLE: [&str; 6] =
     ["environment", "get_trace_mask", "monitor", "set_trace_mask", "system_properties", "zabstate"];
-/// Commands whose answer grows with the number of clients.
+/// The commands whose response grows with the number of clients.
 const LARGE_RESPONSE_COMMANDS: [&str; 6] =
     ["connections", "dump", "stats", "watch_summary", "watches", "watches_by_path"];
 const POST_COMMANDS: [&str; 2] = ["restore", "shed_connections"];
 const PRIVILEGED_COMMANDS: [&str; 3] = ["restore", "shed_connections", "snapshot"];
 
-/// The name of the command that a caller asks for.
+/// Resolves a command name or alias to the command's primary name.
 pub fn find(requested: &str) -> Option<&'static str> {
     COMMANDS.iter().find(|names| names.contains(&requested)).map(|names| names[0])
 }
 
-/// The page with a link to each command.
+/// Returns an HTML page with a link to each command.
 pub fn list(shared: &Shared) -> Response {
     let mut page = String::new();
     for names in COMMANDS {
@@ -91,7 +93,7 @@ fn failure(name: &str, (status, reason): Refusal) -> Response {
     respond(status, &object! { "command": name, "error": reason })
 }
 
-/// Adds `command`, and `error` unless the fields have one.
+/// Builds a 200 response. Adds the `command` field, and a null `error` unless one is already set.
 fn success(name: &str, fields: Json) -> Response {
     let has_error = match &fields {
         Json::Object(entries) => entries.first().is_some_and(|(key, _)| key == "error"),
@@ -104,6 +106,7 @@ fn success(name: &str, fields: Json) -> Response {
     respond(200, &fields)
 }
 
+/// Authorizes and runs the requested command.
 pub fn run(
     shared: &Shared,
     caller: &Caller,
@@ -125,7 +128,7 @@ pub fn run(
             .with("Allow", allowed);
     }
 
-    // The answer is formatted under the lock too.
+    // Large responses are built one at a time. The lock is held until formatting is complete.
     let _one_at_a_time = LARGE_RESPONSE_COMMANDS.contains(&name).then(|| lock(&shared.long_list));
     let fields = match name {
         "snapshot" => {
@@ -185,7 +188,7 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
         }
         "initial_configuration" => {
             let lines = shared.settings.given.iter().map(|(key, value)| format!("{key}={value}\n"));
-            // Apache's members have no such text.
+            // ZooKeeper reports the initial configuration only for a standalone server.
             let text = shared.config.ensemble.is_none().then(|| lines.collect::<String>());
             Ok(object! { "initial_configuration": text })
         }
@@ -332,7 +335,8 @@ fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Respo
     Ok(response.with("last_zxid", format_args!("{:#x}", zxid.0)).with("snapshot_size", bytes))
 }
 
-/// The command of 3.10. Its body is `{"percentage": N}`.
+/// Runs the `shed_connections` command from ZooKeeper 3.10. The request body is
+/// `{"percentage": N}`.
 fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Refusal> {
     let bad_request = |reason: &str| (400, reason.to_owned());
     let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! The fields of Apache's commands about the ensemble.
+//! Builds the responses to the AdminServer commands that describe the ensemble.
 
 use std::net::SocketAddr;
 
@@ -8,12 +8,13 @@ use crate::admin::view::View;
 use crate::json::{Json, object};
 use crate::net::resolver::HostPort;
 
-/// `host:port`, with brackets around an IPv6 address.
+/// Formats an address as `host:port`, with brackets around an IPv6 address.
 pub fn place((host, port): &HostPort) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// A member's client address: this server's own, or that of a server line.
+/// Returns a member's client address from the membership. If none is listed for this server,
+/// returns `own_address`.
 fn client_address(overview: &Overview, sid: i64, own_address: SocketAddr) -> String {
     match overview.members.clients.get(&sid) {
         Some(listed) => place(&(listed.host.clone(), listed.port)),
@@ -76,7 +77,8 @@ pub fn zabstate(view: &mut View<'_>) -> Json {
     }
 }
 
-/// The properties of Java's MultipleAddresses. A server's own addresses count as reachable.
+/// Returns the properties of ZooKeeper's `MultipleAddresses` class. The addresses are this server's
+/// own, so they are all reported as reachable.
 fn address_properties(hosts: &[HostPort]) -> Json {
     let all = Json::list(hosts.iter().map(place));
     let first = Json::from(hosts.first().map(place));
@@ -105,7 +107,7 @@ pub fn observers(view: &mut View<'_>) -> Json {
                 "remote_socket_address": address.map(crate::admin::format::peer),
                 "sid": observer.sid,
                 "established": observer.since_ms,
-                // Packets are queued as one run of bytes.
+                // The queue is a single byte buffer, so it counts as at most one packet.
                 "queued_packets": usize::from(queued_bytes > 0),
                 "queued_packets_size": queued_bytes,
                 "packets_received": observer.packets,

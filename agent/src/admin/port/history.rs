@@ -1,5 +1,7 @@
-//! The API that lists past changes. No present ACL describes them, so it is only for the superuser
-//! and the owner of the server's files.
+//! The `/api/history` endpoint, which lists past changes.
+//!
+//! The current ACLs do not apply to past data, so only the superuser and the owner of the server's
+//! files have access.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +15,9 @@ use crate::history::{HistoryError, Moment, Search};
 use crate::json::Json;
 use crate::sys::clock;
 
-/// After this time a search returns what it has, and where to go on.
+/// The time after which a search returns partial results and the position to resume from.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// The fields of a change in the answer.
+/// The number of JSON fields per change, used to estimate the size of the response.
 const FIELDS_PER_CHANGE: usize = 9;
 
 pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {

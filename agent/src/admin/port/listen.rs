@@ -1,4 +1,4 @@
-//! The listeners of the admin port, the thread that accepts, and the thread of each connection.
+//! Opens the admin listeners, accepts connections and serves each one on its own thread.
 
 use std::io::{self, ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof};
 use std::net::{IpAddr, SocketAddr};
@@ -35,52 +35,56 @@ use crate::sys::clock;
 use crate::sys::file::lower_thread_priority;
 use crate::worker::Wake;
 
-/// Steps of `nice` below the loop.
+/// How much higher the nice value of the admin threads is than that of the event loop.
 const NICE: i32 = 10;
 const STACK_BYTES: usize = 512 << 10;
-/// Bytes of responses above 256 KiB that wait for their readers. One response may be larger.
+/// The limit on the total size of large responses that are being sent. A single response may exceed
+/// it.
 const SENDING_BYTES_MAX: usize = 64 << 20;
 const LARGE_RESPONSE_BYTES: usize = 256 << 10;
-/// How often certificates are looked at and a port that was in use is tried again, in ms.
+/// How often to check for new certificates and to retry binding a port that was in use.
 const MAINTENANCE_INTERVAL_MS: u16 = 2000;
-/// The pause after each accepted connection, so that a flood of them costs little.
+/// The pause after accepting a connection, which limits the CPU cost of a connection flood.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(1);
 
-/// A port that cannot be opened: its key, its address and the error.
+/// The setting name, address and I/O error for a port that could not be bound.
 pub type NotBound = (&'static str, SocketAddr, io::Error);
 
-/// The accepting thread. Dropping it closes the listeners; open connections end with their next query.
+/// A handle to the thread that accepts admin connections.
+///
+/// Dropping the handle closes the listeners. Open connections end at their next query.
 pub struct Listening {
-    /// Where the queries arrive.
+    /// The queries that the event loop has to run.
     pub queue: QueryQueue,
     shared: Arc<Shared>,
     client_kind: PortKind,
-    /// Those of the admin port and of the port for Prometheus.
+    /// The certificates of the admin port and the metrics port, in that order.
     certificates: [Option<Arc<Mutex<Certificates>>>; 2],
     stop: Option<(UnixStream, JoinHandle<()>)>,
 }
 
 enum Socket {
-    /// `None` while the address is in use.
+    /// A TCP port. The listener is `None` while the address is in use.
     Tcp(Box<HttpPort>, Option<Listener>),
     Unix(UnixListener, PathBuf),
 }
 
-/// One listener.
+/// A listening socket with its routes, certificates and connection limit.
 struct Endpoint {
     socket: Socket,
     offer: Offer,
     certificates: Option<Arc<Mutex<Certificates>>>,
-    /// Each connection holds a clone, so the count of clones is that of the connections.
+    /// The rate limit for logging refusals. Each connection holds a clone, so the reference count
+    /// also tracks the number of open connections.
     refusals: Arc<Mutex<LogLimit>>,
     connections_max: usize,
 }
 
-/// Opens the listeners that the settings ask for, and starts to serve them; `None` if there are none.
+/// Opens the configured listeners and starts serving them. Returns `None` if there are none.
 ///
 /// # Errors
-/// When a standalone server cannot open the admin port, as in Apache's server. In all other cases the
-/// server logs the error and keeps trying.
+/// Fails if a standalone server cannot bind the admin port, which matches ZooKeeper. For any other
+/// TCP bind failure, the server logs the error and keeps retrying.
 pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotBound> {
     let admin = &settings.admin;
     let mut secured = Secured::new(settings);
@@ -141,7 +145,7 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
     Ok(Some(Listening { queue, shared, client_kind: settings.client_kind, certificates, stop }))
 }
 
-/// The private socket, and the one for probes, which units without any rights may ask.
+/// Opens the private admin socket, and the health socket that unprivileged services can use.
 fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = Endpoint> {
     let in_runtime_dir = |name| Some(reload_result::file()?.with_file_name(name));
     let private = private.or_else(|| in_runtime_dir("admin.sock"));
@@ -159,10 +163,12 @@ fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = Endpoint> {
 }
 
 impl Listening {
-    /// Gives new connections the certificates of reloaded settings. Returns a line for each refusal.
+    /// Applies reloaded certificates to new connections. Returns an error message for each port
+    /// whose certificates were rejected.
     pub fn reload(&self, new: &Settings) -> Vec<String> {
         if new.secure.is_some() {
-            // As on the client port, the rule for ids stays until a restart.
+            // As on the client port, changing how IDs are derived from certificates requires a
+            // restart.
             let rules = ClientRules::of(new.secure.as_ref(), self.client_kind);
             lock(&self.shared.clients).need_certificates = rules.need_certificates;
         }
@@ -178,7 +184,7 @@ impl Drop for Listening {
     fn drop(&mut self) {
         if let Some((stop, thread)) = self.stop.take() {
             drop(stop);
-            // A panic there has aborted the daemon.
+            // Joining cannot fail, because a panic in the thread aborts the server.
             let _ = thread.join();
         }
     }
@@ -196,7 +202,7 @@ fn bind(port: &HttpPort, offer: Offer) -> io::Result<Listener> {
     Ok(listener)
 }
 
-/// Replaces a socket that an earlier process has left, and nothing else.
+/// Binds a Unix socket. An existing file is replaced only if it is a stale socket.
 fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
     let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
     if is_socket
@@ -214,7 +220,7 @@ fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
 }
 
 fn accept_loop(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &UnixStream) {
-    // The threads of the connections inherit it.
+    // The connection threads inherit this priority.
     lower_thread_priority(NICE);
     loop {
         let listeners = endpoints.iter_mut().filter_map(|endpoint| match &mut endpoint.socket {
@@ -225,7 +231,7 @@ fn accept_loop(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &Uni
         });
         let fds = [stopped.as_fd()].into_iter().chain(listeners);
         let mut fds: Vec<PollFd> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
-        // After an error, as after a timeout, the listeners are tried.
+        // An error is treated like a timeout, since trying the listeners is harmless.
         let _ = poll(&mut fds, MAINTENANCE_INTERVAL_MS);
         if fds[0].any() == Some(true) {
             break;
@@ -238,7 +244,7 @@ fn accept_loop(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &Uni
 
     for endpoint in endpoints {
         if let Socket::Unix(_, path) = endpoint.socket {
-            // The next start replaces a file that stays.
+            // If removal fails, the socket is replaced at the next startup.
             let _ = std::fs::remove_file(path);
         }
     }
@@ -250,7 +256,7 @@ impl Endpoint {
         Endpoint { socket, offer, certificates: None, refusals, connections_max }
     }
 
-    /// The next connection, its address, and the kind of its port.
+    /// Accepts a pending connection, and returns it with the peer address and the kind of port.
     fn next(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr, PortKind)>> {
         match &mut self.socket {
             Socket::Tcp(port, unbound @ None) => {
@@ -263,7 +269,7 @@ impl Endpoint {
             Socket::Unix(listener, _) => {
                 let Ok((socket, _)) = listener.accept() else { return Ok(None) };
                 socket.set_nonblocking(true)?;
-                // The file had the default mode for a moment.
+                // Check the user as well, because the socket file briefly had default permissions.
                 let user = getsockopt(&socket, sockopt::PeerCredentials)?.uid();
                 let is_trusted = user == 0 || user == nix::unistd::geteuid().as_raw();
                 if !is_trusted && self.offer != Offer::Probes {
@@ -354,7 +360,8 @@ impl Connection {
         let Ok(has_tls) = self.link.begins_with_tls() else { return };
         let refusal = match (has_tls, tls) {
             (true, Some(tls)) => match self.shake_hands(&tls) {
-                // A browser hangs up when it is asked for a certificate, and returns with one.
+                // When a browser is asked for a certificate, it disconnects and then reconnects
+                // with one.
                 Err(error) if matches!(error.kind(), UnexpectedEof | ConnectionReset) => {
                     log::debug!("admin: hung_up peer={}", self.origin.address);
                     return;
@@ -399,7 +406,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns whether another request may follow.
+    /// Reads and answers one request. Returns whether the connection can be reused.
     fn serve_request(&mut self, refusals: &Mutex<LogLimit>) -> bool {
         let (name, mut response, has_body, keeps_alive) = match self.link.read_request() {
             Ok(None) => return false,
@@ -437,7 +444,7 @@ impl Connection {
         }
 
         if let 401 | 403 = response.status {
-            // The answer has the reason, which may name a path.
+            // The detailed reason may contain a znode path, so it is not logged.
             let requirement = if response.status == 401 { "a login" } else { "the permission" };
             let reason = format!("it lacks {requirement} for {name}");
             let now_ms = clock::now().mono_ms;
@@ -450,7 +457,7 @@ impl Connection {
         let is_backup = has_body && response.is_download();
         let is_sent = response.send(&mut self.link, has_body, keeps_alive).is_ok();
         if is_backup && is_sent {
-            // A server that is stopping has no use for the time.
+            // This fails only during shutdown, when the backup time no longer matters.
             let _ = self
                 .shared
                 .queries
@@ -460,7 +467,8 @@ impl Connection {
     }
 }
 
-/// Whether the header Host holds a name, not an address. Browsers ignore HSTS for addresses.
+/// Returns whether a `Host` header contains a name rather than an IP address. Browsers ignore HSTS
+/// for IP addresses.
 fn is_host_name(host: &str) -> bool {
     !host.starts_with('[')
         && host.split(':').next().is_some_and(|name| name.parse::<IpAddr>().is_err())

@@ -1,6 +1,7 @@
-//! Copies lists of any length from the loop in pieces: connections, sessions, watches and ephemerals.
+//! Fetches lists of connections, sessions, watches and ephemeral znodes from the event loop.
 //!
-//! The server goes on between two pieces, so a list is not of one instant.
+//! The lists can be arbitrarily long, so they are copied in batches. The server keeps running
+//! between batches, so a list is not a consistent snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -18,9 +19,9 @@ use crate::admin::queries::Unanswered;
 use crate::admin::view::View;
 use crate::json::{Json, object};
 
-/// Entries that one piece copies.
+/// The maximum number of entries that one query copies.
 pub const ITEMS_PER_PIECE: usize = 256;
-/// Slots of the tree that one piece looks at.
+/// The maximum number of tree slots that one query scans.
 pub const SLOTS_PER_PIECE: u32 = 2048;
 /// The number of connection slots that one query considers for closing. It is small because each
 /// close needs a system call.
@@ -29,7 +30,7 @@ const SHED_SLOTS_PER_BATCH: u32 = 16;
 const CONNECTION_FIELDS: usize = 16;
 /// The approximate size of a connection's JSON text.
 const CONNECTION_BYTES: usize = 512;
-/// About the text of a session's id in a list.
+/// The approximate length of a session ID in a JSON list.
 const SESSION_ID_BYTES: usize = 21;
 
 struct Connection {
@@ -90,13 +91,14 @@ impl Connection {
     }
 }
 
-/// The slots of one piece, and the first one of the next.
+/// Returns the connection slots of the batch that starts at `first`, and the start of the next
+/// batch.
 fn slots(first: u32, view: &View<'_>) -> (std::ops::Range<u32>, Option<u32>) {
     let end = first + ITEMS_PER_PIECE as u32;
     (first..end, (end < view.clients.slots()).then_some(end))
 }
 
-/// The fields `connections` and `secure_connections`.
+/// Returns the `connections` and `secure_connections` fields of a response.
 pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
     let mut plain = Vec::new();
     let mut secure = Vec::new();
@@ -116,7 +118,7 @@ pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
     Ok(object! { "connections": Json::List(plain), "secure_connections": Json::List(secure) })
 }
 
-/// Closes about `percent` of the connections, and returns their number.
+/// Closes roughly the given percentage of client connections, and returns how many were closed.
 pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
     let mut closed = 0;
     let next_batch = move |first: u32, view: &mut View<'_>| {
@@ -135,7 +137,9 @@ pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
     Ok(closed)
 }
 
-/// Gives each session, as `row` copies it, to `take`: first the global ones, then the local ones.
+/// Converts each session with `row` on the event loop, and passes the result to `visit`.
+///
+/// Global sessions are visited before local sessions.
 pub fn sessions<T: Send + 'static>(
     shared: &Shared,
     row: fn(SessionStatus, &View<'_>) -> T,
@@ -156,7 +160,7 @@ pub fn sessions<T: Send + 'static>(
     Ok(())
 }
 
-/// The fields of the command `dump`.
+/// Builds the response to the `dump` command.
 pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
     let shared = rights.shared();
     let mut by_expiry = BTreeMap::<i64, Vec<i64>>::new();
@@ -208,7 +212,9 @@ fn map_of_lists<K: ToString, T: Into<Json>>(map: BTreeMap<K, Vec<T>>) -> Json {
     Json::map(map.into_iter().map(|(key, list)| (key, Json::list(list))))
 }
 
-/// Gives each path with watches on its data to `take`, as `copy` has it, with the sessions that watch it.
+/// Calls `visit` for each path that has data watches, with the IDs of the watching sessions.
+///
+/// `copy` converts the path on the event loop, and can return `None` to skip it.
 fn for_each_watched_path<T: Send + 'static>(
     shared: &Shared,
     copy: impl Fn(&DataTree, &str) -> Option<T> + Clone + Send + 'static,
@@ -239,7 +245,7 @@ fn for_each_watched_path<T: Send + 'static>(
     })
 }
 
-/// The same for the paths that the caller may see.
+/// Calls `visit` for each path that has data watches and is visible to the caller.
 fn for_each_visible_watch(
     rights: &Rights,
     visit: impl FnMut(String, Vec<i64>),
@@ -248,7 +254,7 @@ fn for_each_visible_watch(
     for_each_watched_path(rights.shared(), move |tree, path| query_rights.show(tree, path), visit)
 }
 
-/// The fields of the command `watches`.
+/// Builds the response to the `watches` command.
 pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
     let mut paths = BTreeMap::<i64, Vec<String>>::new();
     for_each_visible_watch(rights, |path, ids| {
@@ -261,7 +267,7 @@ pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
     Ok(object! { "session_id_to_watched_paths": map_of_lists(paths) })
 }
 
-/// The fields of the command `watches_by_path`.
+/// Builds the response to the `watches_by_path` command.
 pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
     let mut sessions = BTreeMap::new();
     for_each_visible_watch(rights, |path, ids| {
@@ -272,7 +278,7 @@ pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
     Ok(object! { "path_to_session_ids": map_of_lists(sessions) })
 }
 
-/// The fields of the command `watch_summary`.
+/// Builds the response to the `watch_summary` command.
 pub fn watch_summary(shared: &Shared) -> Result<Json, Unanswered> {
     let mut sessions = BTreeSet::new();
     let mut paths = 0usize;

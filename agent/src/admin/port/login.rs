@@ -18,9 +18,9 @@ use crate::settings::sasl::Verifier;
 use crate::sys::clock;
 
 enum PasswordCheck {
-    /// Contains the user's ID in ACLs.
+    /// The password is correct. The value is the user's ID as it appears in ACLs.
     Correct(String),
-    /// Contains the user's name.
+    /// The password is wrong. The value is the user name.
     Wrong(String),
 }
 
@@ -57,7 +57,7 @@ pub fn sasl_ids(shared: &Shared, login: &str, peer: SocketAddr) -> Result<Vec<Id
     Ok(Vec::new())
 }
 
-/// Returns `None` if the login does not name a SASL user.
+/// Checks a `user:password` login. Returns `None` if there is no SASL user with that name.
 fn check_password(sasl: &SaslSettings, login: &str) -> Option<PasswordCheck> {
     let Verifier::DigestMd5(users) = &sasl.verifier else { return None };
     let (user, password) = login.split_once(':')?;

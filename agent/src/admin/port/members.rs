@@ -1,7 +1,8 @@
-//! `/api/members`: the state of each member, and why one is missing.
+//! The `/api/members` endpoint, which reports each member's state and why it may be unavailable.
 //!
-//! A leader knows its learners. About all other members this server sends `srvr` to their client ports, which
-//! Apache's servers answer too; where it cannot, it goes by its connections on the election port.
+//! A leader already knows the state of its learners. The server probes all other members by sending
+//! `srvr` to their client ports, which also works with ZooKeeper. If it cannot probe a member, it
+//! infers the state from its election connections.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -22,14 +23,14 @@ use crate::net::peers::DialFailure;
 use crate::net::resolver::HostPort;
 use crate::settings::hosts;
 
-/// How long an answer is given again, so that many consoles cause no more traffic than one.
+/// How long a response is cached, so that many open consoles cause no more probes than one.
 const CACHE_TTL: Duration = Duration::from_secs(1);
-/// The time for a member to accept a connection, and again to answer.
+/// The timeout for connecting to a member, and separately for reading its response.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Members that are asked.
+/// The maximum number of members to probe.
 const PROBES_MAX: usize = 16;
 
-/// Why a member does not serve: a word for programs, and a line for people.
+/// The reason why a member is not serving, as a machine-readable code and a message.
 type OutageCause = (&'static str, &'static str);
 const REFUSED: OutageCause = ("refused", "it refuses connections: its process does not run");
 const NO_ROUTE: OutageCause = ("no_route", "there is no route to its host");
@@ -97,15 +98,15 @@ impl MemberReport {
     }
 }
 
-/// What the loop knows.
+/// This server's own view of the ensemble, copied from the event loop.
 struct LocalView {
     overview: Overview,
     role: ServerRole,
     zxid: Zxid,
     now_ms: i64,
-    /// -1 without a plain port.
+    /// This server's plaintext client port, or -1 if there is none.
     client_port: i32,
-    /// Members whose last dial has failed, and why.
+    /// The members to which the last connection attempt failed, with the cause.
     failures: Vec<(i64, OutageCause)>,
 }
 
@@ -224,7 +225,7 @@ impl LocalView {
         })
     }
 
-    /// The state of this server, or of a learner of it.
+    /// Returns the state of this server or one of its learners. Other members need a probe.
     fn known_state(&self, sid: i64) -> Option<MemberReport> {
         if sid == self.overview.me {
             return Some(match self.role {
@@ -248,7 +249,10 @@ impl LocalView {
         })
     }
 
-    /// Where a member's clients connect: by its line, or else at this server's port if it has another host.
+    /// Returns a member's client address.
+    ///
+    /// If the membership lists none, a member on another host is assumed to use the same client
+    /// port as this server.
     fn client_address(&self, sid: i64) -> Option<HostPort> {
         let members = &self.overview.members;
         let host_of = |sid| Some(&members.servers.get(&sid)?.quorum.first()?.0);
@@ -262,7 +266,10 @@ impl LocalView {
         }
     }
 
-    /// Weighs a probe against the connections: a client port may be closed to this host, or be another one.
+    /// Combines a probe result with the state of the election connections.
+    ///
+    /// A probe alone is unreliable, because the client port may be firewalled or may not be the
+    /// port that was assumed.
     fn reconcile(&self, sid: i64, probed: Option<MemberReport>) -> MemberReport {
         if self.overview.leader == Some(sid) && self.role != ServerRole::Looking {
             return MemberReport::running(
@@ -277,7 +284,7 @@ impl LocalView {
             self.failures.iter().find(|(failed, _)| *failed == sid).map(|(_, cause)| *cause);
         match probed {
             Some(report) if report.cause == Some(NO_QUORUM) => report,
-            // The kernel of a hung process keeps its connections.
+            // The kernel keeps the connections of a hung process open, so they prove nothing.
             Some(report) if report.state == ObservedState::Hung => {
                 MemberReport::unavailable(SILENT)
             }
@@ -290,7 +297,8 @@ impl LocalView {
     }
 }
 
-/// Sends `srvr`; `None` if the answer is not understood, as that of a port with TLS.
+/// Sends `srvr` to a member. Returns `None` if the response is unusable, for example because the
+/// port requires TLS.
 fn probe((host, port): &HostPort) -> Option<MemberReport> {
     let Some(address) = hosts::look_up(host, *port).into_iter().next() else {
         return Some(MemberReport::unavailable(NO_NAME));

@@ -1,8 +1,8 @@
-//! The admin port: Apache's commands, probes, metrics, and the console with its API.
+//! The admin port, which serves the AdminServer commands, health probes, metrics and web console.
 //!
-//! All of it runs on threads of low priority, one for each connection. They reach the server only through an
-//! [`QueryHandle`](crate::admin::queries::QueryHandle), so slow callers, TLS and formatting never delay the loop.
-//! `docs/ADMIN.md` is the reference.
+//! Each connection runs on its own low-priority thread. These threads access the server only
+//! through a [`QueryHandle`](crate::admin::queries::QueryHandle), so slow callers, TLS and
+//! formatting never delay the event loop. See `docs/ADMIN.md` for the API reference.
 
 mod origin;
 mod shared;

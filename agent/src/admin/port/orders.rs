@@ -1,4 +1,4 @@
-//! `/api/ensemble`: the list in force, and the orders that change it or move the leader.
+//! The `/api/ensemble` endpoints, which show or change the membership and transfer leadership.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -16,16 +16,15 @@ use crate::admin::http::{Link, Request, Response};
 use crate::admin::view::{self, View};
 use crate::json::{Json, object};
 
-/// How long the leader may take to answer.
+/// How long to wait for the leader's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a change may take, with an election.
+/// How long to wait for a change to take effect, including any election that it causes.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Pause between two looks at the server.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 static NEXT_REQUEST_NUMBER: AtomicI64 = AtomicI64::new(1);
 
-/// Repeats a query until it has a result, or the time is over.
+/// Repeats `query` until it returns a value. Returns `None` on timeout.
 fn wait_for<T: Send + 'static>(
     shared: &Shared,
     timeout: Duration,
@@ -40,12 +39,12 @@ fn wait_for<T: Send + 'static>(
     }
 }
 
-/// The ensemble, while this server leads or follows.
+/// Returns the ensemble state if this server is the leader or is synchronized with the leader.
 fn serving_overview(view: &mut View<'_>) -> Option<Overview> {
     view.core.overview().filter(|overview| overview.phase == ZabPhase::Broadcast)
 }
 
-/// `None` without a leader, or if it does not answer.
+/// Sends a request to the leader. Returns `None` if there is no leader or it does not reply.
 fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
     let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
     shared
@@ -153,7 +152,8 @@ fn check_caller(shared: &Shared, caller: &Caller) -> Outcome<()> {
     Ok(())
 }
 
-/// Gives an order unless it `is_done`, and waits until it is.
+/// Asks the leader for a change and waits until `is_done` returns true. Nothing is sent if the
+/// change is already in effect.
 fn apply_change(
     shared: &Shared,
     order: Order,

@@ -1,43 +1,43 @@
-//! The other side of a connection, and whether its address says who it is.
+//! Describes where a connection comes from, and decides whether its address can be trusted.
 //!
-//! A proxy on this host gives every caller this host's address, and need not add a header. So that
-//! address counts only for connections of users who may read the server's files anyway, or whom the
-//! settings name.
+//! A local proxy makes every caller appear to be on this host, and may not add a forwarding header.
+//! A local address is therefore trusted only if the connection belongs to a user who can already
+//! read the server's files, or who is listed in `admin.trustedUsers`.
 
 use std::net::SocketAddr;
 
 use crate::settings::admin::AdminSettings;
 use crate::sys::socket_owner::{is_distinct, owner};
 
-/// The other side of a connection.
+/// The information about a caller that is known from its connection alone.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    /// On the unix socket it is 127.0.0.1.
+    /// The peer address, or 127.0.0.1 for a Unix socket.
     pub address: SocketAddr,
-    /// It is on the unix socket, and so the server's own user or root.
+    /// Whether the caller uses the admin socket, which only root and the server's user can access.
     pub is_socket: bool,
-    /// Why a connection from this host is not known to be a trusted user's.
+    /// The reason why a local connection could not be attributed to a trusted user, if any.
     pub doubt: Option<String>,
     /// Whether the TCP connection belongs to the user that runs the server.
     pub is_server_user: bool,
     pub has_tls: bool,
-    /// The x509 id of its certificate.
+    /// The `x509` ID of the caller's certificate.
     pub certificate: Option<String>,
 }
 
-/// Returns whether the server's own user has opened the loopback connection from `theirs` to `ours`.
+/// Returns whether the loopback connection from `peer` to `local` belongs to the server's user.
 pub fn is_server_user(local: SocketAddr, peer: SocketAddr) -> bool {
     let local = SocketAddr::new(local.ip().to_canonical(), local.port());
     let user = nix::unistd::geteuid().as_raw();
     peer.ip().is_loopback() && owner(local, peer).is_ok_and(|uid| uid == Some(user))
 }
 
-/// The ids of root, the server's user and `admin.trustedUsers`.
+/// The user IDs of root, the server's user and the users in `admin.trustedUsers`.
 #[derive(Debug)]
 pub struct TrustedUsers(Vec<u32>);
 
 impl TrustedUsers {
-    /// Logs each named user that a sandbox hides.
+    /// Collects the trusted users, and warns about any that the server's user namespace hides.
     pub fn new(settings: &AdminSettings) -> TrustedUsers {
         let configured = &settings.trusted_users;
         for (name, _) in configured.iter().filter(|(_, id)| !is_distinct(*id)) {
@@ -53,7 +53,9 @@ impl TrustedUsers {
         TrustedUsers(ids)
     }
 
-    /// [`Origin::doubt`] of the TCP connection from `theirs` to `ours`.
+    /// Returns the reason to distrust the address of the TCP connection from `peer` to `local`.
+    ///
+    /// Returns `None` if the connection comes from another host or belongs to a trusted user.
     pub fn doubt(&self, local: SocketAddr, peer: SocketAddr) -> Option<String> {
         let local = SocketAddr::new(local.ip().to_canonical(), local.port());
         if !peer.ip().is_loopback() && peer.ip() != local.ip() {

@@ -1,6 +1,7 @@
-//! What one answer may show: the znodes that its caller could find as a client, as far as memory allows.
+//! Applies ACLs and a memory limit to the contents of a response.
 //!
-//! Lists of paths take each one from here.
+//! A response may show only the znodes that its caller could discover as a client. Every handler
+//! that lists paths must filter them through this module.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -15,18 +16,20 @@ use crate::admin::format::building_bytes;
 use crate::admin::http::Response;
 use crate::admin::queries::lock;
 
-/// The identities of one request, for queries to the loop. Clones share the memory that is booked.
+/// The identities and memory reservation of one request.
+///
+/// Clones share the reservation, and can be moved into queries for the event loop.
 #[derive(Clone)]
 pub struct Rights(Arc<RightsInner>);
 
 struct RightsInner {
     shared: Arc<Shared>,
     ids: Vec<Id>,
-    /// The client port would not serve this caller, so it could list nothing.
+    /// Whether the client port would reject this caller. If so, the caller cannot list any znode.
     lacks_required_login: bool,
-    /// This request's part of `Shared::building_bytes`.
+    /// This request's share of `AdminState::building_bytes`.
     reserved_bytes: AtomicUsize,
-    /// Something was left out, so the answer must not be sent.
+    /// Whether a reservation has failed. If so, the response is incomplete and must not be sent.
     is_too_large: AtomicBool,
 }
 
@@ -36,7 +39,7 @@ impl Drop for RightsInner {
     }
 }
 
-/// What the client port requires, and a caller with these identities lacks.
+/// Describes the client port's authentication requirement if `ids` does not satisfy it.
 pub fn missing_login(shared: &Shared, ids: &[Id]) -> Option<String> {
     let has_scheme = |scheme: &str| ids.iter().any(|id| id.scheme() == scheme);
     let enforced = &shared.config.enforced_schemes;
@@ -56,8 +59,9 @@ impl Rights {
         Rights::of(shared, ids, false)
     }
 
-    /// The same for a caller who may come from another host. It sees no path unless it has the login that
-    /// clients need.
+    /// Creates the rights for a caller that may be on another host.
+    ///
+    /// Such a caller sees no paths unless it meets the client port's authentication requirements.
     pub fn of_untrusted(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
         let lacks_required_login = missing_login(shared, &ids).is_some();
         Rights::of(shared, ids, lacks_required_login)
@@ -93,7 +97,7 @@ impl Rights {
         permitted(&self.shared().config, &tree.acls, tree.node(number).acl, permission, self.ids())
     }
 
-    /// Whether the caller may list this znode and all above it.
+    /// Returns whether the caller may list this znode and all of its ancestors.
     fn may_reach(&self, tree: &DataTree, number: u32) -> bool {
         let mut ancestors = std::iter::successors(Some(number), |node| {
             (*node != ROOT).then(|| tree.node(*node).parent)
@@ -101,7 +105,7 @@ impl Rights {
         !self.0.lacks_required_login && ancestors.all(|node| self.permit(tree, node, perms::READ))
     }
 
-    /// Whether the caller may learn of a path, which need not exist.
+    /// Returns whether `path` may be revealed to the caller. The znode does not have to exist.
     pub fn see(&self, tree: &DataTree, path: &str) -> bool {
         let ancestors = std::iter::successors(Some(path), |child| {
             path::parent(child).filter(|parent| parent.len() > 1)
@@ -110,12 +114,14 @@ impl Rights {
         path == "/" || self.may_reach(tree, nearest.unwrap_or(ROOT))
     }
 
-    /// A copy of a path for the answer, if the caller may see it and there is room.
+    /// Copies `path` for the response, if the caller may see it and it fits within the memory
+    /// limit.
     pub fn show(&self, tree: &DataTree, path: &str) -> Option<String> {
         (self.see(tree, path) && self.book(1, path.len())).then(|| path.to_owned())
     }
 
-    /// The same for the path of a znode other than the root.
+    /// Returns a znode's path if the caller may see it and it fits within the memory limit. The
+    /// znode must not be the root.
     pub fn show_znode(&self, tree: &DataTree, number: u32) -> Option<String> {
         if self.is_too_large() || !self.may_reach(tree, tree.node(number).parent) {
             return None;
@@ -124,7 +130,9 @@ impl Rights {
         self.book(1, path.len()).then_some(path)
     }
 
-    /// Books memory for values with this much text in all. After `false` the answer is refused.
+    /// Reserves memory for `values` values with a total of `text_bytes` of text.
+    ///
+    /// Returns `false` if the limit is reached, in which case the request will fail.
     pub fn book(&self, values: usize, text_bytes: usize) -> bool {
         let shared = self.shared();
         let bytes = building_bytes(values, text_bytes);
@@ -144,7 +152,7 @@ impl Rights {
         self.0.is_too_large.load(Relaxed)
     }
 
-    /// Refuses an answer that is not whole.
+    /// Returns an error if the response is incomplete because it reached the memory limit.
     pub fn check_size(&self) -> Outcome<()> {
         if !self.is_too_large() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Finds the handler of a request, and makes the checks that come before it.
+//! Routes HTTP requests to their handlers, after applying rate limits and access checks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::metrics::{apache, own};
 use crate::service::logging;
 use crate::sys::clock;
 
-/// What a request or a connection books on the pace: 250 of them pass in a second.
+/// The time that a request or TLS handshake reserves in the pacer, which allows 250 per second.
 pub const COST: Duration = Duration::from_millis(4);
-/// The same for a scrape, which formats 40 KB.
+/// The time that a metrics scrape reserves. It is higher because a scrape formats about 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
 const API_PATHS: [&str; 22] = [
@@ -52,7 +52,7 @@ macro_rules! files {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("../console/", $name)))),*] };
 }
 
-/// The console's files by name.
+/// The names and contents of the console's static files.
 const CONSOLE_FILES: [(&str, &str); 12] = files!(
     "index.html",
     "console.css",
@@ -68,18 +68,18 @@ const CONSOLE_FILES: [(&str, &str); 12] = files!(
     "causes.js"
 );
 
-/// What a listener offers.
+/// The set of routes that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offer {
-    /// Everything. On loopback the header Host is checked.
+    /// All routes. `checks_host` enables validation of the `Host` header on loopback listeners.
     All { checks_host: bool },
-    /// Only `/metrics`, to every caller, as Apache's provider does.
+    /// Only `/metrics`. As in ZooKeeper's Prometheus provider, no authentication is required.
     Metrics,
     /// Only `/health/live` and `/health/ready`.
     Probes,
 }
 
-/// Answers a request. Also returns the name under which it is counted.
+/// Handles a request. Returns the route's label for the request counter, and the response.
 pub fn answer(
     shared: &Arc<Shared>,
     offer: Offer,
@@ -132,7 +132,9 @@ pub fn answer(
     (name, caller.rights.check_size().and(outcome).unwrap_or_else(|refusal| refusal))
 }
 
-/// Waits for the pace, and answers the requests that no handler gets.
+/// Waits for the pacer, then answers `OPTIONS` requests and rejects invalid or cross-site requests.
+///
+/// Returns `None` if the request should go on to its handler.
 fn early_response(shared: &Shared, offer: Offer, request: &Request) -> Option<Response> {
     let path = request.path.as_str();
     match path {
@@ -146,7 +148,8 @@ fn early_response(shared: &Shared, offer: Offer, request: &Request) -> Option<Re
             "the header Host names another host; call this port as localhost or by its address";
         return Some(Response::error(403, reason));
     }
-    // Some of Apache's commands change something by GET.
+    // Cross-site `GET` requests are rejected too, because some AdminServer commands change state on
+    // `GET`.
     if is_from_another_site(request) && !matches!(path, "/" | "/console" | "/console/") {
         return Some(Response::error(
             403,
@@ -164,7 +167,8 @@ fn not_found() -> Response {
     Response::error(404, "no such page; see /commands, /console/, /metrics and /health/ready")
 }
 
-/// The address is relative, so that it holds after a proxy's prefix too.
+/// Redirects to the console. The location is relative so that it works behind a proxy that adds a
+/// path prefix.
 fn redirect_to_console() -> Response {
     Response::text(302, "text/plain", "").with("Location", "console/")
 }
@@ -277,7 +281,8 @@ fn api(
         let allowed = if is_mutation { "POST" } else { "GET, HEAD" };
         return Err(Response::error(405, format!("this takes {allowed}")).with("Allow", allowed));
     }
-    // A page of another site cannot set a header without a permission that this port never gives.
+    // This prevents cross-site request forgery. Another site can set a custom header only with CORS
+    // permission, which this port never grants.
     if is_mutation && request.header("x-requested-with").is_none() {
         return Err(Response::error(
             403,

@@ -1,4 +1,4 @@
-//! The API about sessions, and about the caller's own identities.
+//! The API endpoints that list sessions and report the caller's own identities.
 
 use std::net::SocketAddr;
 
@@ -16,7 +16,7 @@ use crate::admin::http::{Request, Response};
 use crate::admin::view::View;
 use crate::json::{Json, object};
 
-/// Ephemerals, and watches, that are shown of one session.
+/// The maximum number of ephemeral znodes, and of watches, to list for one session.
 const DETAILS_MAX: usize = 200;
 const WATCH_KINDS: [(u32, &str); 4] = [
     (mark::DATA, "data"),
@@ -84,7 +84,7 @@ pub fn sessions(shared: &Shared, request: &Request) -> Outcome<Json> {
     Ok(object! { "total": total, "matched": matched, "sessions": Json::List(rows) })
 }
 
-/// The argument `id`.
+/// Parses the session ID in the `id` query parameter.
 pub fn id_of(request: &Request) -> Outcome<i64> {
     let argument = request.argument("id").unwrap_or("");
     let id = argument.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
@@ -139,7 +139,10 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
     })
 }
 
-/// Any password gives an identity, so a wrong one shows only in that no ACL names the identity.
+/// Returns the caller's identities, and whether its login is known to the server.
+///
+/// Every password yields a digest identity, so the only sign of a wrong password is that no ACL
+/// mentions the identity.
 pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
     let ids = caller.rights.ids();
     let login = ids.iter().find(|id| id.scheme() == "digest").cloned();

@@ -1,4 +1,4 @@
-//! What the threads of the admin port share.
+//! The state shared by all threads of the admin port.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -27,15 +27,16 @@ use crate::service::memory;
 use crate::settings::admin::AdminSettings;
 use crate::settings::{PortKind, SecureSettings, Settings};
 
-/// Connections of the admin port, of the port for Prometheus, and of each unix socket.
+/// The connection limits for the admin port, the metrics port and each Unix socket, in that order.
 pub const CONNECTIONS_MAX: [usize; 3] = [64, 16, 8];
-/// Descriptors that those connections and their work need.
+/// The number of file descriptors reserved for admin connections and their requests.
 pub const DESCRIPTORS_MAX: u64 = 128;
-/// Memory for all answers that are being built: at most these bytes, and this part of a memory limit.
+/// The maximum total memory for responses that are being built.
 const BUILDING_BYTES_MAX: u64 = 512 << 20;
+/// If the server has a memory limit, responses may use at most that limit divided by this number.
 const MEMORY_LIMIT_DIVISOR: u64 = 8;
 
-/// A response, or one that ends the request early.
+/// The result of a request handler. The error is a response that ends the request early.
 pub type Outcome<T = Response> = Result<T, Response>;
 
 impl From<Unanswered> for Response {
@@ -44,12 +45,12 @@ impl From<Unanswered> for Response {
     }
 }
 
-/// Allows something once in an interval.
+/// A limit that allows an operation at most once per interval.
 #[derive(Debug, Default)]
 pub struct RateLimit(Option<Instant>);
 
 impl RateLimit {
-    /// Takes the next turn, or returns the time until it is due.
+    /// Records an operation if it is allowed now. Otherwise, returns the time left to wait.
     pub fn take(&mut self, interval: Duration) -> Result<(), Duration> {
         if let Some(remaining) = self.0.and_then(|last| interval.checked_sub(last.elapsed())) {
             return Err(remaining);
@@ -59,21 +60,24 @@ impl RateLimit {
     }
 }
 
-/// What the admin port counts itself.
+/// The metrics that the admin port records itself.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// By route and status.
+    /// The number of requests by route and status code.
     pub requests: BTreeMap<(&'static str, u16), u64>,
-    /// By Apache's name of the counter.
+    /// The ZooKeeper-compatible counters, such as the number of failed snapshots.
     pub events: BTreeMap<Metric, i64>,
     pub restore_ms: Histogram,
 }
 
-/// An amount that is given back when it is dropped.
+/// A reserved share of a limited resource, which is released on drop.
 pub struct Taken<'a>(&'a AtomicUsize, usize);
 
 impl<'a> Taken<'a> {
-    /// Adds `amount` to `used`, unless that would pass `max`. If nothing is used, any amount fits.
+    /// Adds `amount` to `used`, or returns `None` if the total would exceed `max`.
+    ///
+    /// Any amount is accepted while `used` is zero, so that an oversized request can still run
+    /// alone.
     pub fn of(used: &'a AtomicUsize, amount: usize, max: usize) -> Option<Taken<'a>> {
         let fits =
             |current: usize| (current == 0 || current + amount <= max).then_some(current + amount);
@@ -87,16 +91,17 @@ impl Drop for Taken<'_> {
     }
 }
 
-/// What the client port asks of certificates. A reload changes it.
+/// The client port's certificate requirements, which also apply to admin callers.
 pub struct ClientRules {
-    /// Which part of a certificate is a caller's id.
+    /// The part of a certificate that is used as the caller's ID.
     pub ids: ClientId,
-    /// Whether every client must show one.
+    /// Whether every client must present a certificate. A reload can change this.
     pub need_certificates: bool,
 }
 
 impl ClientRules {
-    /// `kind`: that of the client port, which only a restart changes.
+    /// Derives the requirements from the TLS settings and the kind of client port. The kind changes
+    /// only on restart.
     pub fn of(secure: Option<&SecureSettings>, kind: PortKind) -> ClientRules {
         let is_required =
             secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
@@ -110,34 +115,37 @@ impl ClientRules {
 pub struct Shared {
     pub queries: QueryHandle,
     pub settings: AdminSettings,
-    /// The core's settings. The scheme x509 exists here also if no client port has TLS.
+    /// The core's configuration, with the `x509` scheme enabled even if no client port uses TLS.
     pub config: Config,
     pub clients: Mutex<ClientRules>,
     pub trusted_users: TrustedUsers,
-    /// Limits the warnings about wrong passwords.
+    /// The rate limit for warnings about wrong passwords.
     pub failed_logins: Mutex<LogLimit>,
     pub secured: Secured,
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
-    /// Spreads connections and requests over time; probes have their own.
+    /// The pacer for ordinary requests.
     pub pace: Pace,
+    /// A separate pacer for health probes and TLS handshakes, so that other requests cannot delay
+    /// them.
     pub probe_pace: Pace,
     pub counts: Mutex<Counts>,
-    /// Bytes that the answers under construction have booked, and their limit.
+    /// The memory reserved by responses that are being built.
     pub building_bytes: AtomicUsize,
     pub building_bytes_max: usize,
-    /// Bytes of large responses that are being sent.
+    /// The total size of the large responses that are being sent.
     pub sending_bytes: AtomicUsize,
-    /// Running searches of the history.
+    /// The number of history searches in progress.
     pub searches: AtomicUsize,
-    /// Held while a list of unbounded length is built.
+    /// A lock that allows only one unbounded list to be built at a time.
     pub long_list: Mutex<()>,
-    /// Held during a snapshot or a restore; has the rate limits of both.
+    /// The rate limits for `snapshot` and `restore`. The lock is held while either command runs.
     pub backup: Mutex<[RateLimit; 2]>,
-    /// For the quantiles of Prometheus, and for those of the console.
+    /// The time window for the quantiles reported to Prometheus.
     pub scrapes: Mutex<Window<Metric>>,
+    /// The time window for the quantiles shown in the console.
     pub glances: Mutex<Window<&'static str>>,
-    /// The last answer about the members, and its time.
+    /// The cached response to `/api/members`, with the time at which it was built.
     pub members: Mutex<Option<(Instant, Json)>>,
 }
 
@@ -169,12 +177,12 @@ impl Shared {
         }
     }
 
-    /// Adds one to a counter of Apache's.
+    /// Increments a ZooKeeper-compatible counter.
     pub fn count(&self, name: Metric) {
         *lock(&self.counts).events.entry(name).or_default() += 1;
     }
 
-    /// The loop's metrics with those of the admin port.
+    /// Collects the event loop's metrics and adds the admin port's own.
     pub fn metrics(&self) -> Result<Metrics, Unanswered> {
         let mut metrics = collect::all(&self.queries)?;
         let counts = lock(&self.counts);
@@ -185,13 +193,14 @@ impl Shared {
         Ok(metrics)
     }
 
-    /// The folders of our own files below `dataDir` and `dataLogDir`.
+    /// Returns zk-agent's subdirectories of `dataDir` and `dataLogDir`.
     pub fn own_dirs(&self) -> Result<(PathBuf, PathBuf), Unanswered> {
         self.queries
             .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().logs().to_owned()))
     }
 
-    /// The newest snapshot on disk: its zxid, its time in seconds since 1970, and its bytes.
+    /// Returns the zxid, modification time (in Unix seconds) and size of the newest snapshot on
+    /// disk.
     pub fn newest_snapshot(&self) -> Result<Option<(Zxid, i64, u64)>, Unanswered> {
         let snapshots = list_snapshots(&self.own_dirs()?.0).unwrap_or_default();
         Ok(snapshots.into_iter().max().and_then(|(zxid, path)| {

@@ -1,4 +1,5 @@
-//! The API about the server itself: its status, slow requests, hot paths and clients, and its log.
+//! The API endpoints for server status, slow requests, the busiest paths and clients, and the log
+//! level.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ use crate::metrics::readings::{Value, mode};
 use crate::service::{logging, memory};
 use crate::sys::process;
 
-/// Hot paths, and hot clients, that are shown.
+/// The maximum number of entries in each list returned by `/api/top`.
 const TOP_MAX: usize = 100;
 
 pub fn status(shared: &Shared) -> Outcome<Json> {
@@ -106,7 +107,7 @@ fn event_loop_status(view: &mut View<'_>) -> Json {
     }
 }
 
-/// Each path, unless it is empty or the caller may not see it.
+/// Returns `paths` with `None` in place of each path that is empty or hidden from the caller.
 pub fn visible(
     shared: &Shared,
     rights: &Rights,

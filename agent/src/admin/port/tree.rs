@@ -1,4 +1,4 @@
-//! The API that reads the tree, with the permissions that a client needs for the same.
+//! The API endpoints that read the tree. They require the same permissions as client requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +20,17 @@ use crate::admin::http::{Request, Response};
 use crate::admin::view::View;
 use crate::json::{Json, object};
 
-/// Entries of one answer at most.
+/// The maximum number of entries in one response.
 const LIMIT_MAX: usize = 1000;
-/// Up to this many children are copied by one query. More are found by their slots, which keep their order
-/// while children come and go.
+/// The maximum number of children that one query copies.
+///
+/// Longer child lists are collected by scanning the tree's slots, whose order stays stable while
+/// children are added and removed.
 const CHILDREN_PER_BATCH: u32 = 512;
-/// Longer names of children are booked. A piece and a page of shorter ones need little memory.
+/// The longest child name that needs no memory reservation. A batch or page of such names is small.
 const UNRESERVED_NAME_BYTES_MAX: usize = 256;
 
-/// The argument `limit`.
+/// Parses and validates the `limit` query parameter.
 pub fn limit(request: &Request) -> Outcome<usize> {
     match request.number("limit", 200) {
         Ok(limit @ 1..=LIMIT_MAX) => Ok(limit),
@@ -36,7 +38,7 @@ pub fn limit(request: &Request) -> Outcome<usize> {
     }
 }
 
-/// The argument `path`.
+/// Returns the validated `path` query parameter.
 pub fn path_of(request: &Request) -> Outcome<String> {
     let argument = request.argument("path").unwrap_or("");
     path::check(argument)
@@ -44,7 +46,7 @@ pub fn path_of(request: &Request) -> Outcome<String> {
     Ok(argument.to_owned())
 }
 
-/// The znode at a path, if the caller may see and read it.
+/// Looks up the znode at `path`, and checks that the caller may see and read it.
 fn find_readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
     if !rights.see(tree, path) {
         return Err(Response::error(403, format!("you may not list a znode above {path}; log in")));
@@ -95,7 +97,7 @@ pub fn znode(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Jso
     })
 }
 
-/// An entry without the hash of its password.
+/// Converts an ACL entry to JSON, with any password hash masked.
 fn acl_entry(acl: &Acl) -> Json {
     let id = if acl.id.scheme() == "digest" {
         format!("{}:x", user_of(&acl.id))
@@ -105,14 +107,14 @@ fn acl_entry(acl: &Acl) -> Json {
     object! { "scheme": acl.id.scheme(), "id": id, "perms": perms::letters(acl.perms) }
 }
 
-/// Whether a name holds a text, in any case of its ASCII letters.
+/// Returns whether `name` contains `text`, ignoring ASCII case.
 fn contains_ignore_case(name: &str, text: &str) -> bool {
     let mut parts = name.as_bytes().windows(text.len().max(1));
     text.is_empty() || parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))
 }
 
-/// A child's name. If the caller may read the child, also the number of its children, the bytes of its data,
-/// and whether it is an ephemeral.
+/// A child's name and, if the caller may read the child, its child count, data size and ephemeral
+/// flag.
 type ChildEntry = (String, Option<(u32, usize, bool)>);
 
 pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
@@ -172,7 +174,7 @@ pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<
     Ok(object! { "total": total, "matched": matched, "more": more, "children": Json::list(rows) })
 }
 
-/// Some children of a znode from a slot on, and the next slot.
+/// Returns a batch of children starting at slot `first`, and the slot at which to continue.
 fn children_from(
     tree: &DataTree,
     rights: &Rights,

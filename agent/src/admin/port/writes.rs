@@ -1,7 +1,8 @@
-//! The API that changes znodes, and ends sessions.
+//! The API endpoints that modify znodes and end sessions.
 //!
-//! Each change is the request of a real session with the caller's address, certificate and login, over a pair of
-//! sockets. So ACLs, quotas, the audit log and the ensemble treat it like any client's.
+//! Each change is sent over a socket pair, in a real session that has the caller's address,
+//! certificate and login. ACLs, quotas, audit logging and replication therefore work exactly as
+//! they do for any other client.
 
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
@@ -27,17 +28,17 @@ use crate::admin::view::{CallerIdentity, Order};
 use crate::json::{Json, object};
 use crate::service::audit::AuditLog;
 
-/// How long the server may take for each reply.
+/// How long to wait for each reply from the server.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Bytes of a reply at most: a header, and a path or a stat.
+/// The maximum size of a reply, which contains only a header and a path or stat.
 const REPLY_BYTES_MAX: u32 = 64 << 10;
 
-/// The request to end a session is repeated at this interval, because it may be lost with a leader.
+/// How often to repeat a request to end a session, since it can be lost when the leader changes.
 const END_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const NO_QUORUM: &str = "this server has no quorum, and changes nothing";
 
-/// `name`: `create`, `set` or `delete`.
+/// Performs the write selected by `name`, which is `create`, `set` or `delete`.
 pub fn change(
     shared: &Shared,
     caller: &Caller,
@@ -117,7 +118,7 @@ pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outco
     Ok(object! { "id": Json::hex(id) })
 }
 
-/// Asks for the end of a session, and waits until this server has applied it.
+/// Requests that a session be closed, and waits until this server has applied the change.
 fn end_and_wait(shared: &Shared, id: i64) -> Outcome<()> {
     let exists = move |core: &Replica| {
         core.knows_session(id)
@@ -161,7 +162,7 @@ fn connect_request() -> ConnectRequest<'static> {
     }
 }
 
-/// A new znode is protected like its parent.
+/// Returns the ACL of the parent of `path`, which is also used for the new znode.
 fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
     let parent = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/").to_owned();
     let acl = shared.queries.ask(move |view| {
@@ -174,6 +175,7 @@ fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
     }
 }
 
+/// Opens an internal client connection with the caller's identity.
 fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
     let session_error =
         |error: io::Error| Response::error(503, format!("cannot open a session: {error}"));
@@ -194,6 +196,7 @@ fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
     if is_serving { Ok(client_end) } else { Err(Response::error(503, NO_QUORUM)) }
 }
 
+/// Opens a session, sends one request and closes the session. Returns the request's result code.
 fn run_in_session(
     socket: &mut UnixStream,
     caller: &Caller,
@@ -219,11 +222,12 @@ fn run_in_session(
         request(xid::AUTH, Op::AUTH, &packet)?;
     }
     let code = request(1, op, record)?;
-    // A session that is not closed expires.
+    // If closing fails, the session expires on its own.
     let _closed = request(2, Op::CLOSE_SESSION, &[]);
     Ok(code)
 }
 
+/// Sends one frame and returns the reply.
 fn exchange(socket: &mut UnixStream, encode: impl FnOnce(&mut Vec<u8>)) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut length = [0; 4];

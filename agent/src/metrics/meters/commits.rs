@@ -1,4 +1,6 @@
-//! Times txns from the log to their commit. The txns of one turn are timed together.
+//! Measures the time from logging a transaction to applying it.
+//!
+//! All transactions from the same turn of the event loop are timed as one batch.
 
 use std::collections::VecDeque;
 
@@ -6,10 +8,10 @@ use zk_core::histogram::Histogram;
 use zk_core::replica::ServerRole;
 use zk_wire::Zxid;
 
-/// Turns whose txns are timed at once; the txns of further turns join the newest.
+/// The maximum number of pending batches. Any further transactions are added to the newest batch.
 const BATCHES_MAX: usize = 1024;
 
-/// The txns of one turn. Times are in µs.
+/// The transactions that were logged in one turn.
 #[derive(Clone, Copy, Debug, Default)]
 struct TimedBatch {
     last: Zxid,
@@ -18,44 +20,44 @@ struct TimedBatch {
     durable_us: i64,
 }
 
-/// Txns that were logged and that were committed.
+/// The numbers of logged and committed transactions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Txns {
-    /// Proposed, or received as proposals.
+    /// The number of transactions that were proposed or received as proposals.
     pub logged: u64,
-    /// Applied.
+    /// The number of transactions that were applied to the tree.
     pub committed: u64,
 }
 
-/// The stages of the txns of a server that serves.
+/// Commit latencies by stage. They are recorded only while the server is serving clients.
 #[derive(Debug, Default)]
 pub struct Commits {
-    /// The txns of this turn; they join `marks` at its end.
+    /// The current turn's batch, which moves to `batches` when the turn ends.
     open: TimedBatch,
-    /// Txns that are not applied yet, oldest first.
+    /// The batches that have not been applied yet, oldest first.
     batches: VecDeque<TimedBatch>,
-    /// How many of the marks are durable.
+    /// The number of entries at the front of `batches` that are durable.
     durable: usize,
-    /// `None` while the server does not serve.
+    /// The server's role, or `None` while it is not serving.
     role: Option<ServerRole>,
-    /// As a leader.
+    /// The transactions that this server handled as the leader.
     pub led: Txns,
-    /// As a follower or an observer.
+    /// The transactions that this server handled as a follower or observer.
     pub learned: Txns,
-    /// Until a txn is durable here.
+    /// The time until a transaction is durable on this server.
     pub log_us: Histogram,
-    /// From then until it is applied.
+    /// The time from when a transaction is durable until it is applied.
     pub quorum_us: Histogram,
-    /// Both together.
+    /// The time from when a transaction is logged until it is applied.
     pub total_us: Histogram,
-    /// The same, only on a leader.
+    /// The samples of `total_us` that were recorded while this server was the leader.
     pub led_us: Histogram,
-    /// Txns that became durable together.
+    /// The number of transactions that became durable at the same time.
     pub batch_txns: Histogram,
 }
 
 impl Commits {
-    /// The server's role has changed. Pending txns may never be applied.
+    /// Records a role change and discards the pending batches, which may never be applied.
     pub fn set_role(&mut self, role: ServerRole, serves: bool) {
         self.role = serves.then_some(role);
         self.batches.clear();
@@ -63,13 +65,13 @@ impl Commits {
         self.open.txns = 0;
     }
 
-    /// Whether a txn is being timed.
+    /// Returns whether any transaction is currently being timed.
     #[inline]
     pub fn are_pending(&self) -> bool {
         self.open.txns > 0 || !self.batches.is_empty()
     }
 
-    /// A txn is handed to the log in the turn that began at `turn_us`.
+    /// Records that a transaction was passed to the log in the turn that started at `turn_us`.
     #[inline]
     pub fn on_logged(&mut self, zxid: Zxid, turn_us: i64) {
         let open = &mut self.open;
@@ -94,7 +96,7 @@ impl Commits {
         }
     }
 
-    /// All txns through this one are durable.
+    /// Records that all transactions up to and including `zxid` are durable.
     pub fn on_durable(&mut self, zxid: Zxid, now_us: i64) {
         self.close_batch();
         let mut durable_txns = 0;
@@ -113,7 +115,7 @@ impl Commits {
         }
     }
 
-    /// A turn ends, and all txns through this one are applied.
+    /// Records at the end of a turn that all transactions up to and including `zxid` are applied.
     pub fn on_applied(&mut self, zxid: Zxid, now_us: i64) {
         self.close_batch();
         while let Some(&batch) = self.batches.front()
@@ -135,8 +137,10 @@ impl Commits {
         }
     }
 
-    /// When a txn of this turn was logged, and when it became durable. A txn that was applied ahead
-    /// of the disk has waited only for the quorum, so both times are the same.
+    /// Returns when a transaction applied in this turn was logged, and when it became durable.
+    ///
+    /// A transaction that was applied before the local disk sync has waited only for the quorum, so
+    /// both times are the same.
     pub fn times_of(&self, zxid: Zxid) -> Option<(i64, i64)> {
         let (index, batch) =
             self.batches.iter().enumerate().find(|(_, batch)| batch.last >= zxid)?;

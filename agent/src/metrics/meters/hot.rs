@@ -1,13 +1,13 @@
-//! Finds the most frequent keys of a stream in bounded memory, by the Space-Saving algorithm of Metwally,
-//! Agrawal and El Abbadi.
+//! Finds the most frequent keys in a stream using bounded memory.
 //!
-//! A key with more than a 256th of the traffic is always found. Its counts begin when it enters the table,
-//! so they are never too high.
+//! This is the Space-Saving algorithm by Metwally, Agrawal and El Abbadi. It always finds a key
+//! that accounts for more than 1/256 of the traffic. The reported counts start when a key enters
+//! the table, so they are never overestimated.
 
-/// Keys of one period.
+/// The maximum number of keys tracked per period.
 const KEYS_MAX: usize = 256;
 
-/// A key and its requests.
+/// The read and write counts for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hit<K> {
     pub key: K,
@@ -17,13 +17,15 @@ pub struct Hit<K> {
 
 #[derive(Debug, Default)]
 struct PeriodTable<K> {
-    /// The hash of each key, and its count together with those of the keys that it has replaced.
+    /// The hash and rank of each key. The rank is the key's count plus the counts of the keys that
+    /// it evicted.
     ranks: Vec<(u64, u64)>,
-    /// As many as `ranks` are in use. Further ones keep their memory for the next keys.
+    /// The counts for each entry of `ranks`. Any extra entries are unused, and are kept so that
+    /// their allocations can be reused.
     hits: Vec<Hit<K>>,
 }
 
-/// The hottest keys of the current period and the one before.
+/// The most frequent keys of the current and previous periods.
 #[derive(Debug, Default)]
 pub struct Hot<K> {
     current: PeriodTable<K>,
@@ -58,20 +60,20 @@ impl<K: Clone + Default> Hot<K> {
         }
     }
 
-    /// Begins a new period, and forgets the one before the last.
+    /// Starts a new period and discards the older of the two existing periods.
     pub fn rotate(&mut self) {
         std::mem::swap(&mut self.current, &mut self.previous);
         self.current.ranks.clear();
     }
 
-    /// The keys of both periods; one key may be there twice.
+    /// Returns the entries of both periods, so a key may appear twice.
     pub fn copy(&self) -> Vec<Hit<K>> {
         let periods = [&self.previous, &self.current].into_iter();
         periods.flat_map(|period| &period.hits[..period.ranks.len()]).cloned().collect()
     }
 }
 
-/// The `count` hottest keys of a copy, each once, hottest first.
+/// Merges duplicate keys and returns the `count` most frequent ones in descending order.
 pub fn hottest<K: Ord>(mut hits: Vec<Hit<K>>, count: usize) -> Vec<Hit<K>> {
     hits.sort_by(|a, b| a.key.cmp(&b.key));
     hits.dedup_by(|later, first| {

@@ -1,7 +1,8 @@
-//! Finds znodes whose list of children nears the size at which clients fail.
+//! Warns about znodes whose child list is approaching the size at which clients fail.
 //!
-//! A reply has no limit in the server, but most clients drop the connection at one above their own
-//! `jute.maxbuffer`. The size is estimated from the first names, so a look takes constant time.
+//! The server does not limit reply sizes, but most clients disconnect if a reply exceeds their own
+//! `jute.maxbuffer`. The size is estimated from the first few names, so a check takes constant
+//! time.
 
 use zk_core::config::APACHE_REQUEST_BYTES_MAX;
 use zk_core::measures::{MULTI_PATHS_MAX, shortened};
@@ -12,27 +13,28 @@ use zk_wire::{Op, Reader, path};
 
 use super::traffic::path_of;
 
-/// Three quarters of the default of `jute.maxbuffer`, which clients keep when the server's is raised.
+/// The warning threshold, which is three quarters of the default `jute.maxbuffer`. Clients keep
+/// that default even if the server's limit is raised.
 const WARNING_BYTES: usize = APACHE_REQUEST_BYTES_MAX / 4 * 3;
-/// A znode with fewer children is passed over: their names would need 8 KB each.
+/// Znodes with fewer children are skipped, because their names would have to average 8 KB.
 const CHILDREN_MIN: usize = 100;
-/// Names from which the mean length is taken.
+/// The number of names used to estimate the average name length.
 const SAMPLED_NAMES: usize = 16;
-/// A znode is named again after this time, in ms.
+/// The minimum time between two warnings about the same znode.
 const WARNING_INTERVAL_MS: i64 = 600_000;
-/// Znodes that are named within that time.
+/// The maximum number of znodes to warn about within one interval.
 const WARNINGS_MAX: usize = 32;
 
-/// The warnings so far.
+/// The state for counting and rate-limiting warnings about long child lists.
 #[derive(Debug, Default)]
 pub struct LongLists {
-    /// The znodes that were named lately, by number, and when.
+    /// The znode number and time of each recent warning.
     recent_warnings: Vec<(u32, i64)>,
     pub warnings: u64,
 }
 
 impl LongLists {
-    /// Looks at the znode that a request lists, or gives a child.
+    /// Checks the size of the child list that a request reads or adds to.
     pub fn look(&mut self, frame: &[u8], tree: &DataTree, now_ms: i64) {
         let mut body = Reader::new(frame);
         let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body) else { return };

@@ -1,7 +1,8 @@
-//! What the loop measures for operators: turns, commits, traffic, elections and slow requests.
+//! The event loop's measurements of turns, commits, traffic, elections and slow requests.
 //!
-//! Only the loop writes here, so nothing takes a lock. All tables are bounded, and allocate only until
-//! they are full. A request costs two counters, a txn one more, and a turn one more reading of the clock.
+//! Only the event loop updates these values, so no locks are needed. All tables are bounded and
+//! stop allocating once they are full. The overhead is two counter updates per request, one more
+//! per transaction, and one extra clock read per turn.
 
 pub mod commits;
 pub mod hot;
@@ -25,74 +26,72 @@ use phases::Phases;
 use slow::{SlowLog, SlowRequest};
 use traffic::Traffic;
 
-/// The snapshots for the disk.
+/// Statistics for the snapshots that are written to disk.
 #[derive(Debug, Default)]
 pub struct Snapshots {
-    /// When the running one began, `Now::mono_ms`.
+    /// The monotonic time at which the current snapshot started.
     pub began_ms: i64,
-    /// How long they took.
+    /// The durations of completed snapshots.
     pub took_ms: Histogram,
-    /// The newest one of this process.
+    /// The zxid of the newest snapshot that this process has written.
     pub newest: Option<Zxid>,
-    /// Those that could not be written.
+    /// The number of snapshots that could not be written.
     pub failures: u64,
 }
 
-/// All measurements of the loop.
+/// All measurements taken by the event loop.
 #[derive(Debug, Default)]
 pub struct Meters {
-    /// Requests by operation, path and client.
+    /// Request counts by operation, path and client.
     pub traffic: Traffic,
-    /// Znodes with too many children.
     pub long_lists: long_lists::LongLists,
-    /// The stages of txns.
     pub commits: Commits,
-    /// Elections, and the time without a leader.
+    /// The durations of elections and of periods without a leader.
     pub phases: Phases,
-    /// The latest slow requests.
     pub slow: SlowLog,
     pub snapshots: Snapshots,
-    /// How long the start took.
+    /// The time taken to load the data at startup.
     pub started: Loaded,
-    /// From the end of the poll to the end of the turn.
+    /// The duration of each turn, measured from when polling returns.
     pub turn_us: Histogram,
-    /// The same for each read: its reply has been handed to the kernel by then.
+    /// The latency of each read. This is the duration of its turn, by the end of which the reply
+    /// has been passed to the kernel.
     pub read_us: Histogram,
-    /// Syncs of the log.
+    /// The duration of each transaction log sync.
     pub sync_us: Histogram,
-    /// Pieces of work for the admin port.
+    /// The duration of each admin query.
     pub admin_us: Histogram,
-    /// Turns that began much too late, by how late they were.
+    /// The delay of each turn that started much later than scheduled.
     pub stall_ms: Histogram,
-    /// When this turn began, on the clock of `Now::mono_ms`.
+    /// The monotonic time at which the current turn started.
     pub began_us: i64,
-    /// Frames of clients in this turn.
+    /// The number of client frames received in the current turn.
     pub frames: u64,
-    /// Reads since the start.
+    /// The number of reads since startup.
     pub reads: u64,
-    /// The core's count of the frames that are no reads, after the last turn.
+    /// The core's count of writes and connect requests at the end of the previous turn.
     non_reads: u64,
     log: LogStats,
 }
 
 impl Meters {
-    /// The meters of a server that has loaded its data.
+    /// Creates the meters once the server has loaded its data.
     pub fn new(started: Loaded) -> Meters {
         Meters { started, ..Meters::default() }
     }
 
-    /// The log has reported txns as durable.
+    /// Records that the transaction log is durable up to and including `zxid`.
     pub fn on_durable(&mut self, zxid: Zxid, log: LogStats) {
         self.commits.on_durable(zxid, self.began_us);
         let before = std::mem::replace(&mut self.log, log);
-        // A log that was opened again counts from 0.
+        // The log's counters restart from zero when it is reopened.
         if log.syncs > before.syncs && log.sync_us >= before.sync_us {
             let syncs = log.syncs - before.syncs;
             self.sync_us.add_times(((log.sync_us - before.sync_us) / syncs) as i64, syncs);
         }
     }
 
-    /// Measures a turn.
+    /// Records the measurements for the turn that is ending.
     #[inline]
     pub fn end_turn(&mut self, core: &mut Replica, clients: &Clients, now: Now) {
         let ended_us = clock::mono_us();

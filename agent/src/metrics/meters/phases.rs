@@ -1,39 +1,39 @@
-//! Times elections, catching up, and how long a member did not serve.
+//! Measures how long a member spends in elections, synchronizing and unavailable.
 
 use zk_core::histogram::Histogram;
 use zk_core::replica::{ServerRole, ZabPhase};
 
-/// The phases that a member has gone through. Times are in ms.
+/// Timing statistics for the ZAB phases that a member has gone through.
 #[derive(Debug, Default)]
 pub struct Phases {
-    /// The current phase and its beginning; `None` before the first turn.
+    /// The current phase and its start time, or `None` before the first turn.
     current: Option<(ZabPhase, i64)>,
-    /// When the server last ceased to serve.
+    /// The time at which the server stopped serving, or `None` while it is serving.
     unavailable_since_ms: Option<i64>,
-    /// When the last election ended.
+    /// The time at which the last election ended.
     elected_ms: i64,
-    /// Elections that were begun.
+    /// The number of elections that have started.
     pub elections: u64,
-    /// How long they took.
+    /// The durations of completed elections.
     pub election_ms: Histogram,
-    /// From the end of an election until the server served as a follower.
+    /// The time from the end of an election until the server started serving as a follower.
     pub follower_sync_ms: Histogram,
-    /// The same for an observer.
+    /// The time from the end of an election until the server started serving as an observer.
     pub observer_sync_ms: Histogram,
-    /// Times without service.
+    /// The durations of the periods in which the server was not serving.
     pub unavailable_ms: Histogram,
-    /// Those after which this server led.
+    /// The durations of the unavailable periods that ended with this server becoming the leader.
     pub leader_unavailable_ms: Histogram,
 }
 
 impl Phases {
-    /// Whether this is another phase than the current one.
+    /// Returns whether `phase` differs from the current phase.
     #[inline]
     pub fn is_new(&self, phase: ZabPhase) -> bool {
         self.current.is_none_or(|(current, _)| current != phase)
     }
 
-    /// A phase begins.
+    /// Records the transition to a new phase.
     pub fn enter(&mut self, phase: ZabPhase, role: ServerRole, now_ms: i64) {
         if let Some((ZabPhase::Election, began_ms)) = self.current.replace((phase, now_ms)) {
             self.election_ms.add(now_ms - began_ms);

@@ -1,4 +1,6 @@
-//! The slow-request log: the slowest request of each turn that had one, with the stages that it waited in.
+//! Keeps a log of recent slow requests and the time that they spent in each stage.
+//!
+//! Only the slowest request of each turn is recorded.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -10,40 +12,39 @@ use zk_wire::Op;
 use super::traffic::Client;
 use crate::net::Clients;
 
-/// Requests that are kept.
+/// The maximum number of requests to keep. The oldest is discarded first.
 const REQUESTS_MAX: usize = 128;
-/// The least time between two log lines, in ms.
+/// The minimum time between two log messages.
 const LOG_INTERVAL_MS: i64 = 1000;
 
-/// A request that was answered late.
+/// A request that took at least `agent.slowRequestMs`.
 #[derive(Clone, Debug)]
 pub struct SlowRequest {
-    /// When it was answered, on the wall clock.
+    /// The Unix time at which the request was answered.
     pub at_ms: i64,
-    /// Its operation.
     pub op: Op,
-    /// Who sent it.
     pub client: Client,
-    /// Its path; empty if it has none.
+    /// The znode path, or an empty string if the request has none.
     pub path: String,
-    /// The time that it spent in each stage.
+    /// The time that the request spent in each stage.
     pub stages_us: Vec<(&'static str, i64)>,
 }
 
 impl SlowRequest {
-    /// A request of this connection, without path and stages.
+    /// Creates an entry for a request on `conn`. The path and stages are filled in when it is added
+    /// to the log.
     pub fn of(conn: ConnId, op: Op, core: &Replica, clients: &Clients, now: Now) -> SlowRequest {
         let client = client_of(conn, core, clients);
         SlowRequest { at_ms: now.wall_ms, op, client, path: String::new(), stages_us: Vec::new() }
     }
 
-    /// Its whole time.
+    /// Returns the total time across all stages.
     pub fn total_us(&self) -> i64 {
         self.stages_us.iter().map(|(_, us)| us).sum()
     }
 }
 
-/// The session and the address of a connection.
+/// Returns the session ID and peer address of a connection.
 pub fn client_of(conn: ConnId, core: &Replica, clients: &Clients) -> Client {
     let session = core.conn_status(conn).map_or(0, |status| status.session);
     (session, clients.get(conn.0).map(|conn| conn.peer))
@@ -52,15 +53,15 @@ pub fn client_of(conn: ConnId, core: &Replica, clients: &Clients) -> Client {
 /// The latest slow requests.
 #[derive(Debug, Default)]
 pub struct SlowLog {
-    /// Oldest first.
+    /// The recorded requests, oldest first.
     pub requests: VecDeque<SlowRequest>,
-    /// Slow reads that were noticed; the core counts the writes.
+    /// The number of slow reads detected. Slow writes are counted by the core.
     pub reads: u64,
     next_line_ms: i64,
 }
 
 impl SlowLog {
-    /// Keeps a request, and logs it without its path, which is a client's data.
+    /// Records a slow request and logs it. The log message omits the path, which is client data.
     pub fn add(
         &mut self,
         mut request: SlowRequest,

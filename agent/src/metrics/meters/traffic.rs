@@ -1,7 +1,8 @@
-//! Counts requests by operation, and samples them for the hottest paths and clients and for namespaces.
+//! Counts requests by operation, and samples them for per-path, per-client and namespace
+//! statistics.
 //!
-//! Up to 2,000 operations a second each request is a sample. A busier server takes about 500 samples a
-//! second at random distances, and each counts for the mean distance.
+//! At up to 2,000 operations per second, every request is sampled. A busier server takes about 500
+//! samples per second at random intervals, and weights each sample by the mean interval.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -17,30 +18,32 @@ use zk_wire::{Op, Reader, path};
 
 use super::hot::Hot;
 
-/// Up to this many operations a second, all are samples.
+/// The highest number of operations per second at which every operation is sampled.
 const EXACT_OPS_MAX: u64 = 2000;
-/// Sampled operations in a second of a busier server, about. One costs as much as several reads.
+/// The target number of samples per second on a busy server. A sample costs as much as several
+/// reads.
 const BUSY_SAMPLES: u64 = 500;
-/// In a second that has had `EXACT_MAX` samples, the distance doubles after this many further ones.
+/// Once there have been `EXACT_OPS_MAX` samples within a second, the sampling interval doubles each
+/// time this many more are taken.
 const SAMPLES_PER_DOUBLING: u64 = 100;
-/// The length of a period of the hot tables, in ms.
+/// How often the tables of the busiest paths and clients are rotated.
 const PERIOD_MS: i64 = 10_000;
-/// Subtrees are counted down to this depth.
+/// The maximum depth of the subtrees that are tracked.
 const SUBTREE_DEPTH_MAX: usize = 3;
-/// What Apache's server adds to the bytes of a read for its stat.
+/// The size of a stat, which ZooKeeper includes in the size of each read.
 const STAT_BYTES: usize = 68;
 
-/// A client: its session and its address.
+/// A client's session ID and address.
 pub type Client = (i64, Option<SocketAddr>);
 
-/// The requests of this server's clients.
+/// Statistics for the requests from this server's clients.
 #[derive(Debug)]
 pub struct Traffic {
-    /// By the lowest byte of the operation's number.
+    /// The request counts, indexed by the low byte of the opcode.
     ops: [u64; 256],
-    /// Requests until the next sample.
+    /// The number of requests until the next sample.
     countdown: i64,
-    /// The mean distance of samples.
+    /// The mean number of requests from one sample to the next.
     sample_interval: u64,
     /// The number of operations sampled in the current second.
     sampled_ops: u64,
@@ -51,17 +54,15 @@ pub struct Traffic {
     previous_period_start_ms: i64,
     period_start_ms: i64,
     rng: Rng,
-    /// The hottest paths.
     pub paths: Hot<String>,
-    /// The hottest clients.
     pub clients: Hot<Client>,
-    /// The hottest subtrees; a request counts for the ancestors of its znode.
+    /// The busiest subtrees. A request counts toward the ancestors of its znode.
     pub subtrees: Hot<String>,
-    /// The hottest hosts of clients.
+    /// The busiest client hosts.
     pub hosts: Hot<Option<IpAddr>>,
-    /// Bytes of each read, by namespace.
+    /// The sizes of reads, by namespace.
     pub read_bytes: BTreeMap<String, Histogram>,
-    /// Bytes of each write that has succeeded, by namespace.
+    /// The sizes of successful writes, by namespace.
     pub write_bytes: BTreeMap<String, Histogram>,
 }
 
@@ -88,7 +89,8 @@ impl Default for Traffic {
 }
 
 impl Traffic {
-    /// Counts a request. Returns true if it is due as a sample, or may have walked the whole tree.
+    /// Counts a request. Returns true if it should be sampled or may have traversed the entire
+    /// tree.
     #[inline]
     pub fn count(&mut self, frame: &[u8]) -> bool {
         let op = frame.get(7).copied().unwrap_or(0);
@@ -98,17 +100,17 @@ impl Traffic {
         self.countdown <= 0 || op == Op::GET_ALL_CHILDREN_NUMBER.0 as u8
     }
 
-    /// The requests of an operation.
+    /// Returns the number of requests received for `op`.
     pub fn of(&self, op: Op) -> u64 {
         self.ops[usize::from(op.0 as u8)]
     }
 
-    /// The time that the hot tables cover, in ms.
+    /// Returns the length of time covered by the tables of the busiest paths and clients.
     pub fn window_ms(&self, now_ms: i64) -> i64 {
         (now_ms - self.previous_period_start_ms).max(1000)
     }
 
-    /// Takes the request that was counted last as a sample, if one is due.
+    /// Samples the most recently counted request, if a sample is due.
     pub fn sample(&mut self, frame: &[u8], client: Client, tree: &DataTree) {
         if self.countdown > 0 {
             return;
@@ -125,7 +127,7 @@ impl Traffic {
         self.schedule_sample();
     }
 
-    /// Returns the number of its operations that were counted.
+    /// Adds a sampled request to the tables, and returns how many of its operations were counted.
     fn add_request(&mut self, frame: &[u8], client: Client, weight: u64, tree: &DataTree) -> u64 {
         let mut body = Reader::new(frame);
         let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body) else { return 0 };
@@ -182,8 +184,10 @@ impl Traffic {
         }
     }
 
-    /// Takes the core's samples of writes, and sets the distance of the next ones. A request does
-    /// not show whether it will succeed, and one that fails must not use up a namespace.
+    /// Drains the core's write samples and updates its sampling interval.
+    ///
+    /// The core samples writes because only it knows whether they succeed. A failed write must not
+    /// take up one of the limited namespace entries.
     #[inline]
     pub fn take_written(&mut self, written: &mut Written) {
         written.set_distance(self.sample_interval);
@@ -194,7 +198,7 @@ impl Traffic {
         }
     }
 
-    /// Adapts the distance of samples once a second, and rotates the hot tables.
+    /// Adjusts the sampling interval once per second, and rotates the tables once per period.
     #[inline]
     pub fn pass_time(&mut self, now_ms: i64) {
         if now_ms >= self.second_end_ms {
@@ -226,15 +230,17 @@ impl Traffic {
         }
     }
 
-    /// A fixed distance could always meet the same request of a client's cycle.
+    /// Chooses the next sample at random. A fixed interval could keep hitting the same request in a
+    /// client's repeating pattern.
     fn schedule_sample(&mut self) {
         self.countdown = 1 + self.rng.below(2 * self.sample_interval - 1) as i64;
     }
 }
 
-/// The path that the record of such a request begins with.
+/// Reads the path at the start of a request body. Returns `None` if the operation has no path.
 pub fn path_of<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
-    // create through sync, getChildren2, create2, checkWatches through createTTL.
+    // These opcodes are `create` to `sync`, `getChildren2`, `create2`, and `checkWatches` to
+    // `createTTL`.
     let has_path = matches!(op.0, 1..=9 | 12 | 15 | 17..=21)
         || matches!(op, Op::GET_ALL_CHILDREN_NUMBER | Op::ADD_WATCH | Op::RESTORE_ZNODE);
     let bytes = body.buffer("path").ok()??;

@@ -1,6 +1,7 @@
-//! Metrics of TLS for operators: the days until this server's certificates expire, and its handshakes.
+//! TLS metrics and warnings, covering certificate expiry and handshakes.
 //!
-//! A server without TLS has no such metrics. An expired certificate does not affect readiness.
+//! A server without TLS reports none of these metrics. An expired certificate does not affect
+//! readiness.
 
 mod prometheus;
 
@@ -15,26 +16,26 @@ use crate::settings::Settings;
 
 pub use prometheus::count_sasl;
 
-/// The status line names a certificate from this many days before it expires.
+/// How many days before a certificate expires the status line starts to warn about it.
 const WARNING_DAYS: i64 = 30;
 
-/// The TLS counters of this server.
+/// The TLS statistics of each of this server's ports.
 #[derive(Clone, Debug, Default)]
 pub struct Secured {
-    /// For clients.
+    /// The statistics for client connections.
     clients: Option<Arc<Stats>>,
-    /// For the other servers.
+    /// The statistics for connections between members.
     servers: Option<Arc<Stats>>,
-    /// For the admin port. Only the metrics show it.
+    /// The statistics for the admin port, which are reported only to Prometheus.
     admin: Option<Arc<Stats>>,
-    /// This server's id in an ensemble.
+    /// This server's ID, or `None` for a standalone server.
     me: Option<i64>,
     /// Whether clients can use SASL.
     has_sasl: bool,
 }
 
 impl Secured {
-    /// From the settings, which have opened the stores.
+    /// Obtains the statistics from the TLS configurations that were loaded with the settings.
     pub fn new(settings: &Settings) -> Secured {
         let clients = settings.secure.as_ref().and_then(|secure| secure.opened.as_ref());
         let servers = settings.peers.as_ref().and_then(|peers| peers.tls.as_ref()?.opened.as_ref());
@@ -47,23 +48,25 @@ impl Secured {
         }
     }
 
-    /// Adds the counters of the admin port's TLS.
+    /// Adds the admin port's TLS statistics.
     pub fn with_admin(self, stats: Arc<Stats>) -> Secured {
         Secured { admin: Some(stats), ..self }
     }
 
-    /// The checksums of the trust stores in use for clients and for the other servers.
+    /// Returns the checksums of the active client and quorum trust stores, in that order.
     pub fn trust_checksums(&self) -> [Option<u64>; 2] {
         [&self.clients, &self.servers].map(|stats| Some(stats.as_ref()?.trust_checksum()))
     }
 
-    /// Handshakes of clients that have failed.
+    /// Returns the number of failed client handshakes.
     pub fn failed_handshakes(&self) -> u64 {
         self.clients.as_ref().map_or(0, |stats| stats.failed())
     }
 
-    /// The lines of `mntr`, as names and numbers. `exceeded`: clients refused because too many handshakes were
-    /// under way.
+    /// Returns the names and values of the TLS metrics for `mntr`.
+    ///
+    /// `exceeded` is the number of clients that were refused because too many handshakes were in
+    /// progress.
     pub fn metrics(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
         let mut out = Vec::new();
         let mut add_port = |stats: &Option<Arc<Stats>>, names: [&'static str; 3]| {
@@ -75,7 +78,7 @@ impl Secured {
             out.extend([(names[1], stats.done() as i64), (names[2], stats.failed() as i64)]);
         };
 
-        // `unsuccessful_handshake` and `tls_handshake_exceeded` are Apache's names.
+        // The names `unsuccessful_handshake` and `tls_handshake_exceeded` come from ZooKeeper.
         let names = ["tls_certificate_days", "tls_handshakes", "unsuccessful_handshake"];
         add_port(&self.clients, names);
         let names = [
@@ -111,8 +114,8 @@ impl Secured {
             .collect()
     }
 
-    /// A warning for the status line: the first certificate to expire, if soon or already, or else
-    /// refused files.
+    /// Returns a status line warning if a certificate has expired or will expire soon, or if new
+    /// certificate files were rejected. The earliest expiry takes precedence.
     pub fn warning(&self, now: Now) -> Option<String> {
         let (purpose, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
         let day = certificate::day(expires_s);
@@ -127,7 +130,7 @@ impl Secured {
         }
     }
 
-    /// The purpose of each certificate, and when it expires.
+    /// Returns the purpose and expiry time of each certificate.
     fn certificates(&self) -> impl Iterator<Item = (&'static str, i64)> {
         let ports = [("clients", &self.clients), ("servers", &self.servers)];
         ports
@@ -142,7 +145,7 @@ mod tests {
 
     const DAY_S: i64 = 86_400;
 
-    /// Counters of a certificate that expires at this time, in seconds since 1970.
+    /// Returns statistics for a certificate that expires at the given Unix time.
     fn expiring_at(expires_s: i64) -> Option<Arc<Stats>> {
         let stats = Stats::default();
         stats.set_expires_s(Some(expires_s));

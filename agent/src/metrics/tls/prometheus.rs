@@ -1,7 +1,7 @@
-//! The metrics of TLS and SASL, for Prometheus. Any thread may write them.
+//! Formats the TLS and SASL metrics for Prometheus. This is safe to do from any thread.
 //!
-//! Counters are written while they are 0 too, because Prometheus cannot see the first step of a
-//! series that begins at 1.
+//! Counters are reported even when they are zero, because Prometheus would miss the first increment
+//! of a series that starts at 1.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -13,13 +13,13 @@ use crate::metrics::exposition::Exposition;
 use crate::metrics::table::Metric;
 use crate::settings::sasl::Verifier;
 
-/// `none` stands for a server that has no users.
+/// The values of the `mechanism` label. `none` is used if the server has no SASL users.
 const MECHANISMS: [&str; 3] = ["DIGEST-MD5", "GSSAPI", "none"];
 
-/// The SASL exchanges of clients that have succeeded and were refused, in the order of [`MECHANISMS`].
+/// The numbers of successful and failed client SASL exchanges for each of the [`MECHANISMS`].
 static EXCHANGES: [[AtomicU64; 2]; 3] = [const { [const { AtomicU64::new(0) }; 2] }; 3];
 
-/// Counts a client's SASL exchange that has ended.
+/// Records the result of a client's SASL exchange.
 pub fn count_sasl(verifier: Option<&Verifier>, is_ok: bool) {
     let mechanism = match verifier {
         Some(Verifier::DigestMd5(_)) => 0,
@@ -32,8 +32,8 @@ pub fn count_sasl(verifier: Option<&Verifier>, is_ok: bool) {
 }
 
 impl Secured {
-    /// Writes the families `zk_agent_tls_*` if a port has TLS, and `zk_agent_sasl_total` if clients
-    /// can use SASL. `members`: the configuration in force.
+    /// Writes the `zk_agent_tls_*` metrics if any port uses TLS, and `zk_agent_sasl_total` if
+    /// clients can use SASL. `members` is the active membership.
     pub fn write_metrics(&self, out: &mut Exposition, members: Option<&Members>) {
         let all_ports =
             [("client", &self.clients), ("quorum", &self.servers), ("admin", &self.admin)];
@@ -94,7 +94,10 @@ fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
     }
 }
 
-/// Members are matched by their hosts, so those that share a name get the last certificate with it.
+/// Writes the certificate expiry time of each other member.
+///
+/// Certificates are matched by host name, so members that share a name are all reported with the
+/// latest certificate for that name.
 fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Option<i64>) {
     out.begin(Metric::zk_agent_tls_peer_certificate_expiry_seconds);
     let presented = stats.peers();
