@@ -55,7 +55,7 @@ macro_rules! metrics {
         apache { $($type:ident, $has_key:literal: $($apache:ident)*;)* }
         own { $($own:ident: $kind:ident($($label:ident),*) $help:literal;)* }
     ) => {
-        #[allow(non_camel_case_types, reason = "a search for the name finds where it is counted")]
+        #[allow(non_camel_case_types, reason = "keeps the exported metric names searchable")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Metric { $($($apache,)*)* $($own,)* }
 

@@ -387,7 +387,7 @@ def check_login_over_tls(scene, page):
     page.see(".detail", "the launch code")
     scene.shoot("tls-login")
     scene.go("server")
-    page.see(".problem", "Permission denied", "only the super user")
+    page.see(".problem", "Permission denied", "only the superuser")
     scene.shoot("tls-no-log")
     page.devtools("Network.setExtraHTTPHeaders", headers={})
     secure.kill()
@@ -461,7 +461,7 @@ def check_writes(scene, page):
     page.click("[name=edit]")
     client.set(path, b"theirs\r\n\xff")
     page.click("dialog [type=submit]")
-    page.see("dialog [role=alert]", "has changed meanwhile")
+    page.see("dialog [role=alert]", "has changed since it was loaded")
     assert client.get(path) == b"theirs\r\n\xff"
     page.press(ESCAPE)
     page.click("button", "Refresh")

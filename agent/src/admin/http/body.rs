@@ -99,7 +99,7 @@ impl<'a, L: BufRead + Write> Body<'a, L> {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "its chunks are malformed")
+    io::Error::new(ErrorKind::InvalidData, "invalid chunked encoding")
 }
 
 #[cfg(test)]

@@ -92,15 +92,17 @@ impl Link {
             let bytes_left = HEAD_BYTES_MAX - head.len();
             let read = self.take(bytes_left as u64).read_until(b'\n', &mut head);
             match (read, &head[start..]) {
-                (Err(_), _) => return Err((408, "the head of the request came too slowly")),
+                (Err(_), _) => return Err((408, "timed out reading the request headers")),
                 (_, b"\n" | b"\r\n") if has_request_line => break,
                 (_, b"\n" | b"\r\n") => {}
                 (_, [.., b'\n']) => has_request_line = true,
-                _ if head.len() < HEAD_BYTES_MAX => return Err((400, "the head is incomplete")),
+                _ if head.len() < HEAD_BYTES_MAX => {
+                    return Err((400, "the request headers are incomplete"));
+                }
                 _ => {
                     return Err((
                         if has_request_line { 431 } else { 414 },
-                        "the head is above 8 KiB",
+                        "the request headers exceed 8 KiB",
                     ));
                 }
             }

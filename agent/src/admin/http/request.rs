@@ -45,10 +45,10 @@ impl Request {
             text.lines().skip_while(|line| line.is_empty()).take_while(|line| !line.is_empty());
         let words: Vec<&str> = lines.next().unwrap_or("").split(' ').collect();
         let [method, target, version] = words[..] else {
-            return Err((400, "the request line is not METHOD TARGET HTTP/1.1"));
+            return Err((400, "the request line must have the form METHOD TARGET HTTP/1.1"));
         };
         if !is_token(method) || target.contains(|c: char| c.is_control()) {
-            return Err((400, "the request line has a character that is not allowed"));
+            return Err((400, "the request line contains an invalid character"));
         }
         if !["HTTP/1.1", "HTTP/1.0"].contains(&version) {
             return Err((if version.starts_with("HTTP/") { 505 } else { 400 }, "use HTTP/1.1"));
@@ -60,10 +60,10 @@ impl Request {
         }
         let count = |name: &str| fields.iter().filter(|(key, _)| key == name).count();
         if count("host") > 1 || count("authorization") > 1 {
-            return Err((400, "Host or Authorization is given twice"));
+            return Err((400, "duplicate Host or Authorization header"));
         }
         if count("host") == 0 && version == "HTTP/1.1" {
-            return Err((400, "the header Host is missing"));
+            return Err((400, "the Host header is missing"));
         }
         let framing = framing(&fields, version)?;
 
@@ -118,8 +118,7 @@ impl Request {
     /// Returns a message for the caller if the value is not a number or is out of range.
     pub fn number<T: FromStr>(&self, name: &str, default: T) -> Result<T, String> {
         let Some(text) = self.argument(name) else { return Ok(default) };
-        text.parse()
-            .map_err(|_| format!("{name}={text} is not a number in range; give digits only"))
+        text.parse().map_err(|_| format!("{name}={text} is not a valid number or is out of range"))
     }
 }
 
@@ -138,7 +137,7 @@ fn parse_field(line: &str) -> Result<(String, String), Malformed> {
         {
             Ok((name.to_ascii_lowercase(), value.trim_matches([' ', '\t']).to_owned()))
         }
-        _ => Err((400, "a header line is not NAME: VALUE")),
+        _ => Err((400, "a header line must have the form NAME: VALUE")),
     }
 }
 
@@ -147,7 +146,9 @@ fn framing(fields: &[(String, String)], version: &str) -> Result<Framing, Malfor
     let mut headers = fields.iter().filter(|(name, _)| is_framing(name));
     match (headers.next(), headers.next()) {
         (None, _) => Ok(Framing::Length(0)),
-        (Some(_), Some(_)) => Err((400, "give one Content-Length or one Transfer-Encoding")),
+        (Some(_), Some(_)) => {
+            Err((400, "send only one Content-Length or Transfer-Encoding header"))
+        }
         (Some((name, value)), None) if name == "content-length" => {
             let is_digits = value.bytes().all(|byte| byte.is_ascii_digit());
             match value.parse::<u64>() {
@@ -160,12 +161,12 @@ fn framing(fields: &[(String, String)], version: &str) -> Result<Framing, Malfor
         {
             Ok(Framing::Chunked)
         }
-        _ => Err((400, "the only Transfer-Encoding is chunked, with HTTP/1.1")),
+        _ => Err((400, "unsupported Transfer-Encoding; use chunked with HTTP/1.1")),
     }
 }
 
 fn percent_decode(text: &str) -> Result<String, Malformed> {
-    const INVALID_ENCODING: Malformed = (400, "the target is not percent-encoded UTF-8");
+    const INVALID_ENCODING: Malformed = (400, "the URL is not valid percent-encoded UTF-8");
     let mut bytes = text.bytes();
     let mut out = Vec::with_capacity(text.len());
     while let Some(byte) = bytes.next() {

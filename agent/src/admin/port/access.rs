@@ -33,9 +33,10 @@ const FORWARDING_HEADERS: [&str; 7] = [
     "x-forwarded-server",
     "x-real-ip",
 ];
-const OPEN_ROOT: &str = "the ACL of / lets everybody in, so of logins only the super user's counts";
-const REMEDY: &str = "run the command as root on the server's host, or log in as the super user \
-    (see zkctl user add --super) or with a digest identity that the ACL of / names";
+const OPEN_ROOT: &str =
+    "the ACL of / is open to everyone, so only the superuser's login is accepted";
+const REMEDY: &str = "run the command as root on the server's host, or log in as the superuser \
+    (see zkctl user add --super) or with a digest identity listed in the ACL of /";
 
 const AUTH_MISSING: &str = "Auth info is missing for the command";
 const NOT_AUTHENTICATED: &str = "Not authenticated";
@@ -81,7 +82,7 @@ impl Caller {
         let doubt = if forwarded.is_some() || origin.is_socket {
             None
         } else if let Some(name) = header {
-            Some(format!("the header {name} shows a proxy"))
+            Some(format!("the {name} header indicates a proxy"))
         } else {
             origin.doubt.clone()
         };
@@ -225,7 +226,7 @@ impl Caller {
         } else if allows_anyone && !is_trusted {
             format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
         } else if !allows_verified {
-            format!("Not authorized by its address: {doubt}; {REMEDY}")
+            format!("Not authorized by IP address: {doubt}; {REMEDY}")
         } else {
             return Ok(None);
         };
@@ -283,11 +284,11 @@ impl Caller {
     pub fn check_console(&self) -> Outcome<()> {
         match self.rights.shared().settings.console {
             Console::Off if !self.origin.is_socket => {
-                Err(Response::error(403, "the console is off: admin.console.enabled=false"))
+                Err(Response::error(403, "the console is disabled by admin.console.enabled=false"))
             }
             Console::Local if !self.is_local => Err(Response::error(
                 403,
-                "the console is only for callers on the server's host; use an ssh tunnel, or set \
+                "the console is available only on the server's host; use an SSH tunnel, or set \
                  admin.console.enabled=true",
             )),
             _ => Ok(()),
@@ -315,11 +316,11 @@ impl Caller {
         let shared = self.rights.shared();
         let Some(reason) = missing_login(shared, self.rights.ids()) else { return Ok(()) };
         let remedy = if self.is_trusted() || admits_sasl_user(shared, self.rights.ids()) {
-            "or log in as the super user"
+            "alternatively, log in as the superuser"
         } else {
             "a SASL user's password alone is accepted only from trusted local users"
         };
-        let refusal = format!("{reason}, and so must callers here; {remedy}");
+        let refusal = format!("{reason}, which also applies to the admin port; {remedy}");
         Err(Response::error(403, refusal))
     }
 }

@@ -33,10 +33,10 @@ const SLICE_BYTES: usize = 32 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for a snapshot, including any snapshot that is already in progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
-const INVALID_SNAPSHOT: &str = "nothing is changed, the body is no whole snapshot";
-const NOT_STANDALONE: &str = "this server is a member of an ensemble, and would differ from the others after a \
-    restore; stop the others, and run `zkctl cluster recover HOST.. --from BACKUP` on its host, with the \
-    names of all members";
+const INVALID_SNAPSHOT: &str = "nothing was restored because the body is not a complete snapshot";
+const NOT_STANDALONE: &str = "cannot restore a single member of an ensemble, because it would \
+    diverge from the others; stop the other members, then run \
+    `zkctl cluster recover HOST.. --from BACKUP` on this host with the names of all members";
 
 pub fn unanswered(error: Unanswered) -> Refusal {
     (503, error.to_string())
@@ -111,7 +111,7 @@ fn begin(
         ),
     };
     if !is_enabled {
-        return Err((503, format!("the command is off: admin.{name}.enabled=false")));
+        return Err((503, format!("the command is disabled by admin.{name}.enabled=false")));
     }
 
     let rate_limited = |reason: String| {
@@ -120,7 +120,7 @@ fn begin(
     };
     let running = shared.backup.try_lock();
     let mut limits =
-        running.map_err(|_| rate_limited("a snapshot or a restore is running".into()))?;
+        running.map_err(|_| rate_limited("a snapshot or restore is already running".into()))?;
     limits[command as usize].take(interval).map_err(|remaining| {
         let interval_ms = interval.as_millis();
         let wait_s = remaining.as_secs() + 1;
@@ -140,7 +140,7 @@ pub fn snapshot(shared: &Shared, caller: &Caller, is_streaming: bool) -> Result<
         Err(refusal) => Err(refusal),
         Ok(_) if is_streaming => export(shared),
         Ok(Some(snapshot)) => Ok(snapshot),
-        Ok(None) => Err((500, "a read-only server writes no snapshot".to_owned())),
+        Ok(None) => Err((500, "a read-only server cannot write a snapshot".to_owned())),
     };
 
     let caller_ip = caller.origin.address.ip();
@@ -183,7 +183,7 @@ fn write_local_snapshot(shared: &Shared) -> Result<Option<Taken>, Refusal> {
             return Ok(None);
         }
         if started.elapsed() > SNAPSHOT_TIMEOUT {
-            return Err((500, "the disk is too slow; see the log".to_owned()));
+            return Err((500, "timed out writing the snapshot to disk; see the log".to_owned()));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -205,7 +205,7 @@ impl Drop for ExportGuard<'_> {
 fn export(shared: &Shared) -> Result<Taken, Refusal> {
     let dir = shared.own_dirs().map_err(unanswered)?.0;
     let write_error =
-        |error: io::Error| (500, format!("cannot write in {}: {error}", dir.display()));
+        |error: io::Error| (500, format!("cannot write to {}: {error}", dir.display()));
     let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(write_error)?);
 
     let _exporting = ExportGuard(shared);
@@ -232,7 +232,8 @@ fn export(shared: &Shared) -> Result<Taken, Refusal> {
             .queries
             .ask_at_once(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
         let (end, slice) = result.map_err(unanswered)?;
-        let reason = "a learner needed the database, or the server's role has changed; try again";
+        let reason = "the export was interrupted by a learner synchronization or a role change; \
+            try again";
         is_last = end.ok_or((503, reason.to_owned()))?;
         bytes = slice;
     }
@@ -262,7 +263,8 @@ pub fn restore(
     if shared.settings.restore && body.is_consumed() {
         return Err((
             400,
-            "the body is empty; send a snapshot, as with curl --data-binary @FILE".to_owned(),
+            "the body is empty; send a snapshot, for example with curl --data-binary @FILE"
+                .to_owned(),
         ));
     }
     if shared.queries.ask(|view| view.core.role()).map_err(unanswered)? != ServerRole::Standalone {
@@ -292,7 +294,7 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Res
         .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));
     let (dir, cluster) = location.map_err(unanswered)?;
     let write_error = |error: io::Error| -> Refusal {
-        (500, format!("cannot write in {}: {error}", dir.display()))
+        (500, format!("cannot write to {}: {error}", dir.display()))
     };
 
     // Leave equal amounts of disk space for the upload, the converted snapshot and the log.
@@ -300,12 +302,12 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Res
     let bytes_max = space(&dir).map_err(write_error)?.0 / 3;
     body.copy_to(&mut file, bytes_max).map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => {
-            (413, format!("the body is above {bytes_max} bytes, a third of the free space"))
+            (413, format!("the body exceeds {bytes_max} bytes, a third of the free disk space"))
         }
         ErrorKind::InvalidData
         | ErrorKind::UnexpectedEof
         | ErrorKind::TimedOut
-        | ErrorKind::ConnectionReset => (400, format!("the body did not arrive whole: {error}")),
+        | ErrorKind::ConnectionReset => (400, format!("cannot read the request body: {error}")),
         _ => write_error(error),
     })?;
 

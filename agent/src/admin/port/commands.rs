@@ -124,7 +124,7 @@ pub fn run(
     }
     if POST_COMMANDS.contains(&name) != (request.method == "POST") {
         let allowed = if POST_COMMANDS.contains(&name) { "POST" } else { "GET, HEAD" };
-        return failure(requested, (405, format!("this command takes {allowed}")))
+        return failure(requested, (405, format!("this command accepts only {allowed}")))
             .with("Allow", allowed);
     }
 
@@ -341,7 +341,7 @@ fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Refusal> {
     let bad_request = |reason: &str| (400, reason.to_owned());
     let mut bytes = Vec::new();
     body.copy_to(&mut bytes, 1024)
-        .map_err(|_| bad_request("The body is not a small JSON object"))?;
+        .map_err(|_| bad_request("The body must be a JSON object of at most 1 KiB"))?;
     let text = String::from_utf8_lossy(&bytes);
     let inner = text.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
     let mut fields = inner.ok_or_else(|| bad_request("The body is not a JSON object"))?.split(',');

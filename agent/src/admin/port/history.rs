@@ -22,14 +22,14 @@ const FIELDS_PER_CHANGE: usize = 9;
 
 pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     if !caller.may_read_history()? {
-        let reason = "the history is only for the super user; log in as that \
-            (see zkctl user add --super), or run sudo zkctl history on the server's host";
+        let reason = "only the superuser can read the history; log in as the superuser (see zkctl \
+            user add --super), or run sudo zkctl history on the server's host";
         return Err(Response::error(403, reason));
     }
 
     let query = query(request)?;
     let Some(_permit) = Taken::of(&shared.searches, 1, 1) else {
-        let busy = Response::error(429, "another search of the history runs; try again");
+        let busy = Response::error(429, "another history search is running; try again");
         return Err(busy.with("Retry-After", "5"));
     };
 
@@ -37,7 +37,10 @@ pub fn history(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
         (view.disk.dir().folders().clone(), view.serves().then(|| view.core.tree().last_zxid()))
     })?;
     let Some(applied) = through else {
-        return Err(Response::error(503, "this server does not serve; ask another member"));
+        return Err(Response::error(
+            503,
+            "this server is not serving requests; ask another member",
+        ));
     };
     wait_until_logged(&folders, applied);
 
@@ -62,7 +65,7 @@ fn query(request: &Request) -> Outcome<Query> {
     Ok(Query {
         path: path_of(request)?,
         is_recursive: is_recursive
-            .map_err(|_| Response::error(400, "recursive: give true or false"))?,
+            .map_err(|_| Response::error(400, "recursive must be true or false"))?,
         before: before.transpose()?,
         limit: limit(request)?,
         ..Query::default()

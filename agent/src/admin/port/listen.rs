@@ -107,7 +107,7 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
             }
             Err(error) => {
                 log::warn!(
-                    "admin: not_listening address={} error=\"{error}\" (it is tried again; see {key})",
+                    "admin: not_listening address={} error=\"{error}\" (will retry; check {key})",
                     port.address
                 );
                 None
@@ -341,7 +341,7 @@ impl Endpoint {
             lock(&self.refusals).warn(
                 "admin: refused",
                 address,
-                format!("no thread: {error}"),
+                format!("cannot start a thread: {error}"),
                 now_ms,
             );
         }
@@ -368,9 +368,9 @@ impl Connection {
                 }
                 result => result.err().map(|error| error.to_string()),
             },
-            (true, None) => Some("it speaks TLS, and this port does not; use http://".to_owned()),
+            (true, None) => Some("TLS is not enabled on this port; use http://".to_owned()),
             (false, _) if kind == PortKind::Secure => {
-                let reason = "this port takes only TLS; use https://";
+                let reason = "this port requires TLS; use https://";
                 let _ = Response::error(400, reason).send(&mut self.link, true, false);
                 Some(reason.to_owned())
             }
@@ -437,16 +437,15 @@ impl Connection {
             None
         };
         if is_large && reservation.is_none() {
-            response = Response::error(
-                503,
-                "other callers have not read their large answers yet; try again",
-            );
+            response =
+                Response::error(503, "too many large responses are still being sent; try again");
         }
 
         if let 401 | 403 = response.status {
             // The detailed reason may contain a znode path, so it is not logged.
-            let requirement = if response.status == 401 { "a login" } else { "the permission" };
-            let reason = format!("it lacks {requirement} for {name}");
+            let requirement =
+                if response.status == 401 { "a login" } else { "additional permissions" };
+            let reason = format!("{name} requires {requirement}");
             let now_ms = clock::now().mono_ms;
             let peer = self.origin.address;
             let level = lock(refusals).level(peer.ip(), &reason, now_ms);

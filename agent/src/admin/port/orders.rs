@@ -107,21 +107,21 @@ pub fn change_members(
     let malformed = |reason: String| Response::error(400, reason);
     let argument = request.argument("version").unwrap_or("-1");
     let version = i64::from_str_radix(argument.trim_start_matches("0x"), 16).map_err(|_| {
-        malformed(format!("version={argument}: give it in hex, as /api/ensemble has it"))
+        malformed(format!("version={argument}: expected a hex number, as shown by /api/ensemble"))
     })?;
     let mut bytes = Vec::new();
     let copied = body.copy_to(&mut bytes, TEXT_BYTES_MAX as u64 / 2);
-    copied.map_err(|error| malformed(format!("the body did not arrive whole: {error}")))?;
+    copied.map_err(|error| malformed(format!("cannot read the request body: {error}")))?;
     let requested = Members::parse(&String::from_utf8_lossy(&bytes))
-        .map_err(|error| malformed(format!("the list: {error}")))?;
+        .map_err(|error| malformed(format!("invalid membership: {error}")))?;
 
     let is_dynamic = shared.config.reconfig_enabled;
     if let Some(Overview { members, .. }) = shared.queries.ask_at_once(serving_overview)?
         && !is_dynamic
         && !requested.with_addresses(&members, |_| true).same_servers(&requested)
     {
-        let reason = "without reconfigEnabled a member's address comes from the files; edit them, or give the \
-                   new host another id";
+        let reason = "cannot change a member's address without reconfigEnabled; edit the \
+            configuration files, or give the new host a different ID";
         return Err(Response::error(409, reason));
     }
 
@@ -164,10 +164,11 @@ fn apply_change(
         let unavailable = |reason| {
             Response::error(503, format!("{reason}; see zkctl cluster status, and try again"))
         };
-        let answer = ask_leader(shared, order)?.ok_or_else(|| unavailable("no leader answers"))?;
+        let answer =
+            ask_leader(shared, order)?.ok_or_else(|| unavailable("no leader responded"))?;
         answer.map_err(|reason| Response::error(409, reason))?;
         wait_for(shared, CHANGE_TIMEOUT, done)?
-            .ok_or_else(|| unavailable("the change is not in force yet"))?;
+            .ok_or_else(|| unavailable("the change has not taken effect yet"))?;
     }
     show(shared)
 }

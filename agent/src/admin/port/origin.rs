@@ -42,8 +42,9 @@ impl TrustedUsers {
         let configured = &settings.trusted_users;
         for (name, _) in configured.iter().filter(|(_, id)| !is_distinct(*id)) {
             log::warn!(
-                "admin: user_not_trusted user={name:?} (admin.trustedUsers names it, and the server's \
-                 user namespace hides it; set PrivateUsers=no with `systemctl edit zk-agent`)"
+                "admin: user_not_trusted user={name:?} (the user is listed in admin.trustedUsers \
+                 but is not visible in the server's user namespace; set PrivateUsers=no with \
+                 `systemctl edit zk-agent`)"
             );
         }
 
@@ -66,11 +67,13 @@ impl TrustedUsers {
             Ok(Some(user)) if is_distinct(user) => {
                 format!("the connection belongs to user {user}, who is not in admin.trustedUsers")
             }
-            Ok(Some(_)) => "the connection belongs neither to root nor to the server's user \
-                (admin.trustedUsers names more, and needs PrivateUsers=no in the unit)"
-                .to_owned(),
-            Ok(None) => "the kernel knows no user of the connection".to_owned(),
-            Err(error) => format!("the kernel does not name the user of the connection ({error})"),
+            Ok(Some(_)) => {
+                "the connection belongs neither to root nor to the server's user (to trust other \
+                 users, list them in admin.trustedUsers and set PrivateUsers=no in the unit)"
+                    .to_owned()
+            }
+            Ok(None) => "the kernel reports no owner for the connection".to_owned(),
+            Err(error) => format!("cannot determine the owner of the connection ({error})"),
         })
     }
 }

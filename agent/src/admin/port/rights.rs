@@ -46,9 +46,9 @@ pub fn missing_login(shared: &Shared, ids: &[Id]) -> Option<String> {
     if has_scheme("super") {
         None
     } else if !enforced.is_empty() && !enforced.iter().any(|scheme| has_scheme(scheme)) {
-        Some(format!("clients must authenticate by {}", enforced.join(" or ")))
+        Some(format!("clients must authenticate with {}", enforced.join(" or ")))
     } else if lock(&shared.clients).need_certificates && !has_scheme("x509") {
-        Some("clients must show a certificate".to_owned())
+        Some("clients must present a certificate".to_owned())
     } else {
         None
     }
@@ -158,8 +158,9 @@ impl Rights {
             return Ok(());
         }
         let reason = format!(
-            "the answer needs more memory than the {} MiB that all answers share; ask for a part, by \
-             /api/sessions, /api/session or a smaller limit, or for watch_summary",
+            "the response needs more memory than the {} MiB shared by all responses; use a \
+             smaller limit, or request less data with /api/sessions, /api/session or \
+             watch_summary",
             self.shared().building_bytes_max >> 20
         );
         Err(Response::error(503, reason))

@@ -145,7 +145,7 @@ fn early_response(shared: &Shared, offer: Offer, request: &Request) -> Option<Re
 
     if offer == (Offer::All { checks_host: true }) && !names_this_host(shared, request) {
         let reason =
-            "the header Host names another host; call this port as localhost or by its address";
+            "the Host header names another host; connect to localhost or a loopback address";
         return Some(Response::error(403, reason));
     }
     // Cross-site `GET` requests are rejected too, because some AdminServer commands change state on
@@ -153,13 +153,13 @@ fn early_response(shared: &Shared, offer: Offer, request: &Request) -> Option<Re
     if is_from_another_site(request) && !matches!(path, "/" | "/console" | "/console/") {
         return Some(Response::error(
             403,
-            "a page of another site may not call this port; type the address",
+            "cross-site requests are not allowed; enter the URL directly",
         ));
     }
     match request.method.as_str() {
         "GET" | "HEAD" | "POST" => None,
         "OPTIONS" => Some(Response::text(200, "text/plain", "").with("Allow", METHODS)),
-        _ => Some(Response::error(405, "no such method here").with("Allow", METHODS)),
+        _ => Some(Response::error(405, "unsupported HTTP method").with("Allow", METHODS)),
     }
 }
 
@@ -176,8 +176,8 @@ fn redirect_to_console() -> Response {
 /// Converts a refusal, if there is one, into an error response that includes a remedy.
 fn enforce(refusal: Option<Refusal>) -> Outcome<()> {
     let Some((status, reason)) = refusal else { return Ok(()) };
-    let remedy = "; log in as a user who has the permissions on / (the header Authorization: digest USER:PASSWORD, \
-        or Authorization: ip), or use the unix socket";
+    let remedy = "; log in as a user with the required permissions on / (send Authorization: \
+        digest USER:PASSWORD or Authorization: ip), or use the unix socket";
     let lacks_remedy = ZOOKEEPER_REASONS.contains(&reason.as_str());
     Err(Response::error(status, if lacks_remedy { reason + remedy } else { reason }))
 }
@@ -279,14 +279,15 @@ fn api(
         || name.starts_with("ensemble/");
     if is_mutation != (request.method == "POST") {
         let allowed = if is_mutation { "POST" } else { "GET, HEAD" };
-        return Err(Response::error(405, format!("this takes {allowed}")).with("Allow", allowed));
+        return Err(Response::error(405, format!("this endpoint accepts only {allowed}"))
+            .with("Allow", allowed));
     }
     // This prevents cross-site request forgery. Another site can set a custom header only with CORS
     // permission, which this port never grants.
     if is_mutation && request.header("x-requested-with").is_none() {
         return Err(Response::error(
             403,
-            "the header X-Requested-With is missing; send it with any value",
+            "the X-Requested-With header is missing; send it with any value",
         ));
     }
 

@@ -90,10 +90,7 @@ pub fn id_of(request: &Request) -> Outcome<i64> {
     let id = argument.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
     let id = id.filter(|id| *id != 0).map(|id| id as i64);
     id.ok_or_else(|| {
-        Response::error(
-            400,
-            format!("id={argument}: give 0x and the hexadecimal digits of a session"),
-        )
+        Response::error(400, format!("id={argument}: expected a hex session ID starting with 0x"))
     })
 }
 

@@ -203,14 +203,14 @@ fn level_name() -> String {
 
 pub fn set_log_level(caller: &Caller, request: &Request) -> Outcome<Json> {
     let argument = request.argument("level").unwrap_or("");
-    let remedy = "give off, error, warn, info, debug or trace";
+    let remedy = "use off, error, warn, info, debug or trace";
     let level = argument
         .parse()
         .map_err(|_| Response::error(400, format!("level={argument}: no such level; {remedy}")))?;
     if std::env::var_os("RUST_LOG").is_some() {
         return Err(Response::error(
             409,
-            "the variable RUST_LOG sets the level; restart the server without it",
+            "RUST_LOG overrides the log level; restart the server without that variable",
         ));
     }
 

@@ -34,7 +34,7 @@ const UNRESERVED_NAME_BYTES_MAX: usize = 256;
 pub fn limit(request: &Request) -> Outcome<usize> {
     match request.number("limit", 200) {
         Ok(limit @ 1..=LIMIT_MAX) => Ok(limit),
-        _ => Err(Response::error(400, format!("limit: give a number from 1 to {LIMIT_MAX}"))),
+        _ => Err(Response::error(400, format!("limit must be a number from 1 to {LIMIT_MAX}"))),
     }
 }
 
@@ -49,7 +49,10 @@ pub fn path_of(request: &Request) -> Outcome<String> {
 /// Looks up the znode at `path`, and checks that the caller may see and read it.
 fn find_readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
     if !rights.see(tree, path) {
-        return Err(Response::error(403, format!("you may not list a znode above {path}; log in")));
+        return Err(Response::error(
+            403,
+            format!("no permission to list an ancestor of {path}; log in"),
+        ));
     }
     match tree.find(path) {
         None => Err(Response::error(404, format!("there is no znode {path}"))),
@@ -204,7 +207,10 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
     let text = Arc::<str>::from(request.argument("text").unwrap_or(""));
     let limit = limit(request)?;
     if text.is_empty() {
-        return Err(Response::error(400, "text is missing; give a part of a znode's name"));
+        return Err(Response::error(
+            400,
+            "the text parameter is missing; specify part of a znode name",
+        ));
     }
 
     let rights = caller.rights.clone();

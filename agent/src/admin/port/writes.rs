@@ -36,7 +36,7 @@ const REPLY_BYTES_MAX: u32 = 64 << 10;
 /// How often to repeat a request to end a session, since it can be lost when the leader changes.
 const END_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-const NO_QUORUM: &str = "this server has no quorum, and changes nothing";
+const NO_QUORUM: &str = "this server has no quorum, so it cannot make changes";
 
 /// Performs the write selected by `name`, which is `create`, `set` or `delete`.
 pub fn change(
@@ -59,10 +59,11 @@ pub fn change(
     let mut record = Vec::new();
     let bytes_max = shared.config.request_bytes_max.min(1 << 20).saturating_sub(path.len() + 64);
     body.copy_to(&mut data, bytes_max as u64).map_err(|error| match error.kind() {
-        io::ErrorKind::FileTooLarge => {
-            Response::error(413, format!("the data is above {bytes_max} bytes; use a client"))
-        }
-        _ => Response::error(400, format!("the body did not arrive whole: {error}")),
+        io::ErrorKind::FileTooLarge => Response::error(
+            413,
+            format!("the data exceeds {bytes_max} bytes; use a ZooKeeper client"),
+        ),
+        _ => Response::error(400, format!("cannot read the request body: {error}")),
     })?;
 
     let op = match name {
@@ -82,17 +83,19 @@ pub fn change(
         run_in_session(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {
             Response::error(
                 503,
-                format!("the server did not answer ({error}); look whether the change was made"),
+                format!("the server did not answer ({error}); check whether the change was made"),
             )
         })?;
     let (status, reason) = match code {
         Code::OK => return Ok(object! {}),
-        Code::NO_AUTH => (403, "the ACL does not permit that; log in".to_owned()),
+        Code::NO_AUTH => (403, "the ACL does not permit this operation; log in".to_owned()),
         Code::NO_NODE => (404, "the znode or its parent does not exist".to_owned()),
-        Code::NODE_EXISTS => (409, "the znode exists already".to_owned()),
-        Code::BAD_VERSION => (409, "the znode has changed meanwhile; load it again".to_owned()),
+        Code::NODE_EXISTS => (409, "the znode already exists".to_owned()),
+        Code::BAD_VERSION => {
+            (409, "the znode has changed since it was loaded; reload it".to_owned())
+        }
         Code::NOT_EMPTY => (409, "the znode has children; delete them first".to_owned()),
-        other => (409, format!("the server refuses it: {other}")),
+        other => (409, format!("the server rejected the request: {other}")),
     };
     Err(Response::error(status, format!("{path}: {reason}")))
 }

@@ -166,7 +166,7 @@ mod tests {
         let mut commits = Commits::default();
         commits.on_logged(Zxid(1), 0);
         commits.on_applied(Zxid(0), 10);
-        assert!(!commits.are_pending(), "txns of catching up are not timed");
+        assert!(!commits.are_pending(), "transactions must not be timed during synchronization");
         commits.set_role(ServerRole::Following, true);
         commits.on_logged(Zxid(2), 100);
         commits.on_logged(Zxid(3), 100);

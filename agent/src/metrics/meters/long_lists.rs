@@ -69,8 +69,9 @@ impl LongLists {
         if bytes >= WARNING_BYTES && self.should_warn(number, now_ms) {
             self.warnings += 1;
             log::warn!(
-                "server: long_list path={:?} children={children} bytes={bytes} (most clients cannot list \
-                 more than 1 MB; delete children, or raise jute.maxbuffer on the clients)",
+                "server: long_list path={:?} children={children} bytes={bytes} (most clients \
+                 cannot list more than 1 MB; delete children, or raise jute.maxbuffer on the \
+                 clients)",
                 shortened(path)
             );
         }

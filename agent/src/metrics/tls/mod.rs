@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(secured.warning(at_day(59)), None);
         let soon = "CERTIFICATE for servers expires on 1970-04-01";
         assert_eq!(secured.warning(at_day(60)).as_deref(), Some(soon));
-        assert_eq!(secured.warning(at_day(90)).as_deref(), Some(soon), "it is its last moment");
+        assert_eq!(secured.warning(at_day(90)).as_deref(), Some(soon), "not expired yet");
         let over = "CERTIFICATE for servers expired on 1970-04-01";
         assert_eq!(secured.warning(at_day(91)).as_deref(), Some(over));
         let days = [("clients".to_owned(), 9), ("servers".to_owned(), -1)];

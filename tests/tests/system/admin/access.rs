@@ -226,7 +226,7 @@ fn with_auth_required_everything_but_the_probes_needs_read_on_the_root() {
     let refused = admin.get("/metrics");
     assert_eq!(refused.header("www-authenticate"), Some("ZooKeeper realm=\"zk-agent\""));
     assert!(refused.header("date").is_some_and(|it| it.len() == 29 && it.ends_with(" GMT")));
-    assert!(server.wait_line("it lacks a login for /metrics").contains("127.0.0.1"));
+    assert!(server.wait_line("/metrics requires a login").contains("127.0.0.1"));
 }
 
 #[test]
