@@ -10,7 +10,7 @@ use zk_core::histogram::Distribution;
 
 use super::exposition::Exposition;
 use super::readings::{Metrics, Value, mean};
-use super::table::{APACHE, ApacheType, Kind, Metric};
+use super::table::{ApacheType, Metric, MetricKind, ZOOKEEPER_METRICS};
 use super::window::Window;
 use crate::json::Json;
 use crate::settings::admin::Naming;
@@ -20,7 +20,7 @@ fn compatible_metrics(
     metrics: &Metrics,
     with_pauses: bool,
 ) -> impl Iterator<Item = (Metric, ApacheType, Value)> {
-    APACHE.iter().filter_map(move |&(metric, kind, has_key)| {
+    ZOOKEEPER_METRICS.iter().filter_map(move |&(metric, kind, has_key)| {
         let zero = match (kind, has_key) {
             (ApacheType::CounterOf3_10, _) => return None,
             (ApacheType::Pauses, _) if !with_pauses => return None,
@@ -140,7 +140,8 @@ pub fn write(
         for (op, count) in ops {
             write_total_counter(out, &format!("op_count_{op}"), &Value::Int(*count));
         }
-        for (metric, ..) in APACHE.iter().filter(|(_, kind, _)| *kind == ApacheType::CounterOf3_10)
+        for (metric, ..) in
+            ZOOKEEPER_METRICS.iter().filter(|(_, kind, _)| *kind == ApacheType::CounterOf3_10)
         {
             write_total_counter(out, metric.family().name, &Value::Int(metrics.int(*metric)));
         }
@@ -150,7 +151,7 @@ pub fn write(
 /// Writes a counter under its ZooKeeper 3.10 name, which ends in `_total`.
 fn write_total_counter(out: &mut Exposition, name: &str, value: &Value) {
     write_numbers(
-        out.family(&format!("{name}_total"), Kind::Counter, &format!("{name} counter")),
+        out.family(&format!("{name}_total"), MetricKind::Counter, &format!("{name} counter")),
         value,
     );
 }

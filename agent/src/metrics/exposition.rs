@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::table::{Family, Kind, Metric};
+use super::table::{Metric, MetricFamily, MetricKind};
 
 /// The labels of a sample, as names and values.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
@@ -27,13 +27,13 @@ impl Exposition {
 
     /// Starts a metric family. The samples that follow must have the labels that it declares.
     pub fn begin(&mut self, metric: Metric) -> &mut Exposition {
-        let Family { name, kind, labels, help } = metric.family();
+        let MetricFamily { name, kind, labels, help } = metric.family();
         self.family(name, kind, help).labels = Some(labels);
         self
     }
 
     /// Starts a family that is not declared in the metric table, such as a `_total` alias.
-    pub fn family(&mut self, name: &str, kind: Kind, help: &str) -> &mut Exposition {
+    pub fn family(&mut self, name: &str, kind: MetricKind, help: &str) -> &mut Exposition {
         let is_named = |requested: &String| {
             matches!(requested.strip_prefix(name), Some("" | "_count" | "_sum" | "_bucket"))
         };
@@ -42,10 +42,10 @@ impl Exposition {
         self.labels = None;
         if !self.skips_family {
             let kind = match kind {
-                Kind::Counter => "counter",
-                Kind::Gauge => "gauge",
-                Kind::Summary => "summary",
-                Kind::Histogram => "histogram",
+                MetricKind::Counter => "counter",
+                MetricKind::Gauge => "gauge",
+                MetricKind::Summary => "summary",
+                MetricKind::Histogram => "histogram",
             };
             let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
         }
@@ -136,9 +136,9 @@ mod tests {
     #[test]
     fn label_values_stay_text_and_families_can_be_chosen() {
         let mut out = Exposition::of(vec!["a".to_owned(), "c_sum".to_owned()]);
-        out.family("a", Kind::Counter, "A.").sample(&[("key", "x\"\\\ny")], 2.0);
-        out.family("ab", Kind::Gauge, "B.").sample(&[], 1.0);
-        out.family("c", Kind::Summary, "C.").summary(&[], &[(0.5, 1.5)], 2, 3.0);
+        out.family("a", MetricKind::Counter, "A.").sample(&[("key", "x\"\\\ny")], 2.0);
+        out.family("ab", MetricKind::Gauge, "B.").sample(&[], 1.0);
+        out.family("c", MetricKind::Summary, "C.").summary(&[], &[(0.5, 1.5)], 2, 3.0);
         assert_eq!(
             out.into_text(),
             "# HELP a A.\n# TYPE a counter\na{key=\"x\\\"\\\\\\ny\"} 2.0\n\

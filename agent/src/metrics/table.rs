@@ -5,7 +5,7 @@
 
 /// The Prometheus type of a metric family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum MetricKind {
     /// A value that only increases.
     Counter,
     /// A value that can increase or decrease.
@@ -33,19 +33,19 @@ pub enum ApacheType {
 
 /// The description of a metric, as shown in a scrape and in the manual.
 #[derive(Clone, Copy, Debug)]
-pub struct Family {
+pub struct MetricFamily {
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: MetricKind,
     pub labels: &'static [&'static str],
     pub help: &'static str,
 }
 
 impl ApacheType {
-    fn kind(self) -> Kind {
+    fn kind(self) -> MetricKind {
         match self {
-            ApacheType::Gauge => Kind::Gauge,
-            ApacheType::Counter | ApacheType::CounterOf3_10 => Kind::Counter,
-            ApacheType::Median | ApacheType::Quantiles | ApacheType::Pauses => Kind::Summary,
+            ApacheType::Gauge => MetricKind::Gauge,
+            ApacheType::Counter | ApacheType::CounterOf3_10 => MetricKind::Counter,
+            ApacheType::Median | ApacheType::Quantiles | ApacheType::Pauses => MetricKind::Summary,
         }
     }
 }
@@ -60,16 +60,16 @@ macro_rules! metrics {
         pub enum Metric { $($($apache,)*)* $($own,)* }
 
         /// The ZooKeeper-compatible metrics, each with its type and whether it has a `key` label.
-        pub const APACHE: &[(Metric, ApacheType, bool)] =
+        pub const ZOOKEEPER_METRICS: &[(Metric, ApacheType, bool)] =
             &[$($((Metric::$apache, ApacheType::$type, $has_key),)*)*];
 
         /// The metrics specific to zk-agent, and the process metrics.
-        pub const OWN: &[Metric] = &[$(Metric::$own,)*];
+        pub const NATIVE_METRICS: &[Metric] = &[$(Metric::$own,)*];
 
         impl Metric {
             /// Returns the metric's description. ZooKeeper's metrics use their name as the help
             /// text.
-            pub fn family(self) -> Family {
+            pub fn family(self) -> MetricFamily {
                 let (name, kind, labels, help): (_, _, &[&str], _) = match self {
                     $($(Metric::$apache => {
                         let labels: &[&str] = if $has_key { &["key"] } else { &[] };
@@ -77,10 +77,10 @@ macro_rules! metrics {
                     })*)*
                     $(Metric::$own => {
                         let labels: &[&str] = &[$(stringify!($label)),*];
-                        (stringify!($own), Kind::$kind, labels, $help)
+                        (stringify!($own), MetricKind::$kind, labels, $help)
                     })*
                 };
-                Family { name, kind, labels, help }
+                MetricFamily { name, kind, labels, help }
             }
         }
     };

@@ -3,7 +3,7 @@
 //! `ZK_WRITE_MANUAL=1 cargo test manual` writes it.
 
 use zk_agent::commands::line::help;
-use zk_agent::metrics::table::{Family, OWN};
+use zk_agent::metrics::table::{MetricFamily, NATIVE_METRICS};
 use zk_agent::settings::keys::{self, Key, Part, Preset, SECTIONS, Support, ValueType};
 
 const HEAD: &str = "| Setting | Default | Description |\n|---|---|---|\n";
@@ -85,8 +85,8 @@ fn other_keys() -> String {
 }
 
 fn metrics() -> String {
-    let rows = OWN.iter().filter_map(|metric| {
-        let Family { name, labels, help, .. } = metric.family();
+    let rows = NATIVE_METRICS.iter().filter_map(|metric| {
+        let MetricFamily { name, labels, help, .. } = metric.family();
         let labels =
             if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
         Some(format!("| `{}{labels}` | {help} |\n", name.strip_prefix("zk_agent_")?))
