@@ -396,7 +396,8 @@ mod tests {
     use super::*;
     use crate::admin::collect;
     use crate::metrics::apache::complete_mntr;
-    use crate::settings::{self, Source};
+    use crate::settings::{self, PortKind, Source};
+    use zk_wire::wording::is_refusal;
     use zk_wire::{StatPersisted, Zxid};
 
     const FIRST: i64 = 0x1000026d6a20000;
@@ -508,6 +509,39 @@ mod tests {
             "zk_connection_drop_probability\t0.0",
         ] {
             assert!(text.lines().any(|other| other == line), "{line} is missing in {text}");
+        }
+    }
+
+    /// Goal: `cons` and `stat` are refused once their connection list needs too much memory.
+    ///
+    /// Method: add connections under a 4 KiB limit, because reaching the server's smallest real
+    /// limit would take thousands of them. `cons` has longer lines, so it is refused first.
+    #[test]
+    fn cons_and_stat_are_refused_when_they_need_too_much_memory() {
+        const BYTES_MAX: usize = 4 << 10;
+        let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
+        let settings = settings::load(&Source { overrides, ..Source::default() }).unwrap();
+        let now = Now::default();
+        let core = sample(&settings.core, now);
+        let mut clients = Clients::new(settings.limits.clone(), 100);
+        let poll = mio::Poll::new().unwrap();
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+
+        let cases = [(2, vec![]), (8, vec![Word::Cons]), (20, vec![Word::Cons, Word::Stat])];
+        for (count, refused) in cases {
+            while clients.count() < count {
+                let socket = mio::net::TcpStream::connect(address).unwrap();
+                clients.admit((socket, address, PortKind::Plain), poll.registry(), now, 0).unwrap();
+            }
+            for word in [Word::Cons, Word::Stat, Word::Srvr] {
+                let refusal = budget::refusal(word, &core, &clients, BYTES_MAX);
+                assert_eq!(refusal.is_some(), refused.contains(&word), "{word}, {count} clients");
+                if let Some(line) = refusal {
+                    assert!(is_refusal(&line), "{line}");
+                    assert!(line.contains(&format!("{word} needs more than")), "{line}");
+                }
+            }
         }
     }
 
