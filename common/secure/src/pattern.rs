@@ -4,6 +4,8 @@
 //! Syntax that regex-lite lacks or reads differently is refused, so a pattern never gives another
 //! result than in Java. The crate's README lists it, and `tests/tests/interop/rules` compares the two.
 
+use std::fmt;
+
 use regex_lite::{Captures, Regex, RegexBuilder};
 
 /// Most memory for a compiled pattern, in which counted repetitions are written out.
@@ -15,6 +17,70 @@ const POSIX: [&str; 13] = [
     "Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank",
     "Cntrl", "XDigit", "Space",
 ];
+
+/// A pattern is invalid, or uses syntax that cannot be translated faithfully.
+#[derive(Debug)]
+enum SyntaxError {
+    /// This closing delimiter is missing.
+    Unclosed(char),
+    UnopenedGroup,
+    TooDeep,
+    PossessiveQuantifier,
+    EmptyRepetition,
+    /// A special group with this prefix, such as `?=`.
+    UnsupportedGroup(String),
+    DuplicateGroupName,
+    InvalidCount,
+    NothingToRepeat(char),
+    NestedClass,
+    ClassInRange,
+    TrailingBackslash,
+    UnsupportedProperty,
+    UnsupportedEscape(char),
+    InvalidCodePoint,
+}
+
+impl fmt::Display for SyntaxError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unclosed(delimiter) => write!(f, "a closing {delimiter} is missing"),
+            Self::UnopenedGroup => f.write_str("the pattern has an unmatched closing parenthesis"),
+            Self::TooDeep => write!(f, "the pattern has more than {DEPTH_MAX} nested groups"),
+            Self::PossessiveQuantifier => {
+                f.write_str("a possessive quantifier is not supported; remove the trailing +")
+            }
+            Self::EmptyRepetition => f.write_str(
+                "repeating an expression that can be empty is not supported in this form; make \
+                 it match at least one character",
+            ),
+            Self::UnsupportedGroup(prefix) => write!(
+                f,
+                "({prefix} is not supported; use only (?:…), (?<name>…), (?i), (?-i) and (?s)"
+            ),
+            Self::DuplicateGroupName => f.write_str("two groups have the same name"),
+            Self::InvalidCount => {
+                f.write_str("invalid repetition count after {; write \\{ to match it literally")
+            }
+            Self::NothingToRepeat(symbol) => {
+                write!(f, "{symbol} has nothing to repeat; write \\{symbol} to match it literally")
+            }
+            Self::NestedClass => {
+                f.write_str("[ and && in […] are not supported; list the characters instead")
+            }
+            Self::ClassInRange => {
+                f.write_str("a range ends with a character class; write \\- to match a hyphen")
+            }
+            Self::TrailingBackslash => f.write_str("the pattern ends with a backslash"),
+            Self::UnsupportedProperty => {
+                f.write_str("\\p is supported only with a POSIX class, such as Alpha")
+            }
+            Self::UnsupportedEscape(letter) => write!(f, "\\{letter} is not supported"),
+            Self::InvalidCodePoint => {
+                f.write_str("\\x or \\u is not followed by a valid hexadecimal code point")
+            }
+        }
+    }
+}
 
 /// A pattern, ready for searches.
 #[derive(Clone, Debug)]
@@ -43,9 +109,9 @@ impl Pattern {
     pub fn parse(text: &str) -> Result<Pattern, String> {
         let plain = without_quotes(text);
         let mut reader = Reader { rest: &plain, groups: Groups::default(), ignores_case: false };
-        let translated = reader.alternatives(0)?.text;
+        let translated = reader.alternatives(0).map_err(|error| error.to_string())?.text;
         if !reader.rest.is_empty() {
-            return Err("a ) has no (".to_string());
+            return Err(SyntaxError::UnopenedGroup.to_string());
         }
         let build = |text: &str| {
             let built = RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build();
@@ -153,16 +219,16 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the text before `end`, and consumes both.
-    fn until(&mut self, end: char) -> Result<&'a str, String> {
-        let (before, rest) = self.rest.split_once(end).ok_or(format!("a {end} is missing"))?;
+    fn until(&mut self, end: char) -> Result<&'a str, SyntaxError> {
+        let (before, rest) = self.rest.split_once(end).ok_or(SyntaxError::Unclosed(end))?;
         self.rest = rest;
         Ok(before)
     }
 
     /// Reads up to the end, or to a `)` that it does not consume.
-    fn alternatives(&mut self, depth: usize) -> Result<Part, String> {
+    fn alternatives(&mut self, depth: usize) -> Result<Part, SyntaxError> {
         if depth > DEPTH_MAX {
-            return Err(format!("it has more than {DEPTH_MAX} nested groups"));
+            return Err(SyntaxError::TooDeep);
         }
         let mut all = self.sequence(depth)?;
         while self.skip("|") {
@@ -173,7 +239,7 @@ impl<'a> Reader<'a> {
         Ok(all)
     }
 
-    fn sequence(&mut self, depth: usize) -> Result<Part, String> {
+    fn sequence(&mut self, depth: usize) -> Result<Part, SyntaxError> {
         let mut all = Part { text: String::new(), empty: Empty::Last };
         while !self.rest.is_empty() && !self.rest.starts_with(['|', ')']) {
             if let Some(flag) = ["(?i)", "(?-i)", "(?s)"].into_iter().find(|it| self.skip(it)) {
@@ -188,12 +254,12 @@ impl<'a> Reader<'a> {
     }
 
     /// A character, class, anchor or group, with its repetition.
-    fn repeated(&mut self, depth: usize) -> Result<Part, String> {
+    fn repeated(&mut self, depth: usize) -> Result<Part, SyntaxError> {
         let outside = self.ignores_case;
         let (opening, before) = (self.opening()?, self.groups.names.len());
         let inner = if opening.is_empty() { self.single()? } else { self.alternatives(depth + 1)? };
         if !opening.is_empty() && !self.skip(")") {
-            return Err("a ( has no )".to_string());
+            return Err(SyntaxError::Unclosed(')'));
         }
         self.ignores_case = outside;
         let opening = if opening.is_empty() { "(?:" } else { opening };
@@ -201,7 +267,7 @@ impl<'a> Reader<'a> {
         let Some((least, most)) = self.count()? else { return Ok(Part { text, ..inner }) };
         let lazy = if self.skip("?") { "?" } else { "" };
         if self.rest.starts_with('+') {
-            return Err("a possessive repetition is not supported; remove its +".to_string());
+            return Err(SyntaxError::PossessiveQuantifier);
         }
         let count =
             format!("{{{least},{}}}{lazy}", most.map_or(String::new(), |it| it.to_string()));
@@ -219,9 +285,7 @@ impl<'a> Reader<'a> {
             return Ok(Part { text: text + &count, empty });
         }
         if empty != Empty::Last || most.is_some() || least > 1 || !nested.is_empty() {
-            return Err("this repetition of something that can be empty is not supported; make \
-                        it match at least one character"
-                .to_string());
+            return Err(SyntaxError::EmptyRepetition);
         }
         // Java ends such a repetition with an empty round, whose text the group keeps.
         Ok(Part { text: format!("(?:{})*{opening})", inner.text), empty })
@@ -245,7 +309,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The beginning of a group; empty if none comes next.
-    fn opening(&mut self) -> Result<&'static str, String> {
+    fn opening(&mut self) -> Result<&'static str, SyntaxError> {
         if let Some(plain) = ["(?:", "(?i:", "(?-i:"].into_iter().find(|it| self.skip(it)) {
             self.set_flag(plain);
             return Ok("(?:");
@@ -257,14 +321,11 @@ impl<'a> Reader<'a> {
         if self.rest.starts_with('?') {
             let after = self.rest.strip_prefix("?<").unwrap_or_default();
             if !after.starts_with(|char: char| char.is_ascii_alphabetic()) {
-                let shown: String = self.rest.chars().take(2).collect();
-                return Err(format!(
-                    "({shown} is not supported; there are (?:…), (?<name>…), (?i), (?-i) and (?s)"
-                ));
+                return Err(SyntaxError::UnsupportedGroup(self.rest.chars().take(2).collect()));
             }
             name = &self.until('>')?[2..];
             if self.groups.names.iter().any(|known| known == name) {
-                return Err("two groups have the same name".to_string());
+                return Err(SyntaxError::DuplicateGroupName);
             }
         }
         self.groups.names.push(name.to_string());
@@ -272,26 +333,28 @@ impl<'a> Reader<'a> {
     }
 
     /// The least and the most rounds of a repetition, if one comes next.
-    fn count(&mut self) -> Result<Option<(u32, Option<u32>)>, String> {
+    fn count(&mut self) -> Result<Option<(u32, Option<u32>)>, SyntaxError> {
         let signs = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
         if !self.skip("{") {
             return Ok(signs.into_iter().find(|(sign, _)| self.skip(sign)).map(|it| it.1));
         }
         let text = self.until('}')?;
-        let (least, most) = text.split_once(',').unwrap_or((text, text));
-        match (least.parse(), Some(most).filter(|it| !it.is_empty()).map(str::parse).transpose()) {
-            (Ok(least), Ok(most)) if !text.contains('+') => Ok(Some((least, most))),
-            _ => Err("{ begins no count; write \\{ for the character".to_string()),
+        if text.contains('+') {
+            return Err(SyntaxError::InvalidCount);
         }
+        let parse = |digits: &str| digits.parse::<u32>().map_err(|_| SyntaxError::InvalidCount);
+        let (min, max) = text.split_once(',').unwrap_or((text, text));
+        let max = if max.is_empty() { None } else { Some(parse(max)?) };
+        Ok(Some((parse(min)?, max)))
     }
 
-    fn single(&mut self) -> Result<Part, String> {
+    fn single(&mut self) -> Result<Part, SyntaxError> {
         let anchors = [("^", "^"), ("\\A", "^"), ("$", "$"), ("\\z", "$"), ("\\Z", "$")];
         if let Some((_, anchor)) = anchors.into_iter().find(|(java, _)| self.skip(java)) {
             return Ok(Part { text: anchor.to_string(), empty: Empty::Sometimes });
         }
-        if let Some(sign) = self.rest.chars().next().filter(|it| "*+?{".contains(*it)) {
-            return Err(format!("{sign} has nothing to repeat; write \\{sign} for the character"));
+        if let Some(symbol @ ('*' | '+' | '?' | '{')) = self.rest.chars().next() {
+            return Err(SyntaxError::NothingToRepeat(symbol));
         }
         let text = match () {
             () if self.skip(".") => ".".to_string(),
@@ -305,11 +368,11 @@ impl<'a> Reader<'a> {
     }
 
     /// The class after its `[`. A `]` in the first place is a member.
-    fn set(&mut self) -> Result<String, String> {
+    fn set(&mut self) -> Result<String, SyntaxError> {
         let mut text = if self.skip("^") { "[^" } else { "[" }.to_string();
         loop {
             if self.rest.starts_with('[') || self.rest.starts_with("&&") {
-                return Err("[ and && in […] are not supported; list the characters".to_string());
+                return Err(SyntaxError::NestedClass);
             }
             match self.member()? {
                 Member::Class(class) => text += &class,
@@ -319,7 +382,7 @@ impl<'a> Reader<'a> {
                         && self.skip("-");
                     let last = if is_range { self.member()? } else { Member::Char(first) };
                     let Member::Char(last) = last else {
-                        return Err("a range ends with a class; write \\-".to_string());
+                        return Err(SyntaxError::ClassInRange);
                     };
                     text += &self.range(first, last);
                 }
@@ -330,18 +393,18 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn member(&mut self) -> Result<Member, String> {
+    fn member(&mut self) -> Result<Member, SyntaxError> {
         if !self.skip("\\") {
-            return self.take().map(Member::Char).ok_or("a [ has no ]".to_string());
+            return self.take().map(Member::Char).ok_or(SyntaxError::Unclosed(']'));
         }
-        let char = match self.take().ok_or("it ends with a backslash")? {
+        let char = match self.take().ok_or(SyntaxError::TrailingBackslash)? {
             class @ ('d' | 'D' | 'w' | 'W' | 's' | 'S') => {
                 return Ok(Member::Class(format!("\\{class}")));
             }
             'p' if self.skip("{") => {
                 let name = self.until('}')?;
                 if !POSIX.contains(&name) {
-                    return Err("\\p is supported only with a POSIX class, such as Alpha".into());
+                    return Err(SyntaxError::UnsupportedProperty);
                 }
                 let is_folded = self.ignores_case && matches!(name, "Lower" | "Upper");
                 let name = if is_folded { "Alpha" } else { name };
@@ -357,14 +420,14 @@ impl<'a> Reader<'a> {
             'a' => '\x07',
             'e' => '\x1b',
             char if char.is_ascii_alphanumeric() => {
-                return Err(format!("\\{char} is not supported"));
+                return Err(SyntaxError::UnsupportedEscape(char));
             }
             char => char,
         };
         Ok(Member::Char(char))
     }
 
-    fn coded(&mut self, digits: usize) -> Result<char, String> {
+    fn coded(&mut self, digits: usize) -> Result<char, SyntaxError> {
         let (code, rest) = self.rest.split_at_checked(digits).unwrap_or_default();
         self.rest = rest;
         coded(code)
@@ -372,9 +435,11 @@ impl<'a> Reader<'a> {
 }
 
 /// The character with this hexadecimal code.
-fn coded(code: &str) -> Result<char, String> {
-    let number = u32::from_str_radix(code, 16).ok().filter(|_| !code.starts_with('+'));
-    number.and_then(char::from_u32).ok_or("\\x or \\u is not followed by a character's code".into())
+fn coded(code: &str) -> Result<char, SyntaxError> {
+    if code.starts_with('+') {
+        return Err(SyntaxError::InvalidCodePoint);
+    }
+    u32::from_str_radix(code, 16).ok().and_then(char::from_u32).ok_or(SyntaxError::InvalidCodePoint)
 }
 
 #[cfg(test)]
@@ -443,22 +508,22 @@ mod tests {
     #[test]
     fn other_syntax_is_refused_by_name() {
         for (pattern, reason) in [
-            ("a{x}", "{ begins no count"),
+            ("a{x}", "invalid repetition count"),
             ("a++", "possessive"),
             ("*a", "* has nothing to repeat"),
             ("a{2}{3}", "{ has nothing to repeat"),
             ("(?=a)", "(?= is not supported"),
             ("(|a)*", "can be empty"),
-            ("(a", "a ( has no )"),
-            ("a)b", "a ) has no ("),
-            ("[]", "a [ has no ]"),
+            ("(a", "a closing ) is missing"),
+            ("a)b", "unmatched closing parenthesis"),
+            ("[]", "a closing ] is missing"),
             ("[a[b]]", "[ and && in […]"),
             ("[a&&b]", "[ and && in […]"),
             ("[b-a]", "range"),
             ("\\bx", "\\b is not supported"),
             ("\\p{L}", "POSIX"),
             ("(a)\\1", "\\1 is not supported"),
-            ("a\\", "it ends with a backslash"),
+            ("a\\", "the pattern ends with a backslash"),
             ("(a{1000}){1000}", "size limit"),
             (&"(".repeat(100_000), "nested groups"),
         ] {

@@ -12,13 +12,15 @@
 //! random `nonce` and `cnonce`. Comparisons take constant time, and an unknown user costs the
 //! server the same hash as a known one.
 
-use super::fields::Fields;
-use super::{ClientStep, Step, jaas, shown};
-use base64::Engine;
-use md5::{Digest, Md5};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
+
+use base64::Engine;
+use md5::{Digest, Md5};
+
+use super::fields::{FieldError, Fields};
+use super::{ClientStep, Step, jaas, shown};
 
 /// The user whose password `SASLAuthenticationProvider.superPassword` sets.
 const SUPER: &str = "super";
@@ -132,6 +134,47 @@ pub fn user_lines(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The reason for rejecting a challenge or a response.
+enum DigestError {
+    Field(FieldError),
+    UnsupportedCharset,
+    /// The described field is not valid UTF-8.
+    InvalidUtf8(&'static str),
+    UnknownUser(String),
+    WrongPassword(String),
+    /// This user sent an authorization ID other than its own name.
+    Impersonation(String),
+    NoChallenge,
+    SecurityLayerRequired,
+}
+
+impl From<FieldError> for DigestError {
+    fn from(error: FieldError) -> DigestError {
+        DigestError::Field(error)
+    }
+}
+
+impl fmt::Display for DigestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DigestError::Field(error) => write!(f, "{error}"),
+            DigestError::UnsupportedCharset => f.write_str("the response's charset is not utf-8"),
+            DigestError::InvalidUtf8(field) => write!(f, "the {field} is not valid UTF-8"),
+            DigestError::UnknownUser(user) => write!(f, "no such user: {}", shown(user)),
+            DigestError::WrongPassword(user) => write!(f, "wrong password: {}", shown(user)),
+            DigestError::Impersonation(user) => {
+                write!(f, "{} wants to act as another user", shown(user))
+            }
+            DigestError::NoChallenge => {
+                f.write_str("the server sent no challenge: it offers no DIGEST-MD5")
+            }
+            DigestError::SecurityLayerRequired => {
+                f.write_str("the server insists on signed or encrypted packets (qop)")
+            }
+        }
+    }
+}
+
 enum State {
     Start,
     Challenged,
@@ -175,7 +218,7 @@ impl Server {
             }
             State::Challenged => match self.verify(users, token) {
                 Ok((answer, id)) => Step::Done { token: Some(answer.into_bytes()), id },
-                Err(reason) => Step::Refused(reason),
+                Err(error) => Step::Refused(error.to_string()),
             },
             State::Over => Step::Refused(
                 "the client sent more after its authentication had ended; it must connect again"
@@ -184,16 +227,16 @@ impl Server {
         }
     }
 
-    fn verify(&self, users: &Users, token: &[u8]) -> Result<(String, String), String> {
+    fn verify(&self, users: &Users, token: &[u8]) -> Result<(String, String), DigestError> {
         let fields = Fields::parse(token)?;
         let uri = self.service.uri();
         let utf8 = match fields.get("charset") {
             None => false,
             Some(name) if name.eq_ignore_ascii_case(b"utf-8") => true,
-            Some(_) => return Err("the response's charset is not utf-8".to_string()),
+            Some(_) => return Err(DigestError::UnsupportedCharset),
         };
         let user = decode(fields.need("username")?, utf8)
-            .ok_or("the response's username is not UTF-8, which its charset promises")?;
+            .ok_or(DigestError::InvalidUtf8("response's username"))?;
         fields.expect("realm", self.service.host)?;
         fields.expect("nonce", &self.nonce)?;
         fields.expect("nc", NONCE_COUNT)?;
@@ -206,8 +249,8 @@ impl Server {
 
         // An unknown user gets a password that is never accepted, so that its refusal takes as
         // long.
-        let known = users.passwords.get(&*user);
-        let password = known.map_or("no such user", String::as_str);
+        let stored_password = users.passwords.get(&*user);
+        let password = stored_password.map_or("no such user", String::as_str);
         // Java hashes names and passwords in ISO 8859-1 where they fit, as the RFC requires; other
         // clients always hash in UTF-8. Both are tried for every user, which changes nothing for
         // ASCII.
@@ -216,17 +259,19 @@ impl Server {
             let secret = secret(&text(&user), &text(self.service.host), &text(password));
             let a1 = a1(&secret, self.nonce.as_bytes(), cnonce, authzid);
             let right = same(answer_of(&a1, &self.nonce, cnonce, "AUTHENTICATE:", &uri), response);
-            if right && known.is_some() {
+            if right && stored_password.is_some() {
                 answer = Some(answer_of(&a1, &self.nonce, cnonce, ":", &uri));
             }
         }
         let user = user.into_owned();
-        let answer = answer.ok_or_else(|| {
-            let cause = if known.is_some() { "wrong password" } else { "no such user" };
-            format!("{cause}: {}", shown(&user))
-        })?;
+        let Some(answer) = answer else {
+            return Err(match stored_password {
+                Some(_) => DigestError::WrongPassword(user),
+                None => DigestError::UnknownUser(user),
+            });
+        };
         if self.service == QUORUM && authzid.is_some_and(|id| id != user.as_bytes()) {
-            return Err(format!("{} wants to act as another user", shown(&user)));
+            return Err(DigestError::Impersonation(user));
         }
         Ok((format!("rspauth={answer}"), user))
     }
@@ -273,7 +318,7 @@ impl Client {
                     self.state = ClientState::Answered(expected);
                     ClientStep::Continue(response)
                 }
-                Err(reason) => ClientStep::Refused(reason),
+                Err(error) => ClientStep::Refused(error.to_string()),
             },
             ClientState::Answered(expected) => {
                 let answer = Fields::parse(token);
@@ -296,23 +341,24 @@ impl Client {
     }
 
     /// The response to the server's challenge, and the `rspauth` that must follow.
-    fn respond(&self, token: &[u8]) -> Result<(Vec<u8>, String), String> {
+    fn respond(&self, token: &[u8]) -> Result<(Vec<u8>, String), DigestError> {
         if token.is_empty() {
-            return Err("the server sent no challenge: it offers no DIGEST-MD5".to_string());
+            return Err(DigestError::NoChallenge);
         }
         let fields = Fields::parse(token)?;
         fields.expect("algorithm", "md5-sess")?;
         let nonce = fields.need("nonce")?;
-        let nonce = std::str::from_utf8(nonce).map_err(|_| "the server's nonce is not text")?;
+        let nonce =
+            std::str::from_utf8(nonce).map_err(|_| DigestError::InvalidUtf8("server's nonce"))?;
         let offers =
             |qop: &[u8]| qop.split(|byte| *byte == b',').any(|one| one.trim_ascii() == b"auth");
         if fields.get("qop").is_some_and(|qop| !offers(qop)) {
-            return Err("the server insists on signed or encrypted packets (qop)".to_string());
+            return Err(DigestError::SecurityLayerRequired);
         }
         let utf8 = fields.get("charset").is_some();
         let (service, host) = (&self.service.0, &self.service.1);
         let realm = fields.get("realm").unwrap_or(host.as_bytes());
-        let realm = decode(realm, utf8).ok_or("the server's realm is not UTF-8")?;
+        let realm = decode(realm, utf8).ok_or(DigestError::InvalidUtf8("server's realm"))?;
         let uri = format!("{service}/{host}");
 
         let secret =

@@ -4,6 +4,7 @@
 //! may appear only once. Values are borrowed from the token unless they contain a backslash.
 
 use std::borrow::Cow;
+use std::fmt;
 
 /// All keys of challenge, response and answer that are read.
 const KEYS: [&str; 12] = [
@@ -21,6 +22,32 @@ const KEYS: [&str; 12] = [
     "rspauth",
 ];
 
+/// An invalid field in a token. The error names the field, but never contains the received value.
+#[derive(Debug)]
+pub enum FieldError {
+    NoValue(&'static str),
+    UnclosedQuote(&'static str),
+    NoComma(&'static str),
+    Duplicate(&'static str),
+    Missing(&'static str),
+    WrongValue { key: &'static str, expected: String },
+}
+
+impl fmt::Display for FieldError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FieldError::NoValue(key) => write!(f, "{key} has no value"),
+            FieldError::UnclosedQuote(key) => write!(f, "the quote of {key} is not closed"),
+            FieldError::NoComma(key) => write!(f, "no comma after {key}"),
+            FieldError::Duplicate(key) => write!(f, "{key} appears twice"),
+            FieldError::Missing(key) => write!(f, "{key} is missing"),
+            FieldError::WrongValue { key, expected } => write!(f, "{key} is not {expected}"),
+        }
+    }
+}
+
+impl std::error::Error for FieldError {}
+
 /// The fields of one token.
 pub struct Fields<'a> {
     values: [Option<Cow<'a, [u8]>>; KEYS.len()],
@@ -28,7 +55,7 @@ pub struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     /// The error names the field, never its value.
-    pub fn parse(token: &'a [u8]) -> Result<Fields<'a>, String> {
+    pub fn parse(token: &'a [u8]) -> Result<Fields<'a>, FieldError> {
         let mut fields = Fields { values: Default::default() };
         let mut rest = token;
         loop {
@@ -40,23 +67,22 @@ impl<'a> Fields<'a> {
             let known = KEYS.iter().position(|known| key.eq_ignore_ascii_case(known.as_bytes()));
             let name = known.map_or("a field that is not known", |at| KEYS[at]);
             rest = skip(rest, is_blank);
-            rest = rest.strip_prefix(b"=").ok_or_else(|| format!("{name} has no value"))?;
+            rest = rest.strip_prefix(b"=").ok_or(FieldError::NoValue(name))?;
             rest = skip(rest, is_blank);
             let value = match rest.strip_prefix(b"\"") {
                 Some(quoted) => {
                     rest = quoted;
-                    unquote(&mut rest)
-                        .ok_or_else(|| format!("the quote of {name} is not closed"))?
+                    unquote(&mut rest).ok_or(FieldError::UnclosedQuote(name))?
                 }
                 None => Cow::Borrowed(until(&mut rest, |byte| is_blank(byte) || byte == b',')),
             };
             if rest.first().is_some_and(|byte| !is_blank(*byte) && *byte != b',') {
-                return Err(format!("no comma after {name}"));
+                return Err(FieldError::NoComma(name));
             }
             if let Some(at) = known
                 && fields.values[at].replace(value).is_some()
             {
-                return Err(format!("{name} appears twice"));
+                return Err(FieldError::Duplicate(name));
             }
         }
     }
@@ -68,16 +94,16 @@ impl<'a> Fields<'a> {
     }
 
     /// The value of a key that must be there.
-    pub fn need(&self, key: &str) -> Result<&[u8], String> {
-        self.get(key).ok_or_else(|| format!("{key} is missing"))
+    pub fn need(&self, key: &'static str) -> Result<&[u8], FieldError> {
+        self.get(key).ok_or(FieldError::Missing(key))
     }
 
     /// Refuses a key that is missing or has another value.
-    pub fn expect(&self, key: &str, value: &str) -> Result<(), String> {
+    pub fn expect(&self, key: &'static str, value: &str) -> Result<(), FieldError> {
         if self.need(key)? == value.as_bytes() {
             return Ok(());
         }
-        Err(format!("{key} is not {value}"))
+        Err(FieldError::WrongValue { key, expected: value.to_owned() })
     }
 }
 

@@ -378,7 +378,7 @@ mod tests {
             ("RULE:[1:$1](a", "the ( after ] has no )"),
             (r"RULE:[1:$1](a\b)", r"in (…): \b is not supported"),
             ("RULE:[1:$1]s/a/b", "s/from/to/ needs three slashes"),
-            ("RULE:[1:$1]s/(a/b/", "in s/…/: a ( has no )"),
+            ("RULE:[1:$1]s/(a/b/", "in s/…/: a closing ) is missing"),
             (
                 "RULE:[1:$1]s/((a)b)*/$2/",
                 "the text of group 2, inside a repeated group, is not kept; use the outer group",

@@ -18,6 +18,7 @@ const KEYS_USED_UP: &str = "the keys of this connection have encrypted as many r
 pub struct Error {
     text: String,
     pub(super) outcome: Outcome,
+    keys_exhausted: bool,
 }
 
 impl Error {
@@ -29,17 +30,21 @@ impl Error {
 
     /// Whether this side has ended a healthy connection, because it may encrypt no more.
     pub fn has_used_up_keys(&self) -> bool {
-        self.text == KEYS_USED_UP
+        self.keys_exhausted
     }
 
     pub(super) fn new(text: impl Into<String>) -> Error {
-        Error { text: text.into(), outcome: Outcome::Protocol }
+        Error::with_outcome(text.into(), Outcome::Protocol)
+    }
+
+    fn with_outcome(text: String, outcome: Outcome) -> Error {
+        Error { text, outcome, keys_exhausted: false }
     }
 
     pub(super) fn plain_text() -> Error {
         let text = "the other side sends plain text to a connection with TLS; switch TLS on \
                     there, or connect to the port for plain text";
-        Error { text: text.to_owned(), outcome: Outcome::PlainText }
+        Error::with_outcome(text.to_owned(), Outcome::PlainText)
     }
 
     /// Whether the ClientHello has no signature algorithms, which came with TLS 1.2.
@@ -75,14 +80,15 @@ impl Error {
             Cause::FailedToGetCurrentTime => "the system's date is before 1970; set it".to_owned(),
             error => format!("tls failed: {error}; see the log of the other side"),
         };
-        Error { text, outcome: Outcome::of(error) }
+        let keys_exhausted = matches!(error, rustls::Error::EncryptError);
+        Error { text, outcome: Outcome::of(error), keys_exhausted }
     }
 
     /// A server's certificate lacks the name that was dialled.
     pub(super) fn of_name(info: &Info, dialled: &str) -> Error {
         let (subject, dialled, names) = (quoted(&info.subject), quoted(dialled), names_text(info));
         let text = format!("the certificate of {subject} does not fit {dialled}: it {names}");
-        Error { text, outcome: Outcome::Name }
+        Error::with_outcome(text, Outcome::Name)
     }
 }
 
@@ -177,7 +183,7 @@ impl From<Fault> for Error {
             Kind::Dates => Outcome::Expired,
             Kind::Usage => Outcome::Usage,
         };
-        Error { text: fault.to_string(), outcome }
+        Error::with_outcome(fault.to_string(), outcome)
     }
 }
 
