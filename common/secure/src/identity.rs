@@ -22,7 +22,9 @@ pub enum Kind {
 impl Kind {
     /// The kind with this number.
     pub fn of(number: i64) -> Option<Kind> {
-        [Kind::Email, Kind::Dns, Kind::Uri, Kind::Address].into_iter().find(|k| *k as i64 == number)
+        [Kind::Email, Kind::Dns, Kind::Uri, Kind::Address]
+            .into_iter()
+            .find(|kind| *kind as i64 == number)
     }
 }
 
@@ -31,7 +33,7 @@ impl Kind {
 pub struct Alternative {
     kind: Kind,
     /// Exactly one name of the kind has to contain a match of this.
-    wanted: Pattern,
+    selector: Pattern,
     /// The id is a group of this pattern's first match in that name.
     extract: Pattern,
     group: usize,
@@ -44,14 +46,16 @@ impl Alternative {
     /// When `extract` has no such group, or does not keep its text.
     pub fn new(
         kind: Kind,
-        wanted: Pattern,
+        selector: Pattern,
         extract: Pattern,
         group: usize,
     ) -> Result<Alternative, String> {
-        match extract.groups() {
-            groups if group > groups => Err(format!("the pattern has {groups} groups")),
-            _ => extract.check_group(group).map(|()| Alternative { kind, wanted, extract, group }),
+        let groups = extract.groups();
+        if group > groups {
+            return Err(format!("the pattern has {groups} groups"));
         }
+        extract.check_group(group)?;
+        Ok(Alternative { kind, selector, extract, group })
     }
 
     fn of(&self, leaf: &[u8]) -> Result<String, String> {
@@ -62,10 +66,11 @@ impl Alternative {
             Kind::Uri => info.uris,
             Kind::Address => info.addresses.iter().map(|address| address.to_string()).collect(),
         };
+
         let usable = names.iter().filter(|name| name.len() <= NAME_BYTES_MAX && is_one_line(name));
-        let mut fitting = usable.filter(|name| self.wanted.find(name, 0).is_some());
+        let mut matching = usable.filter(|name| self.selector.find(name, 0).is_some());
         let subject = printable(&info.subject);
-        let (Some(name), None) = (fitting.next(), fitting.next()) else {
+        let (Some(name), None) = (matching.next(), matching.next()) else {
             let kind = self.kind;
             return Err(format!(
                 "the certificate of {subject} does not have exactly one alternative name of type {} \
@@ -73,8 +78,9 @@ impl Alternative {
                 kind as i64
             ));
         };
-        let found = self.extract.find(name, 0).and_then(|found| found.get(self.group));
-        match found.filter(|id| !id.is_empty()) {
+
+        let captures = self.extract.find(name, 0);
+        match captures.and_then(|captures| captures.get(self.group)).filter(|id| !id.is_empty()) {
             Some(id) => Ok(id.as_str().to_owned()),
             None => {
                 Err(format!("no id can be taken from the names of the certificate of {subject}"))
@@ -118,19 +124,19 @@ mod tests {
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
     }
 
-    fn rule(kind: i64, wanted: &str, extract: &str, group: usize) -> ClientId {
-        let [wanted, extract] = [wanted, extract].map(|text| Pattern::parse(text).unwrap());
-        let rule = Alternative::new(Kind::of(kind).unwrap(), wanted, extract, group);
+    fn rule(kind: i64, selector: &str, extract: &str, group: usize) -> ClientId {
+        let [selector, extract] = [selector, extract].map(|text| Pattern::parse(text).unwrap());
+        let rule = Alternative::new(Kind::of(kind).unwrap(), selector, extract, group);
         ClientId::Alternative(Box::new(rule.unwrap()))
     }
 
     #[test]
     fn a_name_that_fits_is_the_id_and_nothing_else_is() {
         let web = "spiffe://example.org/ns/prod/web";
-        let one = certificate(&["https://example.org", web]);
-        assert_eq!(rule(6, "^spiffe:", ".*", 0).of(&one).unwrap(), web);
-        assert_eq!(rule(6, "^spiffe:", "/ns/(.*)/(.*)", 2).of(&one).unwrap(), "web");
-        assert_eq!(rule(2, ".*", ".*", 0).of(&one).unwrap(), "web.example");
+        let leaf = certificate(&["https://example.org", web]);
+        assert_eq!(rule(6, "^spiffe:", ".*", 0).of(&leaf).unwrap(), web);
+        assert_eq!(rule(6, "^spiffe:", "/ns/(.*)/(.*)", 2).of(&leaf).unwrap(), "web");
+        assert_eq!(rule(2, ".*", ".*", 0).of(&leaf).unwrap(), "web.example");
         // Two names fit; no name fits; the certificate has no name of the kind; the id would be empty.
         for id in [
             rule(6, ".*", ".*", 0),
@@ -138,7 +144,7 @@ mod tests {
             rule(1, ".*", ".*", 0),
             rule(6, "^spiffe:", "x*", 0),
         ] {
-            let reason = id.of(&one).unwrap_err();
+            let reason = id.of(&leaf).unwrap_err();
             assert!(reason.contains("certificate of CN="), "{reason}");
         }
         let long = certificate(&[&format!("spiffe://{}", "a".repeat(NAME_BYTES_MAX))]);
@@ -149,7 +155,7 @@ mod tests {
 
     #[test]
     fn a_group_has_to_be_there() {
-        let [any, one] = [".*", "a(b)"].map(|text| Pattern::parse(text).unwrap());
-        assert!(Alternative::new(Kind::Uri, any, one, 2).is_err());
+        let [any, one_group] = [".*", "a(b)"].map(|text| Pattern::parse(text).unwrap());
+        assert!(Alternative::new(Kind::Uri, any, one_group, 2).is_err());
     }
 }

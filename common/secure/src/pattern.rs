@@ -13,7 +13,7 @@ const COMPILED_BYTES_MAX: usize = 256 << 10;
 /// Deepest nesting of groups; each level uses the stack.
 const DEPTH_MAX: usize = 16;
 /// The classes of `\p{…}` that regex-lite has, in lower case.
-const POSIX: [&str; 13] = [
+const POSIX_CLASSES: [&str; 13] = [
     "Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank",
     "Cntrl", "XDigit", "Space",
 ];
@@ -107,17 +107,19 @@ pub fn is_one_line(text: &str) -> bool {
 impl Pattern {
     /// The error names what is refused.
     pub fn parse(text: &str) -> Result<Pattern, String> {
-        let plain = without_quotes(text);
+        let plain = expand_quotes(text);
         let mut reader = Reader { rest: &plain, groups: Groups::default(), ignores_case: false };
         let translated = reader.alternatives(0).map_err(|error| error.to_string())?.text;
         if !reader.rest.is_empty() {
             return Err(SyntaxError::UnopenedGroup.to_string());
         }
+
         let build = |text: &str| {
             let built = RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build();
             built.map_err(|error| error.to_string())
         };
-        let (anywhere, whole) = (build(&translated)?, build(&format!("^(?:{translated})$"))?);
+        let anywhere = build(&translated)?;
+        let whole = build(&format!("^(?:{translated})$"))?;
         Ok(Pattern { anywhere, whole, groups: reader.groups })
     }
 
@@ -128,7 +130,11 @@ impl Pattern {
 
     /// The number of the group `(?<name>…)`.
     pub(crate) fn group_named(&self, name: &str) -> Option<usize> {
-        Some(1 + self.groups.names.iter().position(|it| it == name && !name.is_empty())?)
+        if name.is_empty() {
+            return None;
+        }
+        let index = self.groups.names.iter().position(|group| group == name)?;
+        Some(index + 1)
     }
 
     /// Refuses a group whose text could differ from Java's.
@@ -158,7 +164,7 @@ fn literal(char: char) -> String {
 }
 
 /// Replaces `\Q…\E` by escapes. Without `\E` the rest of the pattern is quoted.
-fn without_quotes(mut rest: &str) -> String {
+fn expand_quotes(mut rest: &str) -> String {
     let mut plain = String::new();
     while let Some((before, after)) = rest.split_once('\\') {
         plain += before;
@@ -168,7 +174,8 @@ fn without_quotes(mut rest: &str) -> String {
             rest = after;
         } else {
             let mut chars = after.chars();
-            plain.extend(std::iter::once('\\').chain(chars.next()));
+            plain.push('\\');
+            plain.extend(chars.next());
             rest = chars.as_str();
         }
     }
@@ -215,7 +222,9 @@ impl<'a> Reader<'a> {
 
     /// Consumes `prefix` if it comes next.
     fn skip(&mut self, prefix: &str) -> bool {
-        self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
+        let Some(rest) = self.rest.strip_prefix(prefix) else { return false };
+        self.rest = rest;
+        true
     }
 
     /// Returns the text before `end`, and consumes both.
@@ -230,61 +239,67 @@ impl<'a> Reader<'a> {
         if depth > DEPTH_MAX {
             return Err(SyntaxError::TooDeep);
         }
-        let mut all = self.sequence(depth)?;
+        let mut combined = self.sequence(depth)?;
         while self.skip("|") {
             let next = self.sequence(depth)?;
-            all.text.extend(["|", &next.text]);
-            all.empty = if all.empty == Empty::Never { next.empty } else { Empty::Sometimes };
+            combined.text.extend(["|", &next.text]);
+            combined.empty =
+                if combined.empty == Empty::Never { next.empty } else { Empty::Sometimes };
         }
-        Ok(all)
+        Ok(combined)
     }
 
     fn sequence(&mut self, depth: usize) -> Result<Part, SyntaxError> {
-        let mut all = Part { text: String::new(), empty: Empty::Last };
+        let mut combined = Part { text: String::new(), empty: Empty::Last };
         while !self.rest.is_empty() && !self.rest.starts_with(['|', ')']) {
-            if let Some(flag) = ["(?i)", "(?-i)", "(?s)"].into_iter().find(|it| self.skip(it)) {
+            if let Some(flag) = ["(?i)", "(?-i)", "(?s)"].into_iter().find(|flag| self.skip(flag)) {
                 self.set_flag(flag);
                 continue;
             }
             let next = self.repeated(depth)?;
-            all.text += &next.text;
-            all.empty = all.empty.min(next.empty);
+            combined.text += &next.text;
+            combined.empty = combined.empty.min(next.empty);
         }
-        Ok(all)
+        Ok(combined)
     }
 
     /// A character, class, anchor or group, with its repetition.
     fn repeated(&mut self, depth: usize) -> Result<Part, SyntaxError> {
-        let outside = self.ignores_case;
-        let (opening, before) = (self.opening()?, self.groups.names.len());
+        let outer_ignores_case = self.ignores_case;
+        let opening = self.opening()?;
+        let groups_before = self.groups.names.len();
         let inner = if opening.is_empty() { self.single()? } else { self.alternatives(depth + 1)? };
         if !opening.is_empty() && !self.skip(")") {
             return Err(SyntaxError::Unclosed(')'));
         }
-        self.ignores_case = outside;
+        self.ignores_case = outer_ignores_case;
         let opening = if opening.is_empty() { "(?:" } else { opening };
         let text = format!("{opening}{})", inner.text);
-        let Some((least, most)) = self.count()? else { return Ok(Part { text, ..inner }) };
+
+        let Some((min, max)) = self.count()? else { return Ok(Part { text, ..inner }) };
         let lazy = if self.skip("?") { "?" } else { "" };
         if self.rest.starts_with('+') {
             return Err(SyntaxError::PossessiveQuantifier);
         }
-        let count =
-            format!("{{{least},{}}}{lazy}", most.map_or(String::new(), |it| it.to_string()));
+        let count = match max {
+            Some(max) => format!("{{{min},{max}}}{lazy}"),
+            None => format!("{{{min},}}{lazy}"),
+        };
         let empty = match inner.empty {
-            Empty::Never if least > 0 => Empty::Never,
+            Empty::Never if min > 0 => Empty::Never,
             Empty::Never | Empty::Last if lazy.is_empty() => Empty::Last,
             _ => Empty::Sometimes,
         };
-        if (least, most) == (0, Some(1)) {
+        if (min, max) == (0, Some(1)) {
             return Ok(Part { text: text + &count, empty });
         }
-        let nested = before + 1..=self.groups.names.len();
+
+        let nested = groups_before + 1..=self.groups.names.len();
         self.groups.nested.extend(nested.clone());
         if inner.empty == Empty::Never {
             return Ok(Part { text: text + &count, empty });
         }
-        if empty != Empty::Last || most.is_some() || least > 1 || !nested.is_empty() {
+        if empty != Empty::Last || max.is_some() || min > 1 || !nested.is_empty() {
             return Err(SyntaxError::EmptyRepetition);
         }
         // Java ends such a repetition with an empty round, whose text the group keeps.
@@ -302,21 +317,25 @@ impl<'a> Reader<'a> {
     fn range(&self, first: char, last: char) -> String {
         let mut text = format!("{}-{}", literal(first), literal(last));
         if self.ignores_case {
-            let letters = (first..=last.min('z')).filter(char::is_ascii_alphabetic);
-            text.extend(letters.flat_map(|it| [it.to_ascii_lowercase(), it.to_ascii_uppercase()]));
+            for letter in (first..=last.min('z')).filter(char::is_ascii_alphabetic) {
+                text.push(letter.to_ascii_lowercase());
+                text.push(letter.to_ascii_uppercase());
+            }
         }
         text
     }
 
     /// The beginning of a group; empty if none comes next.
     fn opening(&mut self) -> Result<&'static str, SyntaxError> {
-        if let Some(plain) = ["(?:", "(?i:", "(?-i:"].into_iter().find(|it| self.skip(it)) {
-            self.set_flag(plain);
+        if let Some(prefix) = ["(?:", "(?i:", "(?-i:"].into_iter().find(|prefix| self.skip(prefix))
+        {
+            self.set_flag(prefix);
             return Ok("(?:");
         }
         if !self.skip("(") {
             return Ok("");
         }
+
         let mut name = "";
         if self.rest.starts_with('?') {
             let after = self.rest.strip_prefix("?<").unwrap_or_default();
@@ -334,10 +353,12 @@ impl<'a> Reader<'a> {
 
     /// The least and the most rounds of a repetition, if one comes next.
     fn count(&mut self) -> Result<Option<(u32, Option<u32>)>, SyntaxError> {
-        let signs = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
+        let quantifiers = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
         if !self.skip("{") {
-            return Ok(signs.into_iter().find(|(sign, _)| self.skip(sign)).map(|it| it.1));
+            let quantifier = quantifiers.into_iter().find(|(symbol, _)| self.skip(symbol));
+            return Ok(quantifier.map(|(_, bounds)| bounds));
         }
+
         let text = self.until('}')?;
         if text.contains('+') {
             return Err(SyntaxError::InvalidCount);
@@ -356,13 +377,16 @@ impl<'a> Reader<'a> {
         if let Some(symbol @ ('*' | '+' | '?' | '{')) = self.rest.chars().next() {
             return Err(SyntaxError::NothingToRepeat(symbol));
         }
-        let text = match () {
-            () if self.skip(".") => ".".to_string(),
-            () if self.skip("[") => self.set()?,
-            () => match self.member()? {
+
+        let text = if self.skip(".") {
+            ".".to_string()
+        } else if self.skip("[") {
+            self.set()?
+        } else {
+            match self.member()? {
                 Member::Char(char) => format!("[{}]", self.range(char, char)),
                 Member::Class(class) => format!("[{class}]"),
-            },
+            }
         };
         Ok(Part { text, empty: Empty::Never })
     }
@@ -397,22 +421,23 @@ impl<'a> Reader<'a> {
         if !self.skip("\\") {
             return self.take().map(Member::Char).ok_or(SyntaxError::Unclosed(']'));
         }
+
         let char = match self.take().ok_or(SyntaxError::TrailingBackslash)? {
             class @ ('d' | 'D' | 'w' | 'W' | 's' | 'S') => {
                 return Ok(Member::Class(format!("\\{class}")));
             }
             'p' if self.skip("{") => {
                 let name = self.until('}')?;
-                if !POSIX.contains(&name) {
+                if !POSIX_CLASSES.contains(&name) {
                     return Err(SyntaxError::UnsupportedProperty);
                 }
                 let is_folded = self.ignores_case && matches!(name, "Lower" | "Upper");
                 let name = if is_folded { "Alpha" } else { name };
                 return Ok(Member::Class(format!("[:{}:]", name.to_lowercase())));
             }
-            'x' if self.skip("{") => coded(self.until('}')?)?,
-            'x' => self.coded(2)?,
-            'u' => self.coded(4)?,
+            'x' if self.skip("{") => parse_code_point(self.until('}')?)?,
+            'x' => self.fixed_width_code_point(2)?,
+            'u' => self.fixed_width_code_point(4)?,
             't' => '\t',
             'n' => '\n',
             'r' => '\r',
@@ -427,15 +452,15 @@ impl<'a> Reader<'a> {
         Ok(Member::Char(char))
     }
 
-    fn coded(&mut self, digits: usize) -> Result<char, SyntaxError> {
+    fn fixed_width_code_point(&mut self, digits: usize) -> Result<char, SyntaxError> {
         let (code, rest) = self.rest.split_at_checked(digits).unwrap_or_default();
         self.rest = rest;
-        coded(code)
+        parse_code_point(code)
     }
 }
 
 /// The character with this hexadecimal code.
-fn coded(code: &str) -> Result<char, SyntaxError> {
+fn parse_code_point(code: &str) -> Result<char, SyntaxError> {
     if code.starts_with('+') {
         return Err(SyntaxError::InvalidCodePoint);
     }
@@ -447,11 +472,12 @@ mod tests {
     use super::*;
 
     /// The texts of the whole match and its groups, as Java gives them.
-    fn found(pattern: &str, text: &str) -> String {
-        let Some(found) = Pattern::parse(pattern).unwrap().find(text, 0) else {
+    fn captured_groups(pattern: &str, text: &str) -> String {
+        let Some(captures) = Pattern::parse(pattern).unwrap().find(text, 0) else {
             return "none".to_string();
         };
-        found.iter().map(|it| it.map_or("null", |it| it.as_str())).collect::<Vec<_>>().join("|")
+        let groups = captures.iter().map(|group| group.map_or("null", |group| group.as_str()));
+        groups.collect::<Vec<_>>().join("|")
     }
 
     #[test]
@@ -492,7 +518,7 @@ mod tests {
             ("([a-z]*)+-", "web-1", "web-|"),
             (r"\<[]~~]+\p{Upper}\x41\u0042", "<]~CAB", "<]~CAB"),
         ] {
-            assert_eq!(found(pattern, text), expected, "{pattern} in {text}");
+            assert_eq!(captured_groups(pattern, text), expected, "{pattern} in {text}");
         }
     }
 

@@ -58,6 +58,7 @@ impl<'a> Reader<'a> {
         if tag & 0x1f == 0x1f {
             return Err(malformed);
         }
+
         let (length, rest) = match *first {
             short @ 0..=0x7f => (usize::from(short), rest),
             long @ 0x81..=0x84 => {
@@ -67,6 +68,7 @@ impl<'a> Reader<'a> {
             }
             _ => return Err(malformed),
         };
+
         let (body, after) = rest.split_at_checked(length).ok_or(malformed)?;
         let whole = &self.rest[..self.rest.len() - after.len()];
         self.rest = after;
@@ -75,7 +77,11 @@ impl<'a> Reader<'a> {
 
     /// All elements that are left.
     pub fn all(mut self, field: &'static str) -> Result<Vec<Element<'a>>, Malformed> {
-        std::iter::from_fn(|| (!self.is_empty()).then(|| self.any(field))).collect()
+        let mut elements = Vec::new();
+        while !self.is_empty() {
+            elements.push(self.any(field)?);
+        }
+        Ok(elements)
     }
 
     /// The next element, which must have this tag.
@@ -138,22 +144,25 @@ pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
         out.push(0x80 | digits.len() as u8);
         out.extend_from_slice(digits);
     }
-    parts.iter().for_each(|part| out.extend_from_slice(part));
+    for part in parts {
+        out.extend_from_slice(part);
+    }
     out
 }
 
 /// An object identifier with dots, from the body of its element.
 pub fn dotted(body: &[u8]) -> Result<String, Malformed> {
-    const FIELD: Malformed = Malformed { field: "object identifier" };
+    const MALFORMED: Malformed = Malformed { field: "object identifier" };
     let mut out = String::new();
     let mut arc: u128 = 0;
     if body.last().is_none_or(|last| last & 0x80 != 0) {
-        return Err(FIELD);
+        return Err(MALFORMED);
     }
+
     for byte in body {
         // Ids made of a UUID have an arc of 128 bits; none in use is longer.
         if arc >> 121 != 0 {
-            return Err(FIELD);
+            return Err(MALFORMED);
         }
         arc = arc << 7 | u128::from(byte & 0x7f);
         if byte & 0x80 != 0 {

@@ -20,7 +20,7 @@ pub use name::print as name;
 pub use problem::Problem;
 
 /// Most characters of a certificate's text in one log line.
-const PRINTED_MAX: usize = 200;
+const PRINTABLE_CHARS_MAX: usize = 200;
 
 /// A field of a certificate or key with an invalid encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,12 +138,14 @@ pub(crate) fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
             _ => return Err(Malformed { field: "version" }),
         },
     };
+
     let serial = reader.body(der::INTEGER, "serial number")?;
     let algorithm = reader.body(der::SEQUENCE, "signature algorithm")?;
     let issuer = reader.element(der::SEQUENCE, "issuer")?;
     let validity = reader.element(der::SEQUENCE, "validity")?;
     let subject = reader.element(der::SEQUENCE, "subject")?;
     let key = reader.element(der::SEQUENCE, "public key")?;
+
     // Two obsolete unique identifiers may precede the extensions.
     reader.optional(0x81, "issuer's unique identifier")?;
     reader.optional(0x82, "subject's unique identifier")?;
@@ -167,16 +169,17 @@ pub(crate) fn extensions(list: &[u8]) -> Result<Vec<Extension<'_>>, Malformed> {
     let read = |body| {
         let mut parts = Reader::new(body);
         let oid = parts.body(der::OID, FIELD)?;
-        let is_critical = parts.optional(der::BOOLEAN, FIELD)?.is_some_and(|it| it != [0]);
+        let is_critical = parts.optional(der::BOOLEAN, FIELD)?.is_some_and(|flag| flag != [0]);
         Ok(Extension { oid, is_critical, value: parts.body(der::OCTETS, FIELD)? })
     };
-    let all = Reader::new(list).inside(der::SEQUENCE, "extensions")?.all(FIELD)?;
-    all.iter().map(|it| read(it.body)).collect()
+    let elements = Reader::new(list).inside(der::SEQUENCE, "extensions")?.all(FIELD)?;
+    elements.iter().map(|element| read(element.body)).collect()
 }
 
 fn read_extensions(list: &[u8], info: &mut Info) -> Result<(), Malformed> {
     const SUBJECT_ALTERNATIVE_NAME: &[u8] = &[85, 29, 17];
     const BASIC_CONSTRAINTS: &[u8] = &[85, 29, 19];
+
     for Extension { oid, value, .. } in extensions(list)? {
         let mut value = Reader::new(value);
         match oid {
@@ -228,14 +231,17 @@ pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malfo
     if digits.len() != year_digits + 10 || !digits.iter().all(u8::is_ascii_digit) {
         return Err(malformed);
     }
-    let number = |digits: &[u8]| digits.iter().fold(0, |sum, d| sum * 10 + i64::from(d - b'0'));
+
+    let number =
+        |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0'));
     let (year, rest) = digits.split_at(year_digits);
     let year = match (year_digits, number(year)) {
         (2, year @ 0..=49) => year + 2000,
         (2, year) => year + 1900,
         (_, year) => year,
     };
-    let [month, day, hour, minute, second] = [0, 2, 4, 6, 8].map(|at| number(&rest[at..at + 2]));
+    let [month, day, hour, minute, second] =
+        [0, 2, 4, 6, 8].map(|offset| number(&rest[offset..offset + 2]));
     if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
         return Err(malformed);
     }
@@ -261,6 +267,7 @@ pub fn named(info: &Info, host: &str) -> bool {
     if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return info.addresses.contains(&address);
     }
+
     let host = host.strip_suffix('.').unwrap_or(host);
     let host_parts = host.split_once('.');
     info.dns_names.iter().any(|name| match (name.strip_prefix("*."), host_parts) {
@@ -274,23 +281,27 @@ pub fn named(info: &Info, host: &str) -> bool {
 
 /// The hosts that a certificate names, as text. Without alternative names the common name counts:
 /// many stores for Java have none.
-pub fn hosts_named(own: &Info) -> Vec<String> {
-    let addresses = own.addresses.iter().map(ToString::to_string);
-    let names: Vec<String> = own.dns_names.iter().cloned().chain(addresses).collect();
+pub fn hosts_named(info: &Info) -> Vec<String> {
+    let addresses = info.addresses.iter().map(ToString::to_string);
+    let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
     if !names.is_empty() {
         return names;
     }
+
     // A separator or `=` within a value is escaped by a backslash, so no value can look like a
     // part.
-    let mut parts = own.subject.split([',', '+']);
-    parts.find_map(|part| part.strip_prefix("CN=")).map(str::to_owned).into_iter().collect()
+    let mut parts = info.subject.split([',', '+']);
+    match parts.find_map(|part| part.strip_prefix("CN=")) {
+        Some(common_name) => vec![common_name.to_owned()],
+        None => Vec::new(),
+    }
 }
 
 /// Text of a certificate for a log line: control characters are escaped, and long text is cut.
 pub fn printable(text: &str) -> String {
     let mut out = String::new();
     for (count, c) in text.chars().enumerate() {
-        if count == PRINTED_MAX {
+        if count == PRINTABLE_CHARS_MAX {
             out.push('…');
             break;
         }

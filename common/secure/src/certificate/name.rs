@@ -22,7 +22,7 @@ const KEYWORDS: &[(&[u8], &str)] = &[
 
 /// The types whose value is printed as text: UTF8String, PrintableString, T61String, IA5String,
 /// GeneralString and BMPString.
-const TEXT: &[u8] = &[0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
+const STRING_TAGS: &[u8] = &[0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
 /// Whether Java prints an attribute with a keyword.
 pub fn has_keyword(oid: &[u8]) -> bool {
@@ -37,7 +37,7 @@ pub fn print(name: &[u8]) -> Result<String, Malformed> {
         let mut set = sequence.inside(der::SET, "part of a name")?;
         let mut attributes = Vec::new();
         while !set.is_empty() {
-            attributes.push(attribute(set.inside(der::SEQUENCE, "attribute of a name")?)?);
+            attributes.push(format_attribute(set.inside(der::SEQUENCE, "attribute of a name")?)?);
         }
         parts.push(attributes.join("+"));
     }
@@ -45,13 +45,13 @@ pub fn print(name: &[u8]) -> Result<String, Malformed> {
     Ok(parts.join(","))
 }
 
-fn attribute(mut reader: Reader<'_>) -> Result<String, Malformed> {
+fn format_attribute(mut reader: Reader<'_>) -> Result<String, Malformed> {
     let oid = reader.body(der::OID, "type of a name's attribute")?;
     let value = reader.any("value of a name's attribute")?;
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
     match keyword {
-        Some(keyword) if TEXT.contains(&value.tag) => {
-            Ok(format!("{keyword}={}", escaped(&text(value.body))))
+        Some(keyword) if STRING_TAGS.contains(&value.tag) => {
+            Ok(format!("{keyword}={}", escape(&decode_utf8_like_java(value.body))))
         }
         Some(keyword) => Ok(format!("{keyword}=#{}", super::hex(value.whole))),
         None => Ok(format!("{}=#{}", der::dotted(oid)?, super::hex(value.whole))),
@@ -61,33 +61,33 @@ fn attribute(mut reader: Reader<'_>) -> Result<String, Malformed> {
 /// Bytes read as UTF-8, with U+FFFD for what is not. Java gives one for a surrogate of UTF-16 that
 /// was encoded by itself (ED, A0 to BF, and a third byte), where Rust gives one for each of its
 /// bytes.
-fn text(mut bytes: &[u8]) -> String {
-    let mut joined = Vec::with_capacity(bytes.len());
+fn decode_utf8_like_java(mut bytes: &[u8]) -> String {
+    let mut normalized = Vec::with_capacity(bytes.len());
     while let [first, rest @ ..] = bytes {
         let (byte, after) = match rest {
             [0xa0..=0xbf, 0x80..=0xbf, after @ ..] if *first == 0xed => (0xff, after),
             [0xa0..=0xbf, after @ ..] if *first == 0xed => (0xff, after),
             after => (*first, after),
         };
-        joined.push(byte);
+        normalized.push(byte);
         bytes = after;
     }
-    String::from_utf8_lossy(&joined).into_owned()
+    String::from_utf8_lossy(&normalized).into_owned()
 }
 
-fn escaped(value: &str) -> String {
-    let blank = |c: char| c == ' ' || c == '\r';
-    let start = value.len() - value.trim_start_matches(blank).len();
-    let end = value.trim_end_matches(blank).len();
+fn escape(value: &str) -> String {
+    let is_space = |c: char| c == ' ' || c == '\r';
+    let start = value.len() - value.trim_start_matches(is_space).len();
+    let end = value.trim_end_matches(is_space).len();
     let mut out = String::with_capacity(value.len());
-    for (at, c) in value.char_indices() {
+    for (index, c) in value.char_indices() {
         match c {
             '\0' => {
                 out.push_str("\\00");
                 continue;
             }
             ',' | '+' | '<' | '>' | '#' | ';' | '"' | '\\' | '=' => out.push('\\'),
-            _ if at < start || at >= end => out.push('\\'),
+            _ if index < start || index >= end => out.push('\\'),
             _ => {}
         }
         out.push(c);

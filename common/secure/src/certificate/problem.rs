@@ -64,22 +64,27 @@ impl fmt::Display for Problem {
 /// The first problem of a certificate, from the bodies of its key and of its signature's algorithm.
 pub fn find(key: &[u8], algorithm: &[u8]) -> Result<Option<Problem>, Malformed> {
     let signature = Reader::new(algorithm).body(der::OID, "signature algorithm")?;
-    Ok(of_key(key)?.or(WEAK_SIGNATURES.contains(&signature).then_some(Problem::WeakSignature)))
+    let problem = key_problem(key)?;
+    if problem.is_none() && WEAK_SIGNATURES.contains(&signature) {
+        return Ok(Some(Problem::WeakSignature));
+    }
+    Ok(problem)
 }
 
-fn of_key(key: &[u8]) -> Result<Option<Problem>, Malformed> {
+fn key_problem(key: &[u8]) -> Result<Option<Problem>, Malformed> {
     const FIELD: &str = "public key";
     let mut reader = Reader::new(key);
     let mut algorithm = reader.inside(der::SEQUENCE, FIELD)?;
     let kind = algorithm.body(der::OID, FIELD)?;
     let bits = reader.bits(FIELD)?;
+
     Ok(match kind {
         oid::RSA => {
             let mut numbers = Reader::new(bits).inside(der::SEQUENCE, FIELD)?;
             let modulus = numbers.body(der::INTEGER, FIELD)?;
-            let zeros = modulus.iter().take_while(|byte| **byte == 0).count();
-            let first = modulus.get(zeros).map_or(0, |byte| byte.leading_zeros() as usize);
-            let size = (modulus.len() - zeros) * 8 - first;
+            let zero_bytes = modulus.iter().take_while(|byte| **byte == 0).count();
+            let zero_bits = modulus.get(zero_bytes).map_or(0, |byte| byte.leading_zeros() as usize);
+            let size = (modulus.len() - zero_bytes) * 8 - zero_bits;
             (size < RSA_BITS_MIN).then_some(Problem::RsaBits(size))
         }
         oid::EC => match algorithm.any(FIELD)? {

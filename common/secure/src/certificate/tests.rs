@@ -1,7 +1,7 @@
 use super::*;
 
 /// One attribute of a name: type, tag of the value, value.
-fn part(oid: &[u8], tag: u8, value: &[u8]) -> Vec<u8> {
+fn attribute(oid: &[u8], tag: u8, value: &[u8]) -> Vec<u8> {
     der::write(der::SEQUENCE, &[&der::write(der::OID, &[oid]), &der::write(tag, &[value])])
 }
 
@@ -20,11 +20,11 @@ const EMAIL: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1];
 fn a_subject_is_printed_as_java_prints_it() {
     assert_eq!(name_of(&[]), "");
     let several = name_of(&[
-        &[part(O, 12, "Söhne, Inc.".as_bytes())],
-        &[part(CN, 19, b"alice"), part(UID, 12, b"u1")],
+        &[attribute(O, 12, "Söhne, Inc.".as_bytes())],
+        &[attribute(CN, 19, b"alice"), attribute(UID, 12, b"u1")],
     ]);
     assert_eq!(several, "CN=alice+UID=u1,O=Söhne\\, Inc.");
-    let email = name_of(&[&[part(EMAIL, 22, b"a@b")], &[part(CN, 12, b"x")]]);
+    let email = name_of(&[&[attribute(EMAIL, 22, b"a@b")], &[attribute(CN, 12, b"x")]]);
     assert_eq!(email, "CN=x,1.2.840.113549.1.9.1=#1603614062");
     for (tag, value, printed) in [
         (12, &b" a  b "[..], "\\ a  b\\ "),
@@ -38,7 +38,7 @@ fn a_subject_is_printed_as_java_prints_it() {
         (30, b"\0a", "\\00a"),
         (18, b"12", "#12023132"),
     ] {
-        assert_eq!(name_of(&[&[part(CN, tag, value)]]), format!("CN={printed}"));
+        assert_eq!(name_of(&[&[attribute(CN, tag, value)]]), format!("CN={printed}"));
     }
 }
 
@@ -104,11 +104,13 @@ fn days_are_those_of_the_calendar() {
     ] {
         assert_eq!(day(unix_s), printed);
     }
-    let parts = |text: &str| {
+    let parse_date = |text: &str| {
         let parts: Vec<i64> = text.split('-').map(|part| part.parse().unwrap()).collect();
         days_since_1970(parts[0], parts[1], parts[2])
     };
-    (0..100_000).for_each(|days| assert_eq!(parts(&day(days * 86_400 + 5)), days));
+    for days in 0..100_000 {
+        assert_eq!(parse_date(&day(days * 86_400 + 5)), days);
+    }
 }
 
 #[test]
@@ -126,10 +128,10 @@ fn damaged_certificates_are_errors() {
     for length in 0..good.len() {
         assert!(read(&good[..length]).is_err(), "cut to {length} bytes");
     }
-    for at in 0..good.len() {
+    for index in 0..good.len() {
         for value in [0, 1, 0x30, 0x7f, 0x80, 0x84, 0xff] {
             let mut damaged = good.clone();
-            damaged[at] = value;
+            damaged[index] = value;
             let _ = read(&damaged);
             let _ = subject(&damaged);
         }
@@ -138,7 +140,7 @@ fn damaged_certificates_are_errors() {
 
 #[test]
 fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
-    let made = |subject: &str, dns_names: &[&str]| Info {
+    let info_with = |subject: &str, dns_names: &[&str]| Info {
         subject: subject.to_owned(),
         issuer: String::new(),
         serial: String::new(),
@@ -162,6 +164,6 @@ fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
         (r"O=a\,CN\=zk1", &[], &[]),
         ("O=Example", &[], &[]),
     ] {
-        assert_eq!(hosts_named(&made(subject, dns_names)), named, "{subject}");
+        assert_eq!(hosts_named(&info_with(subject, dns_names)), named, "{subject}");
     }
 }

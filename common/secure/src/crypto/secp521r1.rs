@@ -38,7 +38,10 @@ impl P521Key {
 
 impl SigningKey for P521Key {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
-        offered.contains(&self.scheme()).then(|| Box::new(self.clone()) as _)
+        if !offered.contains(&self.scheme()) {
+            return None;
+        }
+        Some(Box::new(self.clone()))
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {

@@ -16,7 +16,7 @@ use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerifica
 
 /// The combinations that ring lacks. P-521 comes first, because TLS 1.3 uses only the first
 /// algorithm of a signature scheme.
-static ADDED: [EcdsaAlgorithm; 5] = [
+static EXTRA_ALGORITHMS: [EcdsaAlgorithm; 5] = [
     EcdsaAlgorithm { curve: NamedCurve::P521, hash: &SHA512, id: ECDSA_SHA512 },
     EcdsaAlgorithm { curve: NamedCurve::P521, hash: &SHA384, id: ECDSA_SHA384 },
     EcdsaAlgorithm { curve: NamedCurve::P521, hash: &SHA256, id: ECDSA_SHA256 },
@@ -35,8 +35,9 @@ pub fn signature_algorithms() -> WebPkiSupportedAlgorithms {
 #[allow(deprecated, reason = "signatures against quantum computers would need another library")]
 fn extend_ring() -> WebPkiSupportedAlgorithms {
     let builtin = rustls::crypto::ring::default_provider().signature_verification_algorithms;
-    let added = || ADDED.iter().map(|algorithm| algorithm as AlgorithmRef);
+    let added = || EXTRA_ALGORITHMS.iter().map(|algorithm| algorithm as AlgorithmRef);
     let added_for = |id| added().filter(move |algorithm| algorithm.signature_alg_id() == id);
+
     let mut mapping = Vec::new();
     for (scheme, algorithms) in builtin.mapping {
         // In TLS 1.2, a scheme determines the hash but not the curve.
@@ -45,6 +46,7 @@ fn extend_ring() -> WebPkiSupportedAlgorithms {
     }
     // This scheme is offered last, so that a peer with a choice uses ring's faster algorithms.
     mapping.push((SignatureScheme::ECDSA_NISTP521_SHA512, leak(added_for(ECDSA_SHA512))));
+
     let all = leak(builtin.all.iter().copied().chain(added()));
     WebPkiSupportedAlgorithms { all, mapping: mapping.leak() }
 }

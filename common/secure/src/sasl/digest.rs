@@ -98,17 +98,18 @@ impl Users {
     /// blanks. The error names the line but shows nothing of it, and no user has been added then.
     pub fn add_lines(&mut self, text: &str) -> Result<(), String> {
         let mut added = BTreeMap::new();
-        for (at, line) in user_lines(text).enumerate() {
+        for (index, line) in user_lines(text).enumerate() {
             if line.trim().is_empty() || line.starts_with('#') {
                 continue;
             }
-            let fault = |what| format!("line {}: {what}; write name:password", at + 1);
-            let (name, password) = line.split_once(':').ok_or_else(|| fault("no colon"))?;
+            let line_error =
+                |problem| format!("line {}: {problem}; write name:password", index + 1);
+            let (name, password) = line.split_once(':').ok_or_else(|| line_error("no colon"))?;
             if name.is_empty() || name.trim() != name {
-                return Err(fault("no name, or blanks around it"));
+                return Err(line_error("no name, or blanks around it"));
             }
             if password.is_empty() {
-                return Err(fault("no password"));
+                return Err(line_error("no password"));
             }
             added.insert(name.to_string(), password.to_string());
         }
@@ -175,10 +176,10 @@ impl fmt::Display for DigestError {
     }
 }
 
-enum State {
+enum ServerState {
     Start,
-    Challenged,
-    Over,
+    AwaitingResponse,
+    Finished,
 }
 
 /// The server's side of one connection, which authenticates once.
@@ -186,41 +187,42 @@ pub struct Server {
     service: Service<'static>,
     /// In base64, as it was sent.
     nonce: String,
-    state: State,
+    state: ServerState,
 }
 
 impl Server {
     /// For a client's connection. The nonce must be random.
     pub fn new(nonce: [u8; 30]) -> Server {
-        Server::of(CLIENTS, nonce)
+        Server::for_service(CLIENTS, nonce)
     }
 
     /// For another server's connection: it has its own realm, and an authorization id other than
     /// the user is refused (a client's is ignored).
     pub fn quorum(nonce: [u8; 30]) -> Server {
-        Server::of(QUORUM, nonce)
+        Server::for_service(QUORUM, nonce)
     }
 
-    fn of(service: Service<'static>, nonce: [u8; 30]) -> Server {
+    fn for_service(service: Service<'static>, nonce: [u8; 30]) -> Server {
         let nonce = base64::engine::general_purpose::STANDARD.encode(nonce);
-        Server { service, nonce, state: State::Start }
+        Server { service, nonce, state: ServerState::Start }
     }
 
     /// Takes the client's next token.
     pub fn step(&mut self, users: &Users, token: &[u8]) -> Step {
-        match std::mem::replace(&mut self.state, State::Over) {
-            State::Start => {
-                self.state = State::Challenged;
-                let (realm, nonce) = (self.service.host, &self.nonce);
+        match std::mem::replace(&mut self.state, ServerState::Finished) {
+            ServerState::Start => {
+                self.state = ServerState::AwaitingResponse;
+                let realm = self.service.host;
+                let nonce = &self.nonce;
                 let text =
                     format!("realm=\"{realm}\",nonce=\"{nonce}\",charset=utf-8,algorithm=md5-sess");
                 Step::Continue(text.into_bytes())
             }
-            State::Challenged => match self.verify(users, token) {
+            ServerState::AwaitingResponse => match self.verify(users, token) {
                 Ok((answer, id)) => Step::Done { token: Some(answer.into_bytes()), id },
                 Err(error) => Step::Refused(error.to_string()),
             },
-            State::Over => Step::Refused(
+            ServerState::Finished => Step::Refused(
                 "the client sent more after its authentication had ended; it must connect again"
                     .to_string(),
             ),
@@ -245,7 +247,8 @@ impl Server {
             fields.expect("qop", "auth")?;
         }
         let authzid = fields.get("authzid");
-        let (cnonce, response) = (fields.need("cnonce")?, fields.need("response")?);
+        let cnonce = fields.need("cnonce")?;
+        let response = fields.need("response")?;
 
         // An unknown user gets a password that is never accepted, so that its refusal takes as
         // long.
@@ -255,14 +258,18 @@ impl Server {
         // clients always hash in UTF-8. Both are tried for every user, which changes nothing for
         // ASCII.
         let mut answer = None;
-        for text in [java_bytes, utf8_bytes] {
-            let secret = secret(&text(&user), &text(self.service.host), &text(password));
+        for encode in [java_bytes, utf8_bytes] {
+            let secret = secret(&encode(&user), &encode(self.service.host), &encode(password));
             let a1 = a1(&secret, self.nonce.as_bytes(), cnonce, authzid);
-            let right = same(answer_of(&a1, &self.nonce, cnonce, "AUTHENTICATE:", &uri), response);
-            if right && stored_password.is_some() {
+            let is_correct = constant_time_eq(
+                answer_of(&a1, &self.nonce, cnonce, "AUTHENTICATE:", &uri),
+                response,
+            );
+            if is_correct && stored_password.is_some() {
                 answer = Some(answer_of(&a1, &self.nonce, cnonce, ":", &uri));
             }
         }
+
         let user = user.into_owned();
         let Some(answer) = answer else {
             return Err(match stored_password {
@@ -279,15 +286,16 @@ impl Server {
 
 enum ClientState {
     Start,
-    Greeted,
+    AwaitingChallenge,
     /// The server must answer with this.
-    Answered(String),
-    Over,
+    AwaitingProof(String),
+    Finished,
 }
 
 /// The client's side of one connection, which sends what Java's client sends.
 pub struct Client {
-    service: (String, String),
+    service_name: String,
+    service_host: String,
     user: String,
     password: String,
     cnonce: String,
@@ -298,7 +306,8 @@ impl Client {
     /// `service` is [`CLIENTS`] or [`QUORUM`]; the cnonce must be random.
     pub fn new(user: &str, password: &str, cnonce: [u8; 30], service: Service) -> Client {
         Client {
-            service: (service.name.to_string(), service.host.to_string()),
+            service_name: service.name.to_string(),
+            service_host: service.host.to_string(),
             user: user.to_string(),
             password: password.to_string(),
             cnonce: base64::engine::general_purpose::STANDARD.encode(cnonce),
@@ -308,23 +317,23 @@ impl Client {
 
     /// Takes the server's next token; the first call has an empty one.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
-        match std::mem::replace(&mut self.state, ClientState::Over) {
+        match std::mem::replace(&mut self.state, ClientState::Finished) {
             ClientState::Start => {
-                self.state = ClientState::Greeted;
+                self.state = ClientState::AwaitingChallenge;
                 ClientStep::Continue(Vec::new())
             }
-            ClientState::Greeted => match self.respond(token) {
+            ClientState::AwaitingChallenge => match self.respond(token) {
                 Ok((response, expected)) => {
-                    self.state = ClientState::Answered(expected);
+                    self.state = ClientState::AwaitingProof(expected);
                     ClientStep::Continue(response)
                 }
                 Err(error) => ClientStep::Refused(error.to_string()),
             },
-            ClientState::Answered(expected) => {
+            ClientState::AwaitingProof(expected) => {
                 let answer = Fields::parse(token);
                 let answer = answer.as_ref().ok().and_then(|fields| fields.get("rspauth"));
                 match answer {
-                    Some(answer) if same(expected, answer) => ClientStep::Done,
+                    Some(answer) if constant_time_eq(expected, answer) => ClientStep::Done,
                     Some(_) => ClientStep::Refused(
                         "the server does not know the password: its rspauth is wrong".to_string(),
                     ),
@@ -334,7 +343,7 @@ impl Client {
                     )),
                 }
             }
-            ClientState::Over => ClientStep::Refused(
+            ClientState::Finished => ClientStep::Refused(
                 "the server sent more after the end of the exchange".to_string(),
             ),
         }
@@ -350,23 +359,27 @@ impl Client {
         let nonce = fields.need("nonce")?;
         let nonce =
             std::str::from_utf8(nonce).map_err(|_| DigestError::InvalidUtf8("server's nonce"))?;
-        let offers =
-            |qop: &[u8]| qop.split(|byte| *byte == b',').any(|one| one.trim_ascii() == b"auth");
-        if fields.get("qop").is_some_and(|qop| !offers(qop)) {
+        let offers_auth = |qop: &[u8]| {
+            qop.split(|byte| *byte == b',').any(|option| option.trim_ascii() == b"auth")
+        };
+        if fields.get("qop").is_some_and(|qop| !offers_auth(qop)) {
             return Err(DigestError::SecurityLayerRequired);
         }
+
         let utf8 = fields.get("charset").is_some();
-        let (service, host) = (&self.service.0, &self.service.1);
+        let host = &self.service_host;
         let realm = fields.get("realm").unwrap_or(host.as_bytes());
         let realm = decode(realm, utf8).ok_or(DigestError::InvalidUtf8("server's realm"))?;
-        let uri = format!("{service}/{host}");
+        let uri = format!("{}/{host}", self.service_name);
 
         let secret =
             secret(&java_bytes(&self.user), &java_bytes(&realm), &java_bytes(&self.password));
-        let (cnonce, user) = (&self.cnonce, quoted(&self.user));
+        let cnonce = &self.cnonce;
+        let user = quoted(&self.user);
         let a1 = a1(&secret, nonce.as_bytes(), cnonce.as_bytes(), Some(self.user.as_bytes()));
         let response = answer_of(&a1, nonce, cnonce.as_bytes(), "AUTHENTICATE:", &uri);
         let expected = answer_of(&a1, nonce, cnonce.as_bytes(), ":", &uri);
+
         let charset = if utf8 { "charset=utf-8," } else { "" };
         let text = format!(
             "{charset}username=\"{user}\",realm=\"{}\",nonce=\"{}\",nc={NONCE_COUNT},\
@@ -392,7 +405,9 @@ fn a1(secret: &[u8; 16], nonce: &[u8], cnonce: &[u8], authzid: Option<&[u8]>) ->
 /// The client's `response` (method `AUTHENTICATE:`) or the server's `rspauth` (method `:`).
 fn answer_of(a1: &str, nonce: &str, cnonce: &[u8], method: &str, uri: &str) -> String {
     let a2 = hex(hash(&[method.as_bytes(), uri.as_bytes()]));
-    let (a1, nonce, count) = (a1.as_bytes(), nonce.as_bytes(), NONCE_COUNT.as_bytes());
+    let a1 = a1.as_bytes();
+    let nonce = nonce.as_bytes();
+    let count = NONCE_COUNT.as_bytes();
     hex(hash(&[a1, b":", nonce, b":", count, b":", cnonce, b":auth:", a2.as_bytes()]))
 }
 
@@ -409,10 +424,11 @@ fn hex(bytes: [u8; 16]) -> String {
 }
 
 /// Compares in constant time, so that the duration does not reveal how much was right.
-fn same(expected: String, got: &[u8]) -> bool {
-    let pairs = expected.bytes().zip(got);
-    let differences = pairs.fold(0, |all, (one, other)| std::hint::black_box(all | (one ^ other)));
-    expected.len() == got.len() && differences == 0
+fn constant_time_eq(expected: String, actual: &[u8]) -> bool {
+    let pairs = expected.bytes().zip(actual);
+    let differences =
+        pairs.fold(0, |bits, (left, right)| std::hint::black_box(bits | (left ^ right)));
+    expected.len() == actual.len() && differences == 0
 }
 
 /// Text as Java hashes it: in ISO 8859-1 if every character exists there, else in UTF-8.

@@ -59,28 +59,34 @@ impl<'a> Fields<'a> {
         let mut fields = Fields { values: Default::default() };
         let mut rest = token;
         loop {
-            rest = skip(rest, |byte| is_blank(byte) || byte == b',');
+            rest = skip_while(rest, |byte| is_whitespace(byte) || byte == b',');
             if rest.is_empty() {
                 return Ok(fields);
             }
-            let key = until(&mut rest, |byte| is_blank(byte) || byte == b'=' || byte == b',');
+
+            let key =
+                take_until(&mut rest, |byte| is_whitespace(byte) || byte == b'=' || byte == b',');
             let known = KEYS.iter().position(|known| key.eq_ignore_ascii_case(known.as_bytes()));
-            let name = known.map_or("a field that is not known", |at| KEYS[at]);
-            rest = skip(rest, is_blank);
+            let name = known.map_or("a field that is not known", |index| KEYS[index]);
+            rest = skip_while(rest, is_whitespace);
             rest = rest.strip_prefix(b"=").ok_or(FieldError::NoValue(name))?;
-            rest = skip(rest, is_blank);
+            rest = skip_while(rest, is_whitespace);
+
             let value = match rest.strip_prefix(b"\"") {
                 Some(quoted) => {
                     rest = quoted;
                     unquote(&mut rest).ok_or(FieldError::UnclosedQuote(name))?
                 }
-                None => Cow::Borrowed(until(&mut rest, |byte| is_blank(byte) || byte == b',')),
+                None => {
+                    Cow::Borrowed(take_until(&mut rest, |byte| is_whitespace(byte) || byte == b','))
+                }
             };
-            if rest.first().is_some_and(|byte| !is_blank(*byte) && *byte != b',') {
+            if rest.first().is_some_and(|byte| !is_whitespace(*byte) && *byte != b',') {
                 return Err(FieldError::NoComma(name));
             }
-            if let Some(at) = known
-                && fields.values[at].replace(value).is_some()
+
+            if let Some(index) = known
+                && fields.values[index].replace(value).is_some()
             {
                 return Err(FieldError::Duplicate(name));
             }
@@ -89,8 +95,8 @@ impl<'a> Fields<'a> {
 
     /// The value of a key, which must be one of [`KEYS`].
     pub fn get(&self, key: &str) -> Option<&[u8]> {
-        let at = KEYS.iter().position(|known| *known == key).expect("a key of the table");
-        self.values[at].as_deref()
+        let index = KEYS.iter().position(|known| *known == key).expect("a key of the table");
+        self.values[index].as_deref()
     }
 
     /// The value of a key that must be there.
@@ -107,17 +113,17 @@ impl<'a> Fields<'a> {
     }
 }
 
-fn is_blank(byte: u8) -> bool {
+fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\r' | b'\n')
 }
 
-fn skip(bytes: &[u8], what: impl Fn(u8) -> bool) -> &[u8] {
-    let end = bytes.iter().position(|byte| !what(*byte)).unwrap_or(bytes.len());
+fn skip_while(bytes: &[u8], predicate: impl Fn(u8) -> bool) -> &[u8] {
+    let end = bytes.iter().position(|byte| !predicate(*byte)).unwrap_or(bytes.len());
     &bytes[end..]
 }
 
 /// Takes the bytes up to the first one for which `is_end` holds.
-fn until<'a>(rest: &mut &'a [u8], is_end: impl Fn(u8) -> bool) -> &'a [u8] {
+fn take_until<'a>(rest: &mut &'a [u8], is_end: impl Fn(u8) -> bool) -> &'a [u8] {
     let end = rest.iter().position(|byte| is_end(*byte)).unwrap_or(rest.len());
     let (taken, after) = rest.split_at(end);
     *rest = after;
@@ -126,11 +132,12 @@ fn until<'a>(rest: &mut &'a [u8], is_end: impl Fn(u8) -> bool) -> &'a [u8] {
 
 /// Takes a value and its closing quote; `None` if there is no such quote.
 fn unquote<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, [u8]>> {
-    let start = until(rest, |byte| byte == b'"' || byte == b'\\');
+    let start = take_until(rest, |byte| byte == b'"' || byte == b'\\');
     if let Some(after) = rest.strip_prefix(b"\"") {
         *rest = after;
         return Some(Cow::Borrowed(start));
     }
+
     let mut value = start.to_vec();
     loop {
         let (byte, after) = match *rest {

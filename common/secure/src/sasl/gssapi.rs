@@ -17,8 +17,8 @@ use crate::sys::gss::{self, Context, Credential, Name};
 
 /// The first byte of both last messages: no security layer.
 const NO_LAYER: u8 = 1;
-const OFFER: [u8; 4] = [NO_LAYER, 1, 0, 0];
-const CHOICE: [u8; 4] = [NO_LAYER, 0, 0, 0];
+const LAYER_OFFER: [u8; 4] = [NO_LAYER, 1, 0, 0];
+const LAYER_CHOICE: [u8; 4] = [NO_LAYER, 0, 0, 0];
 
 /// The system's Kerberos library.
 #[derive(Clone, Copy)]
@@ -29,9 +29,9 @@ pub struct Library {
 impl Library {
     /// Loads the library; the error names the package to install.
     pub fn load() -> Result<Library, String> {
-        let gss = gss::Library::load().map_err(|text| {
+        let gss = gss::Library::load().map_err(|error| {
             let packages = "libgssapi-krb5-2 (Debian, Ubuntu) or krb5-libs (Fedora, Red Hat)";
-            format!("the Kerberos library is missing: install {packages}; {text}")
+            format!("the Kerberos library is missing: install {packages}; {error}")
         })?;
         Ok(Library { gss })
     }
@@ -57,8 +57,12 @@ impl Acceptor {
     /// For clients. Without a realm the principal is of the default one. The keytab is read for
     /// each connection, so that new keys need no restart.
     pub fn new(library: Library, keytab: &str, principal: &str) -> Acceptor {
-        let (keytab, principal) = (keytab.to_string(), principal.to_string());
-        Acceptor { library, keytab, principal, is_quorum: false }
+        Acceptor {
+            library,
+            keytab: keytab.to_string(),
+            principal: principal.to_string(),
+            is_quorum: false,
+        }
     }
 
     /// The path of the keytab, and the server's principal.
@@ -86,18 +90,19 @@ impl Acceptor {
         let gss = self.library.gss;
         let credential =
             gss.principal(&self.principal).and_then(|name| gss.acceptor(Some(&name), &self.keytab));
-        credential.map_err(|text| format!("keytab {} for {}: {text}", self.keytab, self.principal))
+        credential
+            .map_err(|error| format!("keytab {} for {}: {error}", self.keytab, self.principal))
     }
 }
 
 enum ServerState {
     Start,
     /// The handshake needs more tokens.
-    Greeted(Context, Credential),
+    Handshaking(Context, Credential),
     /// The handshake has ended with a token for the client, which answers with an empty one.
     Accepted(Context),
-    Offered(Context),
-    Over,
+    LayerOffered(Context),
+    Finished,
 }
 
 /// The server's side of one connection, which authenticates once.
@@ -109,15 +114,15 @@ pub struct Server {
 impl Server {
     /// Takes the client's next token. The id is the full principal of its ticket.
     pub fn step(&mut self, token: &[u8]) -> Step {
-        let state = std::mem::replace(&mut self.state, ServerState::Over);
+        let state = std::mem::replace(&mut self.state, ServerState::Finished);
         let (state, step) = self
-            .follow(state, token)
-            .unwrap_or_else(|reason| (ServerState::Over, Step::Refused(reason)));
+            .advance(state, token)
+            .unwrap_or_else(|reason| (ServerState::Finished, Step::Refused(reason)));
         self.state = state;
         step
     }
 
-    fn follow(&self, state: ServerState, token: &[u8]) -> Result<(ServerState, Step), String> {
+    fn advance(&self, state: ServerState, token: &[u8]) -> Result<(ServerState, Step), String> {
         let (mut context, credential) = match state {
             ServerState::Start if token.is_empty() => {
                 return Err("the client sent no ticket: it is not set up for Kerberos".to_string());
@@ -125,22 +130,23 @@ impl Server {
             ServerState::Start => {
                 (Context::new(self.acceptor.library.gss), self.acceptor.credential()?)
             }
-            ServerState::Greeted(context, credential) => (context, credential),
+            ServerState::Handshaking(context, credential) => (context, credential),
             ServerState::Accepted(context) => return offer(context),
-            ServerState::Offered(context) => {
-                return Ok((ServerState::Over, self.end(context, token)?));
+            ServerState::LayerOffered(context) => {
+                return Ok((ServerState::Finished, self.finish(context, token)?));
             }
-            ServerState::Over => {
+            ServerState::Finished => {
                 let reason = "the client sent more after its authentication had ended; it must \
                               connect again";
                 return Err(reason.to_string());
             }
         };
+
         let handshake = context.accept(&credential, token);
-        let handshake = handshake.map_err(|text| format!("the client's ticket: {text}"))?;
+        let handshake = handshake.map_err(|error| format!("the client's ticket: {error}"))?;
         if !handshake.is_complete {
             return Ok((
-                ServerState::Greeted(context, credential),
+                ServerState::Handshaking(context, credential),
                 Step::Continue(handshake.token),
             ));
         }
@@ -150,9 +156,9 @@ impl Server {
         Ok((ServerState::Accepted(context), Step::Continue(handshake.token)))
     }
 
-    fn end(&self, mut context: Context, token: &[u8]) -> Result<Step, String> {
+    fn finish(&self, mut context: Context, token: &[u8]) -> Result<Step, String> {
         let choice =
-            context.unwrap(token).map_err(|text| format!("the client's choice: {text}"))?;
+            context.unwrap(token).map_err(|error| format!("the client's choice: {error}"))?;
         let id = context.initiator()?;
         check_choice(&choice, &id, self.acceptor.is_quorum)?;
         Ok(Step::Done { token: None, id })
@@ -174,8 +180,8 @@ fn check_choice(choice: &[u8], id: &str, is_quorum: bool) -> Result<(), String> 
 }
 
 fn offer(mut context: Context) -> Result<(ServerState, Step), String> {
-    let offer = context.wrap(&OFFER)?;
-    Ok((ServerState::Offered(context), Step::Continue(offer)))
+    let offer = context.wrap(&LAYER_OFFER)?;
+    Ok((ServerState::LayerOffered(context), Step::Continue(offer)))
 }
 
 /// What a client needs to authenticate: the service, and where its own tickets come from.
@@ -220,17 +226,19 @@ impl Initiator {
 
     fn credential(&self) -> Result<Credential, String> {
         let gss = self.library.gss;
-        let (keytab, principal) = (self.keytab.as_deref(), self.principal.as_deref());
+        let keytab = self.keytab.as_deref();
+        let principal = self.principal.as_deref();
         // Connections with the same keys share their tickets, so that caches do not accumulate.
         let cache = format!("{} {}", principal.unwrap_or_default(), keytab.unwrap_or_default());
         let name = principal.map(|principal| gss.principal(principal)).transpose()?;
-        gss.initiator(name.as_ref(), keytab, &cache).map_err(|text| match keytab {
-            None => format!("no ticket in the ticket cache: {text}; run kinit or name a keytab"),
+
+        gss.initiator(name.as_ref(), keytab, &cache).map_err(|error| match keytab {
+            None => format!("no ticket in the ticket cache: {error}; run kinit or name a keytab"),
             Some(keytab) => {
                 // For a keytab that is missing or lacks the name, the library only reports that it
                 // could not fill the cache. Asking for the keys themselves gives the cause.
-                let text = gss.acceptor(name.as_ref(), keytab).err().unwrap_or(text);
-                format!("no ticket with keytab {keytab}: {text}")
+                let error = gss.acceptor(name.as_ref(), keytab).err().unwrap_or(error);
+                format!("no ticket with keytab {keytab}: {error}")
             }
         })
     }
@@ -238,8 +246,8 @@ impl Initiator {
     /// Gets a ticket for the service, and returns the first token of the handshake.
     fn start(&self) -> Result<(ClientState, ClientStep), String> {
         let gss = self.library.gss;
-        let written = self.handshake(Context::new(gss), self.credential()?, self.target()?, &[]);
-        written.or_else(|reason| self.start_with_canonical_host().ok_or(reason))
+        let as_written = self.handshake(Context::new(gss), self.credential()?, self.target()?, &[]);
+        as_written.or_else(|reason| self.start_with_canonical_host().ok_or(reason))
     }
 
     /// Handles a host that is an alias. Errors are dropped, because the caller reports the error
@@ -260,11 +268,11 @@ impl Initiator {
     ) -> Result<(ClientState, ClientStep), String> {
         let handshake = context
             .initiate(&credential, &service, token)
-            .map_err(|text| format!("no handshake with {}: {text}", shown(&self.service)))?;
+            .map_err(|error| format!("no handshake with {}: {error}", shown(&self.service)))?;
         let state = if handshake.is_complete {
             ClientState::Accepted(context)
         } else {
-            ClientState::Greeted(context, credential, service)
+            ClientState::Handshaking(context, credential, service)
         };
         Ok((state, ClientStep::Continue(handshake.token)))
     }
@@ -285,18 +293,18 @@ impl Initiator {
             }
             None => gss.principal(&self.service),
         };
-        name.map_err(|text| format!("service {}: {text}", shown(&self.service)))
+        name.map_err(|error| format!("service {}: {error}", shown(&self.service)))
     }
 }
 
 enum ClientState {
     Start,
     /// The handshake needs more tokens.
-    Greeted(Context, Credential, Name),
+    Handshaking(Context, Credential, Name),
     /// The server must offer its layers.
     Accepted(Context),
-    Chosen,
-    Over,
+    LayerChosen,
+    Finished,
 }
 
 /// The client's side of one connection.
@@ -308,29 +316,31 @@ pub struct Client {
 impl Client {
     /// Takes the server's next token; the first call has an empty one.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
-        let state = std::mem::replace(&mut self.state, ClientState::Over);
+        let state = std::mem::replace(&mut self.state, ClientState::Finished);
         let (state, step) = self
-            .follow(state, token)
-            .unwrap_or_else(|reason| (ClientState::Over, ClientStep::Refused(reason)));
+            .advance(state, token)
+            .unwrap_or_else(|reason| (ClientState::Finished, ClientStep::Refused(reason)));
         self.state = state;
         step
     }
 
-    fn follow(
+    fn advance(
         &self,
         state: ClientState,
         token: &[u8],
     ) -> Result<(ClientState, ClientStep), String> {
         match state {
             ClientState::Start => self.initiator.start(),
-            ClientState::Greeted(context, credential, service) => {
+            ClientState::Handshaking(context, credential, service) => {
                 self.initiator.handshake(context, credential, service, token)
             }
             ClientState::Accepted(context) => {
-                Ok((ClientState::Chosen, ClientStep::Continue(choose(context, token)?)))
+                Ok((ClientState::LayerChosen, ClientStep::Continue(choose_layer(context, token)?)))
             }
-            ClientState::Chosen if token.is_empty() => Ok((ClientState::Over, ClientStep::Done)),
-            ClientState::Chosen | ClientState::Over => {
+            ClientState::LayerChosen if token.is_empty() => {
+                Ok((ClientState::Finished, ClientStep::Done))
+            }
+            ClientState::LayerChosen | ClientState::Finished => {
                 Err("the server sent more after the end of the exchange".to_string())
             }
         }
@@ -338,15 +348,15 @@ impl Client {
 }
 
 /// Takes the server's offer and returns the choice, with the client's own name.
-fn choose(mut context: Context, token: &[u8]) -> Result<Vec<u8>, String> {
+fn choose_layer(mut context: Context, token: &[u8]) -> Result<Vec<u8>, String> {
     if token.is_empty() {
         return Err("the server refused the ticket; its log has the reason".to_string());
     }
-    let offer = context.unwrap(token).map_err(|text| format!("the server's offer: {text}"))?;
-    if offer.len() != OFFER.len() || offer[0] & NO_LAYER == 0 {
+    let offer = context.unwrap(token).map_err(|error| format!("the server's offer: {error}"))?;
+    if offer.len() != LAYER_OFFER.len() || offer[0] & NO_LAYER == 0 {
         return Err("the server insists on signed or encrypted packets".to_string());
     }
-    let mut choice = CHOICE.to_vec();
+    let mut choice = LAYER_CHOICE.to_vec();
     choice.extend_from_slice(context.initiator()?.as_bytes());
     context.wrap(&choice)
 }
@@ -359,9 +369,9 @@ mod tests {
     fn only_servers_are_held_to_their_own_name() {
         let id = "zk/host1@EXAMPLE.TEST";
         let reason = |choice: &[u8], is_quorum| check_choice(choice, id, is_quorum).err();
-        let named = |name: &str| [&CHOICE, name.as_bytes()].concat();
+        let named = |name: &str| [&LAYER_CHOICE, name.as_bytes()].concat();
         for is_quorum in [false, true] {
-            assert_eq!(reason(&CHOICE, is_quorum), None);
+            assert_eq!(reason(&LAYER_CHOICE, is_quorum), None);
             assert_eq!(reason(&named(id), is_quorum), None);
             assert!(reason(b"\x01\0\0", is_quorum).unwrap().contains("too short"));
             assert!(reason(b"\x04\0\0\0", is_quorum).unwrap().contains("not offered"));

@@ -55,7 +55,10 @@ impl Section {
         let mut keys = self.modules.iter().flat_map(|module| &module.options).map(|(key, _)| key);
         let has_passwords = keys.any(|key| key.starts_with("user_") || key == "password");
         let known = self.modules.iter().find_map(Module::mechanism);
-        known.or(has_passwords.then_some(Mechanism::DigestMd5))
+        match known {
+            None if has_passwords => Some(Mechanism::DigestMd5),
+            mechanism => mechanism,
+        }
     }
 
     /// The value of an option in the first module that has it.
@@ -159,25 +162,26 @@ enum Reading {
 fn read(
     text: &str,
     property: &dyn Fn(&str) -> Option<String>,
-    reading: Reading,
+    mode: Reading,
 ) -> Result<File, Fault> {
     let mut parser = Parser {
-        reading,
+        mode,
         rest: text,
-        at: Position { line: 1, column: 1 },
+        position: Position { line: 1, column: 1 },
         token: Token::End,
-        token_at: Position { line: 1, column: 1 },
+        token_position: Position { line: 1, column: 1 },
         warnings: Vec::new(),
         property,
     };
+
     parser.next(Wanted::Any)?;
     let mut sections: Vec<Section> = Vec::new();
     while parser.token != Token::End {
-        let at = parser.token_at;
+        let position = parser.token_position;
         let section = parser.section()?;
         if sections.iter().any(|known| known.name == section.name) {
             let name = super::shown(&section.name);
-            return Err(at.fault(format!("section {name} appears twice; remove one of them")));
+            return Err(position.fault(format!("section {name} appears twice; remove one of them")));
         }
         sections.push(section);
     }
@@ -191,8 +195,8 @@ struct Position {
 }
 
 impl Position {
-    fn fault(self, what: impl Into<String>) -> Fault {
-        Fault { line: self.line, column: self.column, what: what.into() }
+    fn fault(self, message: impl Into<String>) -> Fault {
+        Fault { line: self.line, column: self.column, what: message.into() }
     }
 }
 
@@ -214,21 +218,21 @@ enum Wanted {
 }
 
 struct Parser<'a> {
-    reading: Reading,
+    mode: Reading,
     rest: &'a str,
-    at: Position,
+    position: Position,
     /// The current token, not yet consumed.
     token: Token,
-    token_at: Position,
+    token_position: Position,
     warnings: Vec<String>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
 impl Parser<'_> {
     fn section(&mut self) -> Result<Section, Fault> {
-        if let (Token::Mark(mark), Reading::Java) = (&self.token, self.reading) {
+        if let (Token::Mark(mark), Reading::Java) = (&self.token, self.mode) {
             self.token = Token::Word(mark.to_string());
-            self.warn(self.token_at, "this section has no name; give it one");
+            self.warn(self.token_position, "this section has no name; give it one");
         }
         let name = self.word("the name of a section")?;
         self.mark('{', "after the name of a section")?;
@@ -243,39 +247,45 @@ impl Parser<'_> {
 
     fn module(&mut self) -> Result<Module, Fault> {
         let class = self.word("the class of a module, or }")?;
-        let at = self.token_at;
+        let position = self.token_position;
         if class.is_empty() {
-            self.warn(at, "Java needs the class of a module before this; add it");
+            self.warn(position, "Java needs the class of a module before this; add it");
         }
         let flag = self.word("required, requisite, sufficient or optional")?.to_ascii_lowercase();
         if !matches!(&*flag, "required" | "requisite" | "sufficient" | "optional") {
-            let what = "after its class a module needs required, requisite, sufficient or optional";
-            return Err(at.fault(what));
+            let message =
+                "after its class a module needs required, requisite, sufficient or optional";
+            return Err(position.fault(message));
         }
+
         let mut options: Vec<(String, String)> = Vec::new();
         // The index of each key in `options`: a file may have thousands of users.
         let mut indices = HashMap::new();
         loop {
             match &self.token {
                 Token::Word(_) => {
-                    let at = self.token_at;
+                    let position = self.token_position;
                     let (key, value) = self.option()?;
-                    let place = *indices.entry(key.clone()).or_insert(options.len());
-                    if place == options.len() {
+                    let index = *indices.entry(key.clone()).or_insert(options.len());
+                    if index == options.len() {
                         options.push((key, value));
                     } else {
-                        options[place].1 = value;
+                        options[index].1 = value;
                         let key = super::shown(&key);
-                        self.warn(at, format!("{key} appears twice; the later one counts"));
+                        self.warn(position, format!("{key} appears twice; the later one counts"));
                     }
                 }
                 Token::Mark(',') => {
-                    self.warn(self.token_at, "Java allows no comma between options; remove it");
+                    self.warn(
+                        self.token_position,
+                        "Java allows no comma between options; remove it",
+                    );
                     self.next(Wanted::Any)?;
                 }
                 _ => break,
             }
         }
+
         self.semicolon("after the last option of a module", |token| *token == Token::Mark('}'))?;
         Ok(Module { class, options })
     }
@@ -284,16 +294,20 @@ impl Parser<'_> {
         let key = self.word("the name of an option")?;
         if self.token != Token::Mark('=') {
             // Do not show the key: it may be the rest of a password that contains a space.
-            let what = "no = after the name of an option; a value with blanks needs double \
+            let message = "no = after the name of an option; a value with blanks needs double \
                         quotes, and a module ends with ;";
-            return Err(self.token_at.fault(what));
+            return Err(self.token_position.fault(message));
         }
-        self.next(if self.reading == Reading::Java { Wanted::Any } else { Wanted::Value })?;
-        let at = self.token_at;
+
+        self.next(if self.mode == Reading::Java { Wanted::Any } else { Wanted::Value })?;
+        let position = self.token_position;
         let value = self.word("the value of an option, in double quotes")?;
-        let expanded = self.expand(&key, &value).map_err(|what| at.fault(what))?;
+        let expanded = self.expand(&key, &value).map_err(|message| position.fault(message))?;
         if expanded.is_empty() && !value.is_empty() {
-            self.warn(at, "Java refuses a ${…} that leaves the value empty; set the property");
+            self.warn(
+                position,
+                "Java refuses a ${…} that leaves the value empty; set the property",
+            );
         }
         Ok((key, expanded))
     }
@@ -305,7 +319,7 @@ impl Parser<'_> {
         while let Some((before, after)) = rest.split_once("${") {
             expanded.push_str(before);
             let end = if after.starts_with('{') { "}}" } else { "}" };
-            let Some((name, left)) = after.split_once(end) else {
+            let Some((name, remainder)) = after.split_once(end) else {
                 rest = &rest[before.len()..];
                 break;
             };
@@ -323,16 +337,16 @@ impl Parser<'_> {
                     "${{{name}}} is not set; set this property or write its value"
                 ));
             }
-            rest = left;
+            rest = remainder;
         }
         expanded.push_str(rest);
         Ok(expanded)
     }
 
     /// Consumes a word.
-    fn word(&mut self, what: &str) -> Result<String, Fault> {
+    fn word(&mut self, expected: &str) -> Result<String, Fault> {
         if !matches!(self.token, Token::Word(_)) {
-            return Err(self.unexpected(what));
+            return Err(self.unexpected(expected));
         }
         let token = std::mem::replace(&mut self.token, Token::End);
         self.next(Wanted::Any)?;
@@ -351,122 +365,127 @@ impl Parser<'_> {
 
     /// Consumes a semicolon. It may be missing at the end of the file, and before a token that
     /// `goes_on` accepts.
-    fn semicolon(&mut self, place: &str, goes_on: fn(&Token) -> bool) -> Result<(), Fault> {
+    fn semicolon(&mut self, place: &str, can_follow: fn(&Token) -> bool) -> Result<(), Fault> {
         if self.token == Token::Mark(';') {
             return self.next(Wanted::Any);
         }
-        if self.reading == Reading::Java || (self.token != Token::End && !goes_on(&self.token)) {
+        if self.mode == Reading::Java || (self.token != Token::End && !can_follow(&self.token)) {
             return Err(self.unexpected(&format!("; {place}")));
         }
-        self.warn(self.token_at, format!("Java needs ; {place}; add it"));
+        self.warn(self.token_position, format!("Java needs ; {place}; add it"));
         Ok(())
     }
 
-    fn unexpected(&self, wanted: &str) -> Fault {
+    fn unexpected(&self, expected: &str) -> Fault {
         let found = match self.token {
             Token::Word(_) => "a word".to_string(),
             Token::Mark(mark) => mark.to_string(),
             Token::End => "the end of the file".to_string(),
         };
-        self.token_at.fault(format!("found {found} instead of {wanted}"))
+        self.token_position.fault(format!("found {found} instead of {expected}"))
     }
 
-    fn warn(&mut self, at: Position, what: impl Into<String>) {
+    fn warn(&mut self, position: Position, message: impl Into<String>) {
         if self.warnings.len() < WARNINGS_MAX {
-            self.warnings.push(at.fault(what).to_string());
+            self.warnings.push(position.fault(message).to_string());
         }
     }
 
     /// Advances to the next token.
-    fn next(&mut self, wanted: Wanted) -> Result<(), Fault> {
-        self.skip(wanted)?;
-        self.token_at = self.at;
+    fn next(&mut self, expected: Wanted) -> Result<(), Fault> {
+        self.skip(expected)?;
+        self.token_position = self.position;
         let Some(first) = self.rest.chars().next() else {
             self.token = Token::End;
             return Ok(());
         };
         self.token = match first {
             '{' | '}' | ';' | '=' | ',' => {
-                self.bump();
+                self.advance();
                 Token::Mark(first)
             }
             '"' => Token::Word(self.quoted()?),
             '\'' => {
-                return Err(self.at.fault("single quotes do not quote here; use double quotes"));
+                return Err(self
+                    .position
+                    .fault("single quotes do not quote here; use double quotes"));
             }
-            '#' => return Err(self.at.fault("a value with # needs double quotes")),
-            _ => Token::Word(self.bare(wanted)?),
+            '#' => return Err(self.position.fault("a value with # needs double quotes")),
+            _ => Token::Word(self.bare(expected)?),
         };
         Ok(())
     }
 
     /// Skips blanks and comments.
-    fn skip(&mut self, wanted: Wanted) -> Result<(), Fault> {
+    fn skip(&mut self, expected: Wanted) -> Result<(), Fault> {
         loop {
-            let start = self.at;
+            let start = self.position;
             if self.rest.starts_with("/*") {
                 let end = self.rest[2..].find("*/").map(|end| end + 4);
                 if end.is_none() {
-                    let what = "this comment has no end; add */";
-                    if self.reading == Reading::Intended {
-                        return Err(start.fault(what));
+                    let message = "this comment has no end; add */";
+                    if self.mode == Reading::Intended {
+                        return Err(start.fault(message));
                     }
-                    self.warn(start, what);
+                    self.warn(start, message);
                 }
-                self.bump_to(end.unwrap_or(self.rest.len()));
+                self.advance_by(end.unwrap_or(self.rest.len()));
             } else if self.rest.starts_with("//") {
                 self.skip_line();
-            } else if self.rest.starts_with('/') && wanted != Wanted::Value {
+            } else if self.rest.starts_with('/') && expected != Wanted::Value {
                 self.warn(start, "a slash outside double quotes begins a comment, as in Java");
-                if self.reading == Reading::Java {
+                if self.mode == Reading::Java {
                     // Java passes over the next character, even if that ends the line.
-                    self.bump();
-                    self.bump();
+                    self.advance();
+                    self.advance();
                 }
                 self.skip_line();
             } else if self.rest.starts_with('#') && self.token != Token::Mark('=') {
                 self.warn(start, "Java allows no comment with #; write //");
                 self.skip_line();
             } else if self.rest.starts_with(|char| char <= ' ') {
-                self.bump();
+                self.advance();
             } else if let Some(char) = self.rest.chars().next().filter(|char| is_invisible(*char))
-                && self.reading == Reading::Intended
-                && wanted != Wanted::Value
+                && self.mode == Reading::Intended
+                && expected != Wanted::Value
             {
                 self.warn_of_invisible(start, char);
-                self.bump_to(self.rest.find(|char| !is_invisible(char)).unwrap_or(self.rest.len()));
+                self.advance_by(
+                    self.rest.find(|char| !is_invisible(char)).unwrap_or(self.rest.len()),
+                );
             } else {
                 return Ok(());
             }
         }
     }
 
-    fn warn_of_invisible(&mut self, at: Position, char: char) {
+    fn warn_of_invisible(&mut self, position: Position, char: char) {
         let name = if char == '\u{a0}' { "no-break space" } else { "invisible character" };
-        let what = format!(
+        let message = format!(
             "Java reads the {name} U+{:04X} as a letter, which can hide a user or an option; \
              replace it with an ordinary space",
             u32::from(char)
         );
-        self.warn(at, what);
+        self.warn(position, message);
     }
 
     fn skip_line(&mut self) {
-        self.bump_to(self.rest.find(['\n', '\r']).unwrap_or(self.rest.len()));
+        self.advance_by(self.rest.find(['\n', '\r']).unwrap_or(self.rest.len()));
     }
 
     /// A word without quotes. Java allows only letters, digits and `. _ - $ *` in it.
-    fn bare(&mut self, wanted: Wanted) -> Result<String, Fault> {
-        let start = self.at;
-        let is_path = wanted == Wanted::Value && self.rest.starts_with('/');
+    fn bare(&mut self, expected: Wanted) -> Result<String, Fault> {
+        let start = self.position;
+        let is_path = expected == Wanted::Value && self.rest.starts_with('/');
         let is_end =
             |char: char| char <= ' ' || "{};=,\"'#".contains(char) || (char == '/' && !is_path);
         let end = self.rest.find(is_end).unwrap_or(self.rest.len());
         let word = self.rest[..end].to_string();
-        self.bump_to(end);
+        self.advance_by(end);
         if self.rest.starts_with(['#', '\'']) {
-            return Err(self.at.fault("a word with # or a single quote needs double quotes"));
+            return Err(self.position.fault("a word with # or a single quote needs double quotes"));
         }
+
         let is_java =
             |char: char| char >= '\u{a0}' || char.is_alphanumeric() || "._-$*".contains(char);
         if let Some(char) = word.chars().find(|char| is_invisible(*char)) {
@@ -483,18 +502,18 @@ impl Parser<'_> {
 
     /// A word in double quotes, with the escapes of Java's `StreamTokenizer`.
     fn quoted(&mut self) -> Result<String, Fault> {
-        let start = self.at;
-        self.bump();
+        let start = self.position;
+        self.advance();
         let mut word = String::new();
         loop {
-            match self.bump() {
+            match self.advance() {
                 Some('"') => return Ok(word),
-                Some('\\') => match self.bump() {
+                Some('\\') => match self.advance() {
                     Some(char) => word.push(self.escaped(char)),
                     None => return Err(start.fault(UNCLOSED)),
                 },
                 Some('\n' | '\r')
-                    if self.reading == Reading::Java || !word.trim_end().ends_with([';', '}']) =>
+                    if self.mode == Reading::Java || !word.trim_end().ends_with([';', '}']) =>
                 {
                     self.warn(start, "this quote has no end; it is closed at the end of its line");
                     return Ok(word);
@@ -521,7 +540,7 @@ impl Parser<'_> {
                 for _ in 1..digits_max {
                     let Some(digit @ b'0'..=b'7') = self.rest.bytes().next() else { break };
                     value = value * 8 + (digit - b'0');
-                    self.bump();
+                    self.advance();
                 }
                 value.into()
             }
@@ -529,20 +548,20 @@ impl Parser<'_> {
         }
     }
 
-    fn bump_to(&mut self, end: usize) {
-        let rest = self.rest.len() - end;
+    fn advance_by(&mut self, length: usize) {
+        let rest = self.rest.len() - length;
         while self.rest.len() > rest {
-            self.bump();
+            self.advance();
         }
     }
 
-    fn bump(&mut self) -> Option<char> {
+    fn advance(&mut self) -> Option<char> {
         let mut chars = self.rest.chars();
         let char = chars.next()?;
         self.rest = chars.as_str();
         match char {
-            '\n' => self.at = Position { line: self.at.line + 1, column: 1 },
-            _ => self.at.column += 1,
+            '\n' => self.position = Position { line: self.position.line + 1, column: 1 },
+            _ => self.position.column += 1,
         }
         Some(char)
     }

@@ -44,12 +44,16 @@ impl<'a> Principal<'a> {
             Some((name, host)) => (name, Some(host)),
             None => (name, None),
         };
-        let is_odd = name.is_empty()
+
+        let is_ambiguous = name.is_empty()
             || text.contains('\\')
             || !is_one_line(text)
             || realm.contains(['/', '@'])
             || host.is_some_and(|host| host.contains('/'));
-        (!is_odd).then_some(Principal { name, host, realm: Some(realm) })
+        if is_ambiguous {
+            return None;
+        }
+        Some(Principal { name, host, realm: Some(realm) })
     }
 }
 
@@ -64,11 +68,11 @@ pub struct Rules {
 enum Rule {
     /// The name alone, in the default realm.
     Default,
-    Made {
+    Custom {
         parts: usize,
         /// Literal text and numbers of parts.
         format: Vec<Piece>,
-        only: Option<Pattern>,
+        condition: Option<Pattern>,
         replace: Option<Box<Replace>>,
     },
 }
@@ -78,7 +82,7 @@ struct Replace {
     from: Pattern,
     /// Literal text and numbers of groups.
     to: Vec<Piece>,
-    every: bool,
+    is_global: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -100,15 +104,15 @@ impl Rules {
         let mut rest = text.trim();
         while !rest.is_empty() {
             let rule = rest;
-            let made = match rest.strip_prefix("DEFAULT") {
+            let parsed = match rest.strip_prefix("DEFAULT") {
                 Some(after) => {
                     rest = after;
                     Ok(Rule::Default)
                 }
                 None => Rule::parse(&mut rest),
             };
-            let shown = || shown(rule.split_whitespace().next().unwrap_or_default());
-            rules.push(made.map_err(|what| format!("rule {}: {what}", shown()))?);
+            let label = rule.split_whitespace().next().unwrap_or_default();
+            rules.push(parsed.map_err(|error| format!("rule {}: {error}", shown(label)))?);
             rest = rest.trim_start();
         }
         Ok(Rules { rules, default_realm: default_realm.unwrap_or_default().to_string() })
@@ -126,20 +130,26 @@ impl Rules {
         if realm.len() + principal.name.len() + host.len() > PRINCIPAL_CHARS_MAX {
             return None;
         }
+
         let short = self.rules.iter().find_map(|rule| match rule {
             Rule::Default => (realm == self.default_realm).then(|| principal.name.to_string()),
-            Rule::Made { parts, format, only, replace } => {
-                if *parts != 1 + usize::from(principal.host.is_some()) {
+            Rule::Custom { parts, format, condition, replace } => {
+                let part_count = if principal.host.is_some() { 2 } else { 1 };
+                if *parts != part_count {
                     return None;
                 }
                 let values = [realm, principal.name, host];
                 let name = fill(format, |number| values[number]);
-                if only.as_ref().is_some_and(|only| !only.matches(&name)) {
+                if condition.as_ref().is_some_and(|condition| !condition.matches(&name)) {
                     return None;
                 }
-                Some(replace.as_ref().map_or(name.clone(), |replace| replace.apply(&name)))
+                match replace {
+                    Some(replace) => Some(replace.apply(&name)),
+                    None => Some(name),
+                }
             }
         })?;
+
         let is_plain = !short.is_empty() && !short.contains(['/', '@']);
         is_plain.then_some(short)
     }
@@ -148,20 +158,22 @@ impl Rules {
 impl Rule {
     /// Takes a rule that is not `DEFAULT` from the text.
     fn parse(rest: &mut &str) -> Result<Rule, String> {
-        let wanted = "write DEFAULT or RULE:[parts:format](match)s/from/to/";
-        let after = rest.strip_prefix("RULE:[").ok_or(wanted)?;
-        let (parts, after) = after.split_once(':').ok_or(wanted)?;
-        let (format, after) = after.split_once(']').ok_or(wanted)?;
+        let usage = "write DEFAULT or RULE:[parts:format](match)s/from/to/";
+        let after = rest.strip_prefix("RULE:[").ok_or(usage)?;
+        let (parts, after) = after.split_once(':').ok_or(usage)?;
+        let (format, after) = after.split_once(']').ok_or(usage)?;
         let parts = parts.parse().map_err(|_| "the number of parts must follow the [")?;
-        let format = pieces(format, None, parts)
-            .map_err(|what| format!("{what}; $0 is the realm, $1 the name, $2 the host"))?;
+        let format = parse_template(format, None, parts)
+            .map_err(|error| format!("{error}; $0 is the realm, $1 the name, $2 the host"))?;
         *rest = after;
-        let mut only = None;
+
+        let mut condition = None;
         if let Some(after) = rest.strip_prefix('(') {
             let (pattern, after) = after.split_once(')').ok_or("the ( after ] has no )")?;
-            only = Some(Pattern::parse(pattern).map_err(|what| format!("in (…): {what}"))?);
+            condition = Some(Pattern::parse(pattern).map_err(|error| format!("in (…): {error}"))?);
             *rest = after;
         }
+
         let mut replace = None;
         if let Some(after) = rest.strip_prefix("s/") {
             let mut parts = after.splitn(3, '/');
@@ -169,41 +181,46 @@ impl Rule {
             else {
                 return Err("s/from/to/ needs three slashes".to_string());
             };
-            let from = Pattern::parse(from).map_err(|what| format!("in s/…/: {what}"))?;
-            let to = pieces(to, Some(&from), from.groups())
-                .map_err(|what| format!("{what} in s/from/to/; write \\$ for the character"))?;
+            let from = Pattern::parse(from).map_err(|error| format!("in s/…/: {error}"))?;
+            let to = parse_template(to, Some(&from), from.groups())
+                .map_err(|error| format!("{error} in s/from/to/; write \\$ for the character"))?;
             for piece in &to {
                 let Piece::Number(group) = piece else { continue };
-                from.check_group(*group).map_err(|what| format!("{what}; use the outer group"))?;
+                from.check_group(*group)
+                    .map_err(|error| format!("{error}; use the outer group"))?;
             }
-            let every = after.starts_with('g');
-            replace = Some(Box::new(Replace { from, to, every }));
+            let is_global = after.starts_with('g');
+            replace = Some(Box::new(Replace { from, to, is_global }));
             *rest = after.strip_prefix('g').unwrap_or(after);
         }
+
         // Rules need no blank between them: lines that a backslash joins have none.
         let ends = rest.is_empty() || rest.starts_with(char::is_whitespace);
         if !ends && !rest.starts_with("RULE:[") && !rest.starts_with("DEFAULT") {
             return Err("what follows its last / or bracket is not understood".to_string());
         }
-        Ok(Rule::Made { parts, format, only, replace })
+        Ok(Rule::Custom { parts, format, condition, replace })
     }
 }
 
 impl Replace {
     fn apply(&self, text: &str) -> String {
         let mut replaced = String::new();
-        let (mut copied, mut from) = (0, 0);
-        while let Some(found) = self.from.find(text, from) {
-            let whole = found.get(0).expect("a match has a place");
+        let mut copied = 0;
+        let mut search_from = 0;
+        while let Some(captures) = self.from.find(text, search_from) {
+            let whole = captures.get(0).expect("a match has a place");
             replaced += &text[copied..whole.start()];
-            replaced += &fill(&self.to, |number| found.get(number).map_or("", |it| it.as_str()));
-            (copied, from) = (whole.end(), whole.end());
+            replaced +=
+                &fill(&self.to, |number| captures.get(number).map_or("", |group| group.as_str()));
+            copied = whole.end();
+            search_from = whole.end();
             // After an empty match the search continues one character later, or it would not end.
             // Unlike regex-lite's own iterator, Java takes an empty match right after another match.
             if whole.is_empty() {
-                from += text[from..].chars().next().map_or(1, char::len_utf8);
+                search_from += text[search_from..].chars().next().map_or(1, char::len_utf8);
             }
-            if !self.every || from > text.len() {
+            if !self.is_global || search_from > text.len() {
                 break;
             }
         }
@@ -225,12 +242,16 @@ fn fill<'a>(pieces: &[Piece], value: impl Fn(usize) -> &'a str) -> String {
 /// Parses text with references such as `$1`. In the replacement for a pattern a backslash makes the
 /// next character plain, a number ends before the digit that would make it too large, and `${name}`
 /// is a named group.
-fn pieces(text: &str, of: Option<&Pattern>, number_max: usize) -> Result<Vec<Piece>, String> {
-    let replacement = of.is_some();
+fn parse_template(
+    text: &str,
+    pattern: Option<&Pattern>,
+    number_max: usize,
+) -> Result<Vec<Piece>, String> {
+    let is_replacement = pattern.is_some();
     let mut pieces = Vec::new();
     let mut chars = text.chars().peekable();
     while let Some(char) = chars.next() {
-        if char == '\\' && replacement {
+        if char == '\\' && is_replacement {
             pieces.push(Piece::Char(chars.next().ok_or("a backslash at the end")?));
             continue;
         }
@@ -238,17 +259,20 @@ fn pieces(text: &str, of: Option<&Pattern>, number_max: usize) -> Result<Vec<Pie
             pieces.push(Piece::Char(char));
             continue;
         }
-        if let Some(pattern) = of.filter(|_| chars.next_if_eq(&'{').is_some()) {
-            let name: String = std::iter::from_fn(|| chars.next_if(|it| *it != '}')).collect();
+        if let Some(pattern) = pattern
+            && chars.next_if_eq(&'{').is_some()
+        {
+            let name: String = std::iter::from_fn(|| chars.next_if(|next| *next != '}')).collect();
             let number = chars.next().and(pattern.group_named(&name));
             pieces.push(Piece::Number(number.ok_or("${…} names no group")?));
             continue;
         }
+
         let digit = chars.next().and_then(|char| char.to_digit(10)).ok_or("$ without a number")?;
         let mut number = digit as usize;
         while let Some(digit) = chars.peek().and_then(|char| char.to_digit(10)) {
             let longer = number.saturating_mul(10).saturating_add(digit as usize);
-            if replacement && longer > number_max {
+            if is_replacement && longer > number_max {
                 break;
             }
             number = longer;
@@ -277,10 +301,14 @@ impl Naming {
     pub fn id(&self, principal: &str) -> String {
         let Some(parts) = Principal::parse(principal) else { return principal.to_string() };
         let Some(mut id) = self.rules.apply(&parts) else { return principal.to_string() };
-        if let Some(host) = parts.host.filter(|_| !self.remove_host) {
+        if !self.remove_host
+            && let Some(host) = parts.host
+        {
             id.extend(["/", host]);
         }
-        if let Some(realm) = parts.realm.filter(|_| !self.remove_realm) {
+        if !self.remove_realm
+            && let Some(realm) = parts.realm
+        {
             id.extend(["@", realm]);
         }
         id
@@ -366,12 +394,12 @@ mod tests {
 
     #[test]
     fn faults_show_the_rule_and_the_cause() {
-        let wanted = "write DEFAULT or RULE:[parts:format](match)s/from/to/";
+        let usage = "write DEFAULT or RULE:[parts:format](match)s/from/to/";
         let names = "$0 is the realm, $1 the name, $2 the host";
         for (rule, reason) in [
-            ("NONE", wanted),
-            ("RULE:[1]", wanted),
-            ("RULE:[1:$1", wanted),
+            ("NONE", usage),
+            ("RULE:[1]", usage),
+            ("RULE:[1:$1", usage),
             ("RULE:[x:$1]", "the number of parts must follow the ["),
             ("RULE:[1:$2]", &format!("$2 does not exist; {names}")),
             ("RULE:[1:$]", &format!("$ without a number; {names}")),

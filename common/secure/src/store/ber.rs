@@ -11,14 +11,14 @@ const DEPTH_MAX: usize = 24;
 
 const CONSTRUCTED: u8 = 0x20;
 /// The length of an element that an end mark closes.
-const UNTIL_END: u8 = 0x80;
-const END: &[u8] = &[0, 0];
+const INDEFINITE_LENGTH: u8 = 0x80;
+const END_OF_CONTENTS: &[u8] = &[0, 0];
 const MALFORMED: Malformed = Malformed { field: "key store" };
 
 /// The first element of `bytes`, in DER.
-pub fn definite(bytes: &[u8]) -> Result<Vec<u8>, Malformed> {
+pub fn definite(mut bytes: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut out = Vec::with_capacity(bytes.len());
-    element(&mut { bytes }, DEPTH_MAX, &mut out)?;
+    convert_element(&mut bytes, DEPTH_MAX, &mut out)?;
     Ok(out)
 }
 
@@ -33,29 +33,34 @@ pub fn joined(pieces: &[u8]) -> Result<Vec<u8>, Malformed> {
 }
 
 /// Takes one element from `rest` and writes it.
-fn element(rest: &mut &[u8], depth: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
-    let depth = depth.checked_sub(1).ok_or(MALFORMED)?;
+fn convert_element(
+    rest: &mut &[u8],
+    depth_left: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), Malformed> {
+    let depth_left = depth_left.checked_sub(1).ok_or(MALFORMED)?;
     let tag = *rest.first().ok_or(MALFORMED)?;
     let mut content = Vec::new();
-    if rest.get(1) == Some(&UNTIL_END) && tag & CONSTRUCTED != 0 {
+    if rest.get(1) == Some(&INDEFINITE_LENGTH) && tag & CONSTRUCTED != 0 {
         *rest = &rest[2..];
-        while !rest.starts_with(END) {
-            element(rest, depth, &mut content)?;
+        while !rest.starts_with(END_OF_CONTENTS) {
+            convert_element(rest, depth_left, &mut content)?;
         }
-        *rest = &rest[END.len()..];
+        *rest = &rest[END_OF_CONTENTS.len()..];
     } else {
         let mut reader = Reader::new(rest);
-        let whole = reader.any(MALFORMED.field)?;
-        *rest = &rest[whole.whole.len()..];
+        let element = reader.any(MALFORMED.field)?;
+        *rest = &rest[element.whole.len()..];
         if tag & CONSTRUCTED == 0 {
-            out.extend_from_slice(whole.whole);
+            out.extend_from_slice(element.whole);
             return Ok(());
         }
-        let mut inner = whole.body;
+        let mut inner = element.body;
         while !inner.is_empty() {
-            element(&mut inner, depth, &mut content)?;
+            convert_element(&mut inner, depth_left, &mut content)?;
         }
     }
+
     if tag == der::OCTETS | CONSTRUCTED {
         out.extend(der::write(der::OCTETS, &[&joined(&content)?]));
     } else {

@@ -71,14 +71,19 @@ pub fn decrypt(
 ) -> Result<Vec<u8>, StoreError> {
     let oid = algorithm.body(der::OID, FIELD)?;
     if oid == PBES2 {
-        let plain = pbes2(algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
-        return plain.filter(|plain| is_sequence(plain)).ok_or(StoreError::WrongPassword);
+        let plaintext = pbes2(algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
+        return plaintext
+            .filter(|plaintext| is_sequence(plaintext))
+            .ok_or(StoreError::WrongPassword);
     }
     if let Some([scheme @ (3 | 6 | 10 | 11)]) = oid.strip_prefix(PBES1) {
-        let plain =
+        let plaintext =
             pbes1(*scheme, algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
-        return plain.filter(|plain| is_sequence(plain)).ok_or(StoreError::WrongPassword);
+        return plaintext
+            .filter(|plaintext| is_sequence(plaintext))
+            .ok_or(StoreError::WrongPassword);
     }
+
     let Some([cipher]) = oid.strip_prefix(PKCS12) else { return Err(unsupported(oid)) };
     let (key_bytes, iv_bytes) = match cipher {
         3 => (24, 8),
@@ -89,24 +94,25 @@ pub fn decrypt(
     let mut parameters = algorithm.inside(der::SEQUENCE, FIELD)?;
     let salt = parameters.body(der::OCTETS, FIELD)?;
     let rounds = parameters.number(FIELD)?;
+
     for password in password_forms(password) {
         let rounds = budget.spend(rounds)?;
         let hash = &digest::SHA1_FOR_LEGACY_USE_ONLY;
         let key = pkcs12_key(hash, KeyUse::Key, &password, salt, rounds, key_bytes);
         let iv = pkcs12_key(hash, KeyUse::Iv, &password, salt, rounds, iv_bytes);
-        let plain = match cipher {
+        let plaintext = match cipher {
             3 | 4 => block_cipher(Family::Des, &key, &iv, data),
-            _ => cbc(&rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
+            _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
         };
-        if let Some(plain) = plain.filter(|plain| is_sequence(plain)) {
-            return Ok(plain);
+        if let Some(plaintext) = plaintext.filter(|plaintext| is_sequence(plaintext)) {
+            return Ok(plaintext);
         }
     }
     Err(StoreError::WrongPassword)
 }
 
-fn is_sequence(plain: &[u8]) -> bool {
-    plain.first() == Some(&der::SEQUENCE) && ber::definite(plain).is_ok()
+fn is_sequence(plaintext: &[u8]) -> bool {
+    plaintext.first() == Some(&der::SEQUENCE) && ber::definite(plaintext).is_ok()
 }
 
 /// RFC 8018, section 6.1. The schemes 3 and 6 hash with MD5, 10 and 11 with SHA-1; 3 and 10 encrypt
@@ -118,17 +124,18 @@ fn pbes1(
     password: &str,
     budget: &mut Budget,
 ) -> Result<Option<Vec<u8>>, StoreError> {
-    let mut sum = [password.as_bytes(), parameters.body(der::OCTETS, FIELD)?].concat();
+    let mut derived = [password.as_bytes(), parameters.body(der::OCTETS, FIELD)?].concat();
     for _ in 0..budget.spend(parameters.number(FIELD)?)?.get() {
-        sum = match scheme {
-            3 | 6 => Md5::digest(&sum).to_vec(),
-            _ => sha1::Sha1::digest(&sum).to_vec(),
+        derived = match scheme {
+            3 | 6 => Md5::digest(&derived).to_vec(),
+            _ => sha1::Sha1::digest(&derived).to_vec(),
         };
     }
-    let (key, iv) = (&sum[..8], &sum[8..16]);
+    let key = &derived[..8];
+    let iv = &derived[8..16];
     Ok(match scheme {
         3 | 10 => block_cipher(Family::Des, key, iv, data),
-        _ => cbc(&rc2::Rc2::new_with_eff_key_len(key, 64), iv, data),
+        _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(key, 64), iv, data),
     })
 }
 
@@ -144,14 +151,17 @@ pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, S
         "AES-256-CBC" => (Family::Aes, 32),
         _ => return Err(KeyError::Encryption(name.to_owned()).into()),
     };
-    let byte = |at| u8::from_str_radix(iv.get(at..at + 2)?, 16).ok();
+
+    let byte = |index| u8::from_str_radix(iv.get(index..index + 2)?, 16).ok();
     let iv: Option<Vec<u8>> = (0..iv.len()).step_by(2).map(byte).collect();
     let iv = iv.filter(|iv| iv.len() >= 8).ok_or(Malformed { field: FIELD })?;
-    let sum = |before: &[u8]| Md5::digest([before, password.as_bytes(), &iv[..8]].concat());
-    let first = sum(&[]);
-    let key = [first, sum(&first)].concat();
-    let plain = block_cipher(family, &key[..key_bytes], &iv, data);
-    plain.filter(|plain| is_sequence(plain)).ok_or(StoreError::WrongPassword)
+
+    let next_block =
+        |previous: &[u8]| Md5::digest([previous, password.as_bytes(), &iv[..8]].concat());
+    let first = next_block(&[]);
+    let key = [first, next_block(&first)].concat();
+    let plaintext = block_cipher(family, &key[..key_bytes], &iv, data);
+    plaintext.filter(|plaintext| is_sequence(plaintext)).ok_or(StoreError::WrongPassword)
 }
 
 /// Ciphers that differ in the length of their keys.
@@ -164,12 +174,12 @@ enum Family {
 /// Decrypts with the cipher of the family that takes a key of this length.
 fn block_cipher(family: Family, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     match (family, key.len()) {
-        (Family::Des, 8) => cbc(&des::Des::new(key.into()), iv, data),
-        (Family::Des, 16) => cbc(&des::TdesEde2::new(key.into()), iv, data),
-        (Family::Des, _) => cbc(&des::TdesEde3::new(key.into()), iv, data),
-        (Family::Aes, 16) => cbc(&aes::Aes128::new(key.into()), iv, data),
-        (Family::Aes, 24) => cbc(&aes::Aes192::new(key.into()), iv, data),
-        (Family::Aes, _) => cbc(&aes::Aes256::new(key.into()), iv, data),
+        (Family::Des, 8) => decrypt_cbc(&des::Des::new(key.into()), iv, data),
+        (Family::Des, 16) => decrypt_cbc(&des::TdesEde2::new(key.into()), iv, data),
+        (Family::Des, _) => decrypt_cbc(&des::TdesEde3::new(key.into()), iv, data),
+        (Family::Aes, 16) => decrypt_cbc(&aes::Aes128::new(key.into()), iv, data),
+        (Family::Aes, 24) => decrypt_cbc(&aes::Aes192::new(key.into()), iv, data),
+        (Family::Aes, _) => decrypt_cbc(&aes::Aes256::new(key.into()), iv, data),
     }
 }
 
@@ -179,7 +189,7 @@ fn pbes2(
     password: &str,
     budget: &mut Budget,
 ) -> Result<Option<Vec<u8>>, StoreError> {
-    let hashing = parameters.inside(der::SEQUENCE, FIELD)?;
+    let key_derivation = parameters.inside(der::SEQUENCE, FIELD)?;
     let mut cipher = parameters.inside(der::SEQUENCE, FIELD)?;
     let oid = cipher.body(der::OID, FIELD)?;
     let key_bytes = match (oid, oid.strip_prefix(AES)) {
@@ -188,8 +198,9 @@ fn pbes2(
         (_, Some([42])) => 32,
         _ => return Err(unsupported(oid)),
     };
+
     let iv = cipher.body(der::OCTETS, FIELD)?;
-    let (key, _) = pbkdf2_key(hashing, Some(key_bytes), password, budget)?;
+    let (key, _) = pbkdf2_key(key_derivation, Some(key_bytes), password, budget)?;
     let family = if oid == DES_EDE3_CBC { Family::Des } else { Family::Aes };
     Ok(block_cipher(family, &key, iv, data))
 }
@@ -206,12 +217,13 @@ fn pbkdf2_key(
     if oid != PBKDF2 {
         return Err(unsupported(oid));
     }
+
     let mut parameters = algorithm.inside(der::SEQUENCE, FIELD)?;
     let salt = parameters.body(der::OCTETS, FIELD)?;
     let rounds = budget.spend(parameters.number(FIELD)?)?;
-    let mut announced = None;
+    let mut declared_length = None;
     if parameters.next_tag() == Some(der::INTEGER) {
-        announced = usize::try_from(parameters.number(FIELD)?).ok();
+        declared_length = usize::try_from(parameters.number(FIELD)?).ok();
     }
     let hash = match parameters.optional(der::SEQUENCE, FIELD)? {
         None => pbkdf2::PBKDF2_HMAC_SHA1,
@@ -226,32 +238,37 @@ fn pbkdf2_key(
             }
         }
     };
+
     // No hash that is known here takes a key of more than 64 bytes.
-    let length = key_bytes.or(announced).filter(|length| (1..=64).contains(length));
+    let length = key_bytes.or(declared_length).filter(|length| (1..=64).contains(length));
     let mut key = vec![0; length.ok_or(Malformed { field: FIELD })?];
     pbkdf2::derive(hash, rounds, salt, password.as_bytes(), &mut key);
     Ok((key, hash))
 }
 
 /// Decrypts cipher block chaining and takes the padding off. None when length or padding are wrong.
-fn cbc<C: BlockDecrypt>(cipher: &C, iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+fn decrypt_cbc<C: BlockDecrypt>(cipher: &C, iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let size = C::block_size();
     if iv.len() != size || !data.len().is_multiple_of(size) {
         return None;
     }
-    let mut plain = data.to_vec();
-    for block in plain.chunks_exact_mut(size) {
+
+    let mut plaintext = data.to_vec();
+    for block in plaintext.chunks_exact_mut(size) {
         cipher.decrypt_block(GenericArray::from_mut_slice(block));
     }
-    plain.iter_mut().zip(iv.iter().chain(data)).for_each(|(byte, before)| *byte ^= before);
-    let padding = usize::from(*plain.last()?);
+    for (byte, previous) in plaintext.iter_mut().zip(iv.iter().chain(data)) {
+        *byte ^= previous;
+    }
+
+    let padding = usize::from(*plaintext.last()?);
     if !(1..=size).contains(&padding)
-        || plain[plain.len() - padding..].iter().any(|byte| usize::from(*byte) != padding)
+        || plaintext[plaintext.len() - padding..].iter().any(|byte| usize::from(*byte) != padding)
     {
         return None;
     }
-    plain.truncate(plain.len() - padding);
-    Some(plain)
+    plaintext.truncate(plaintext.len() - padding);
+    Some(plaintext)
 }
 
 /// A password as PKCS#12 hashes it: UTF-16 with a zero at the end. For an empty one some programs
@@ -280,29 +297,30 @@ fn pkcs12_key(
     key_bytes: usize,
 ) -> Vec<u8> {
     let block = hash.block_len();
-    let filled = |text: &[u8]| -> Vec<u8> {
+    let fill_blocks = |text: &[u8]| -> Vec<u8> {
         text.iter().copied().cycle().take(text.len().next_multiple_of(block)).collect()
     };
-    let mut input = [filled(salt), filled(password)].concat();
+    let mut input = [fill_blocks(salt), fill_blocks(password)].concat();
     let mut key = Vec::new();
     loop {
-        let mut first = digest::Context::new(hash);
-        first.update(&vec![purpose as u8; block]);
-        first.update(&input);
-        let mut sum = first.finish();
+        let mut context = digest::Context::new(hash);
+        context.update(&vec![purpose as u8; block]);
+        context.update(&input);
+        let mut output = context.finish();
         for _ in 1..rounds.get() {
-            sum = digest::digest(hash, sum.as_ref());
+            output = digest::digest(hash, output.as_ref());
         }
-        key.extend_from_slice(sum.as_ref());
+        key.extend_from_slice(output.as_ref());
         if key.len() >= key_bytes {
             key.truncate(key_bytes);
             return key;
         }
+
         // Add the hash, repeated to the length of a block, plus one to each block of the input.
         for part in input.chunks_exact_mut(block) {
             let mut carry = 1;
-            for (at, byte) in part.iter_mut().enumerate().rev() {
-                carry += u16::from(*byte) + u16::from(sum.as_ref()[at % hash.output_len()]);
+            for (index, byte) in part.iter_mut().enumerate().rev() {
+                carry += u16::from(*byte) + u16::from(output.as_ref()[index % hash.output_len()]);
                 *byte = carry as u8;
                 carry >>= 8;
             }
@@ -317,17 +335,18 @@ pub fn check_mac(
     password: &str,
     budget: &mut Budget,
 ) -> Result<(), StoreError> {
-    let mut sum = mac.inside(der::SEQUENCE, FIELD)?;
-    let mut algorithm = sum.inside(der::SEQUENCE, FIELD)?;
-    let expected = sum.body(der::OCTETS, FIELD)?;
+    let mut digest_info = mac.inside(der::SEQUENCE, FIELD)?;
+    let mut algorithm = digest_info.inside(der::SEQUENCE, FIELD)?;
+    let expected = digest_info.body(der::OCTETS, FIELD)?;
     let salt = mac.body(der::OCTETS, FIELD)?;
     let rounds = if mac.is_empty() { 1 } else { mac.number(FIELD)? };
     let oid = algorithm.body(der::OID, FIELD)?;
-    let is_right =
+    let is_valid =
         |hash, key: &[u8]| hmac::verify(&hmac::Key::new(hash, key), content, expected).is_ok();
+
     if oid == PBMAC1 {
         let mut parameters = algorithm.inside(der::SEQUENCE, FIELD)?;
-        let hashing = parameters.inside(der::SEQUENCE, FIELD)?;
+        let key_derivation = parameters.inside(der::SEQUENCE, FIELD)?;
         let oid = parameters.inside(der::SEQUENCE, FIELD)?.body(der::OID, FIELD)?;
         let hash = match oid.strip_prefix(HMAC) {
             Some([9]) => hmac::HMAC_SHA256,
@@ -335,9 +354,10 @@ pub fn check_mac(
             Some([11]) => hmac::HMAC_SHA512,
             _ => return Err(unsupported(oid)),
         };
-        let (key, _) = pbkdf2_key(hashing, None, password, budget)?;
-        return if is_right(hash, &key) { Ok(()) } else { Err(StoreError::WrongPassword) };
+        let (key, _) = pbkdf2_key(key_derivation, None, password, budget)?;
+        return if is_valid(hash, &key) { Ok(()) } else { Err(StoreError::WrongPassword) };
     }
+
     let hash = match (oid, oid.strip_prefix(SHA2)) {
         (SHA1, _) => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
         (_, Some([1])) => hmac::HMAC_SHA256,
@@ -349,7 +369,7 @@ pub fn check_mac(
     for password in password_forms(password) {
         let rounds = budget.spend(rounds)?;
         let key = pkcs12_key(digest, KeyUse::Mac, &password, salt, rounds, digest.output_len());
-        if is_right(hash, &key) {
+        if is_valid(hash, &key) {
             return Ok(());
         }
     }

@@ -19,7 +19,7 @@ use crate::certificate::der::{self, Reader};
 /// Bytes of the checksum at the end of a store.
 pub const SEAL_BYTES: usize = SHA1_OUTPUT_LEN;
 /// Hashed with the password, so that the sum differs from a plain one.
-const SEALED_WITH: &[u8] = b"Mighty Aphrodite";
+const CHECKSUM_SALT: &[u8] = b"Mighty Aphrodite";
 /// The protection of keys: 1.3.6.1.4.1.42.2.17.1.1.
 const KEY_PROTECTOR: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
 
@@ -39,17 +39,19 @@ pub struct Jks<'a> {
 /// Reads a store, whose first bytes are known to be those of JKS.
 pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> {
     let damaged = Malformed { field: "end of the key store" };
-    let content = bytes.len().checked_sub(SEAL_BYTES).ok_or(damaged)?;
-    let (content, seal) = bytes.split_at(content);
-    if self::seal(content, password) != seal {
+    let content_length = bytes.len().checked_sub(SEAL_BYTES).ok_or(damaged)?;
+    let (content, stored_checksum) = bytes.split_at(content_length);
+    if seal(content, password) != stored_checksum {
         return Err(StoreError::WrongPassword);
     }
+
     let mut reader = Fields { rest: content };
     reader.take(4, "beginning of the key store")?;
     let version = reader.number("version of the key store")?;
     if !(1..=2).contains(&version) {
         return Err(Malformed { field: "version of the key store" }.into());
     }
+
     let mut store = Jks { keys: Vec::new(), trusted: Vec::new() };
     for _ in 0..reader.number("number of entries")? {
         let tag = reader.number("kind of an entry")?;
@@ -73,7 +75,7 @@ pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> 
 
 /// The checksum of a store with this content.
 pub fn seal(content: &[u8], password: &str) -> Vec<u8> {
-    sum(&[&utf16(password), SEALED_WITH, content])
+    sha1_of(&[&utf16(password), CHECKSUM_SALT, content])
 }
 
 impl Key<'_> {
@@ -84,23 +86,25 @@ impl Key<'_> {
         if oid != KEY_PROTECTOR {
             return Err(KeyError::Encryption(der::dotted(oid)?).into());
         }
+
         let data = reader.body(der::OCTETS, "private key")?;
         let damaged = Malformed { field: "private key" };
         let (salt, data) = data.split_at_checked(SHA1_OUTPUT_LEN).ok_or(damaged)?;
         let length = data.len().checked_sub(SHA1_OUTPUT_LEN).ok_or(damaged)?;
-        let (data, check) = data.split_at(length);
+        let (data, checksum) = data.split_at(length);
         let password = utf16(password);
+
         // Each sum covers the password and the sum before it; together they are as long as the key.
         let mut mask = salt.to_vec();
-        let mut plain = Vec::with_capacity(data.len());
+        let mut plaintext = Vec::with_capacity(data.len());
         for part in data.chunks(SHA1_OUTPUT_LEN) {
-            mask = sum(&[&password, &mask]);
-            plain.extend(part.iter().zip(&mask).map(|(byte, mask)| byte ^ mask));
+            mask = sha1_of(&[&password, &mask]);
+            plaintext.extend(part.iter().zip(&mask).map(|(byte, mask)| byte ^ mask));
         }
-        if sum(&[&password, &plain]) != check {
+        if sha1_of(&[&password, &plaintext]) != checksum {
             return Err(KeyError::PasswordOfItsOwn.into());
         }
-        Ok(plain)
+        Ok(plaintext)
     }
 }
 
@@ -108,9 +112,11 @@ fn utf16(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
 
-fn sum(parts: &[&[u8]]) -> Vec<u8> {
+fn sha1_of(parts: &[&[u8]]) -> Vec<u8> {
     let mut context = Context::new(&SHA1);
-    parts.iter().for_each(|part| context.update(part));
+    for part in parts {
+        context.update(part);
+    }
     context.finish().as_ref().to_vec()
 }
 

@@ -18,28 +18,30 @@ pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'sta
     if let Some(problem) = leaf.problem {
         return Err(StoreError::Certificate { subject: leaf.subject.clone(), problem });
     }
+
     let public = PublicKey::read(&leaf.key)?;
-    let of_another = || KeyError::OfAnother { subject: leaf.subject.clone() };
-    let Rewritten { kind, pkcs8 } = rewritten(key, &public)?.ok_or_else(of_another)?;
-    let written = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pkcs8));
-    let signer = match signing_key(&written) {
+    let mismatch = || KeyError::OfAnother { subject: leaf.subject.clone() };
+    let Rewritten { kind, pkcs8 } = to_pkcs8(key, &public)?.ok_or_else(mismatch)?;
+    let converted = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pkcs8));
+    let signer = match signing_key(&converted) {
         Ok(signer) => signer,
         // The private and public half of an EC key do not match. The public half may be the
         // certificate's.
-        Err(_) if kind == oid::EC => return Err(of_another().into()),
-        Err(_) => return Err(refused(&written).into()),
+        Err(_) if kind == oid::EC => return Err(mismatch().into()),
+        Err(_) => return Err(rsa_rejection(&converted).into()),
     };
+
     // The encodings may differ in their parameters, the keys may not.
-    let own = signer.public_key().ok_or(Malformed { field: FIELD })?;
-    let own = PublicKey::read(&own)?;
-    if own.kind != public.kind || own.bits != public.bits {
-        return Err(of_another().into());
+    let derived = signer.public_key().ok_or(Malformed { field: FIELD })?;
+    let derived = PublicKey::read(&derived)?;
+    if derived.kind != public.kind || derived.bits != public.bits {
+        return Err(mismatch().into());
     }
-    Ok(written)
+    Ok(converted)
 }
 
 /// Why ring refuses a key that is not on an elliptic curve.
-fn refused(key: &PrivateKeyDer<'_>) -> KeyError {
+fn rsa_rejection(key: &PrivateKeyDer<'_>) -> KeyError {
     let reason = ring::signature::RsaKeyPair::from_pkcs8(key.secret_der()).err();
     KeyError::Unsupported(match reason.map(|reason| reason.to_string()).as_deref() {
         Some("TooLarge") => "has more than 4096 bits".to_owned(),
@@ -75,7 +77,7 @@ struct Rewritten<'a> {
 
 /// Writes a key as PKCS#8. None when it is on another curve than `public`, and so cannot be its
 /// key.
-fn rewritten<'a>(
+fn to_pkcs8<'a>(
     key: &'a PrivateKeyDer<'_>,
     public: &PublicKey<'_>,
 ) -> Result<Option<Rewritten<'a>>, StoreError> {
@@ -85,26 +87,27 @@ fn rewritten<'a>(
             return Ok(Some(Rewritten { kind: oid::RSA, pkcs8 }));
         }
         PrivateKeyDer::Sec1(key) => {
-            let written = elliptic(key.secret_sec1_der(), None, public)?;
-            return Ok(written.map(|pkcs8| Rewritten { kind: oid::EC, pkcs8 }));
+            let converted = ec_to_pkcs8(key.secret_sec1_der(), None, public)?;
+            return Ok(converted.map(|pkcs8| Rewritten { kind: oid::EC, pkcs8 }));
         }
         key => Reader::new(key.secret_der()).inside(der::SEQUENCE, FIELD)?,
     };
+
     reader.number(FIELD)?;
     let mut algorithm = reader.inside(der::SEQUENCE, FIELD)?;
     let kind = algorithm.body(der::OID, FIELD)?;
     let content = reader.body(der::OCTETS, FIELD)?;
-    let written = match kind {
+    let converted = match kind {
         oid::RSA => Some(pkcs8(kind, &NULL, content)),
         oid::EC => {
             let curve = algorithm.element(der::OID, "curve of the private key")?;
-            elliptic(content, Some(curve.body), public)?
+            ec_to_pkcs8(content, Some(curve.body), public)?
         }
         oid::ED25519 => Some(pkcs8(kind, &[], content)),
         oid::RSA_PSS => return Err(unsupported("is of the kind RSASSA-PSS")),
         _ => return Err(unsupported("is neither RSA nor ECDSA nor Ed25519")),
     };
-    Ok(written.map(|pkcs8| Rewritten { kind, pkcs8 }))
+    Ok(converted.map(|pkcs8| Rewritten { kind, pkcs8 }))
 }
 
 const NULL: [u8; 2] = [der::NULL, 0];
@@ -114,7 +117,7 @@ fn unsupported(cause: &str) -> StoreError {
 }
 
 /// A key on an elliptic curve, with its public half: its own, or else the certificate's.
-fn elliptic(
+fn ec_to_pkcs8(
     content: &[u8],
     curve: Option<&[u8]>,
     public: &PublicKey<'_>,
@@ -122,15 +125,16 @@ fn elliptic(
     let mut reader = Reader::new(content).inside(der::SEQUENCE, FIELD)?;
     reader.number(FIELD)?;
     let secret = reader.body(der::OCTETS, FIELD)?;
-    let named = match reader.optional(der::context(0), FIELD)? {
+    let named_curve = match reader.optional(der::context(0), FIELD)? {
         Some(parameters) => Reader::new(parameters).optional(der::OID, FIELD)?,
         None => None,
     };
-    let own = match reader.optional(der::context(1), FIELD)? {
+    let embedded_public = match reader.optional(der::context(1), FIELD)? {
         Some(bits) => Some(Reader::new(bits).bits(FIELD)?),
         None => None,
     };
-    let curve = curve.or(named).unwrap_or(public.curve);
+
+    let curve = curve.or(named_curve).unwrap_or(public.curve);
     let size: usize = match curve {
         oid::P256 => 32,
         oid::P384 => 48,
@@ -140,11 +144,12 @@ fn elliptic(
     if curve != public.curve {
         return Ok(None);
     }
+
     // Some programs leave out leading zeros, others add one.
     let secret = &secret[secret.iter().take_while(|byte| **byte == 0).count()..];
     let zeros = size.checked_sub(secret.len()).ok_or(Malformed { field: FIELD })?;
     let secret = der::write(der::OCTETS, &[&vec![0; zeros], secret]);
-    let bits = der::write(der::BITS, &[&[0], own.unwrap_or(public.bits)]);
+    let bits = der::write(der::BITS, &[&[0], embedded_public.unwrap_or(public.bits)]);
     let version = [der::INTEGER, 1, 1];
     let content =
         der::write(der::SEQUENCE, &[&version, &secret, &der::write(der::context(1), &[&bits])]);

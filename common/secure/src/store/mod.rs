@@ -84,10 +84,11 @@ enum Kind {
     Pem,
 }
 
-fn kind(bytes: &[u8]) -> Result<Kind, StoreError> {
+fn detect_format(bytes: &[u8]) -> Result<Kind, StoreError> {
     if bytes.len() > BYTES_MAX {
         return Err(StoreError::TooLarge(bytes.len()));
     }
+
     // After the tag: the length, in one byte or in as many as its first byte announces.
     let content = match bytes {
         [der::SEQUENCE, long @ 0x80..=0x84, rest @ ..] => rest.get(usize::from(long & 0x7f)..),
@@ -136,15 +137,18 @@ pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>
 pub fn read_any(bytes: &[u8], password: &str) {
     const FEW_ROUNDS: u64 = 5000;
     let content = &bytes[..bytes.len().saturating_sub(jks::SEAL_BYTES)];
-    let sealed = match kind(bytes) {
+    let input = match detect_format(bytes) {
         Ok(Kind::Jks) => [content, &jks::seal(content, password)].concat(),
         _ => bytes.to_vec(),
     };
-    let identity = identity_within(&sealed, password, FEW_ROUNDS);
-    let trusted = trusted_within(&sealed, password, FEW_ROUNDS);
+
+    let identity = identity_within(&input, password, FEW_ROUNDS);
+    let trusted = trusted_within(&input, password, FEW_ROUNDS);
     // Errors are printed for operators, so printing is tried too.
     let errors = [identity.err(), trusted.err(), revoked(bytes).err()];
-    errors.iter().flatten().for_each(|error| assert!(!error.to_string().contains('\n')));
+    for error in errors.iter().flatten() {
+        assert!(!error.to_string().contains('\n'));
+    }
 }
 
 fn identity_within(
@@ -153,30 +157,39 @@ fn identity_within(
     rounds_max: u64,
 ) -> Result<Loaded<Identity>, StoreError> {
     let mut budget = Budget::new(rounds_max);
-    match kind(bytes)? {
+    match detect_format(bytes)? {
         Kind::Jks => {
             let store = jks::read(bytes, password)?;
-            choose(&store.keys, |key| {
+            choose_key(&store.keys, |key| {
                 let secret = PrivatePkcs8KeyDer::from(key.open(password)?).into();
-                assemble(&secret, &key.chain, several(store.keys.len(), &key.alias))
+                build_identity(
+                    &secret,
+                    &key.chain,
+                    multiple_keys_warning(store.keys.len(), &key.alias),
+                )
             })
         }
         Kind::Pkcs12 => {
             let store = pkcs12::read(bytes, password, &mut budget)?;
-            choose(&store.keys, |key| {
+            choose_key(&store.keys, |key| {
                 let secret = store.open(key, password, &mut budget)?;
-                let (secret, mut certificates) =
-                    (PrivatePkcs8KeyDer::from(secret).into(), Vec::new());
+                let secret = PrivatePkcs8KeyDer::from(secret).into();
                 let id = key.attributes.key_id.as_ref();
-                let names_it = |own: &pkcs12::Attributes| id.is_some() && own.key_id.as_ref() == id;
+                let has_key_id = |attributes: &pkcs12::Attributes| {
+                    id.is_some() && attributes.key_id.as_ref() == id
+                };
+
                 // The order of certificates means nothing here: Java may put an authority first.
-                for wanted in [true, false] {
-                    let found =
-                        store.certificates.iter().filter(|(_, own)| names_it(own) == wanted);
-                    certificates.extend(found.map(|(der, _)| der.as_slice()));
-                }
+                let mut entries: Vec<_> = store.certificates.iter().collect();
+                entries.sort_by_key(|(_, attributes)| !has_key_id(attributes));
+                let mut certificates: Vec<&[u8]> =
+                    entries.iter().map(|(der, _)| der.as_slice()).collect();
                 move_leaf_first(&secret, &mut certificates);
-                assemble(&secret, &certificates, several(store.keys.len(), &key.attributes.name))
+                build_identity(
+                    &secret,
+                    &certificates,
+                    multiple_keys_warning(store.keys.len(), &key.attributes.name),
+                )
             })
         }
         Kind::Pem => {
@@ -184,7 +197,7 @@ fn identity_within(
             let (secret, warnings) = pem_key(&blocks, password, &mut budget)?;
             let certificates = pem_certificates(&blocks)?;
             let certificates: Vec<&[u8]> = certificates.iter().map(Vec::as_slice).collect();
-            assemble(&secret, &certificates, warnings)
+            build_identity(&secret, &certificates, warnings)
         }
     }
 }
@@ -214,7 +227,7 @@ impl KeyRank {
 }
 
 /// Returns the first key of the best rank. If no key is usable, returns the first key's error.
-fn choose<Key>(
+fn choose_key<Key>(
     keys: &[Key],
     open: impl FnMut(&Key) -> Result<Loaded<Identity>, StoreError>,
 ) -> Result<Loaded<Identity>, StoreError> {
@@ -225,13 +238,15 @@ fn choose<Key>(
             rank => fallbacks.push((rank, opened)),
         }
     }
-    fallbacks.into_iter().min_by_key(|(rank, _)| *rank).ok_or(StoreError::NoKey)?.1
+    let (_, best) = fallbacks.into_iter().min_by_key(|(rank, _)| *rank).ok_or(StoreError::NoKey)?;
+    best
 }
 
-fn several(keys: usize, name: &str) -> Vec<String> {
-    let warning =
-        || format!("the key store holds {keys} private keys; {} is used", printable(name));
-    (keys > 1).then(warning).into_iter().collect()
+fn multiple_keys_warning(keys: usize, name: &str) -> Vec<String> {
+    if keys <= 1 {
+        return Vec::new();
+    }
+    vec![format!("the key store holds {keys} private keys; {} is used", printable(name))]
 }
 
 /// The first key of a PEM file, and warnings.
@@ -250,6 +265,7 @@ fn pem_key(
     if let Some(info) = block.cipher() {
         der = cipher::decrypt_pem(info, &der, password)?;
     }
+
     let key = match block.kind {
         "PRIVATE KEY" => PrivatePkcs8KeyDer::from(der).into(),
         "RSA PRIVATE KEY" => PrivatePkcs1KeyDer::from(der).into(),
@@ -259,8 +275,13 @@ fn pem_key(
         }
         kind => return Err(KeyError::Unsupported(format!("is of the kind {kind}")).into()),
     };
-    let needless = "the key store has a password, but its private key is not encrypted";
-    Ok((key, Vec::from_iter((!is_encrypted && !password.is_empty()).then(|| needless.to_owned()))))
+
+    let mut warnings = Vec::new();
+    if !is_encrypted && !password.is_empty() {
+        let warning = "the key store has a password, but its private key is not encrypted";
+        warnings.push(warning.to_owned());
+    }
+    Ok((key, warnings))
 }
 
 fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreError> {
@@ -282,15 +303,15 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
 
 /// Puts the certificate of the key first, if one fits.
 fn move_leaf_first(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
-    let fits =
+    let matches_key =
         |der: &&[u8]| certificate::read(der).is_ok_and(|info| key::fitted(key, &info).is_ok());
-    if let Some(at) = certificates.iter().take(CANDIDATES_MAX).position(fits) {
-        certificates[..=at].rotate_right(1);
+    if let Some(index) = certificates.iter().take(CANDIDATES_MAX).position(matches_key) {
+        certificates[..=index].rotate_right(1);
     }
 }
 
 /// Makes an identity of a key and certificates, of which the first must be the key's.
-fn assemble(
+fn build_identity(
     key: &PrivateKeyDer<'_>,
     certificates: &[&[u8]],
     mut warnings: Vec<String>,
@@ -298,6 +319,7 @@ fn assemble(
     let (leaf, others) = certificates.split_first().ok_or(StoreError::NoCertificate)?;
     let mut last = certificate::read(leaf)?;
     let key = key::fitted(key, &last)?;
+
     let mut others: Vec<(&[u8], Info)> =
         others.iter().filter_map(|der| Some((*der, certificate::read(der).ok()?))).collect();
     let mut chain = vec![CertificateDer::from(leaf.to_vec())];
@@ -328,16 +350,19 @@ fn trusted_within(
     rounds_max: u64,
 ) -> Result<Loaded<Vec<CertificateDer<'static>>>, StoreError> {
     let mut warnings = Vec::new();
-    let certificates = match kind(bytes)? {
+    let certificates = match detect_format(bytes)? {
         Kind::Jks => jks::read(bytes, password)?.trusted.into_iter().map(<[u8]>::to_vec).collect(),
         Kind::Pkcs12 => {
             let store = pkcs12::read(bytes, password, &mut Budget::new(rounds_max))?;
-            let is_marked = store.certificates.iter().any(|(_, own)| own.is_trusted);
-            warnings.extend((!is_marked).then(|| UNMARKED.to_owned()));
+            let is_marked = store.certificates.iter().any(|(_, attributes)| attributes.is_trusted);
+            if !is_marked {
+                warnings.push(UNMARKED.to_owned());
+            }
             pkcs12_trusted(store, is_marked)
         }
         Kind::Pem => pem_certificates(&pem::blocks(bytes))?,
     };
+
     let mut seen = HashSet::new();
     let mut value = Vec::new();
     let mut skipped = Vec::new();
@@ -362,6 +387,7 @@ fn trusted_within(
             }
         }
     }
+
     if value.is_empty() {
         return Err(StoreError::NothingTrusted);
     }
@@ -372,14 +398,14 @@ fn trusted_within(
 /// those that belong to no key are trusted.
 fn pkcs12_trusted(store: pkcs12::Pkcs12, is_marked: bool) -> Vec<Vec<u8>> {
     let ids: HashSet<_> = store.keys.iter().map(|key| key.attributes.key_id.clone()).collect();
-    let is_trusted = |(der, own): &(Vec<u8>, pkcs12::Attributes)| {
+    let is_trusted = |(der, attributes): &(Vec<u8>, pkcs12::Attributes)| {
         if is_marked {
-            return own.is_trusted;
+            return attributes.is_trusted;
         }
         // A key without an id may belong to any certificate, but not to an authority's.
-        let may_be_of_key = own.key_id.is_some() && ids.contains(&own.key_id);
+        let belongs_to_key = attributes.key_id.is_some() && ids.contains(&attributes.key_id);
         let is_authority = || certificate::read(der).is_ok_and(|info| info.is_authority);
-        !may_be_of_key && (!ids.contains(&None) || is_authority())
+        !belongs_to_key && (!ids.contains(&None) || is_authority())
     };
     store.certificates.into_iter().filter(is_trusted).map(|(der, _)| der).collect()
 }

@@ -11,9 +11,9 @@ use super::StoreError;
 
 const BEGIN: &[u8] = b"-----BEGIN ";
 const DASHES: &[u8] = b"-----";
-const ENCRYPTION: &[u8] = b"DEK-Info:";
+const ENCRYPTION_HEADER: &[u8] = b"DEK-Info:";
 /// Longest label of a block; a begin line with a longer one is ignored.
-const KIND_BYTES_MAX: usize = 64;
+const LABEL_BYTES_MAX: usize = 64;
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
@@ -28,14 +28,15 @@ pub struct Block<'a> {
     body: &'a [u8],
     /// The line in which it begins, from 1.
     line: usize,
-    ends: bool,
+    is_terminated: bool,
 }
 
 impl Block<'_> {
     /// The value of the header `DEK-Info`, which a key has that is encrypted in OpenSSL's older form,
     /// and what follows that line.
     fn encryption(&self) -> Option<(&str, &[u8])> {
-        let rest = self.body[find(self.body, ENCRYPTION)? + ENCRYPTION.len()..].trim_ascii_start();
+        let rest = self.body[find(self.body, ENCRYPTION_HEADER)? + ENCRYPTION_HEADER.len()..]
+            .trim_ascii_start();
         let (value, rest) = rest.split_at(rest.iter().position(u8::is_ascii_whitespace)?);
         Some((std::str::from_utf8(value).ok()?, rest))
     }
@@ -51,7 +52,7 @@ impl Block<'_> {
         let body = self.encryption().map_or(self.body, |(_, rest)| rest);
         let text: Vec<u8> =
             body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
-        if !self.ends || text.is_empty() {
+        if !self.is_terminated || text.is_empty() {
             return Err(damaged());
         }
         BASE64.decode(text).map_err(|_| damaged())
@@ -68,33 +69,36 @@ pub fn blocks(bytes: &[u8]) -> Vec<Block<'_>> {
     let mut blocks = Vec::new();
     let mut rest = bytes;
     let mut line = 1;
-    while let Some(at) = find(rest, BEGIN) {
-        line += lines(&rest[..at]);
-        rest = &rest[at + BEGIN.len()..];
-        let Some((kind, after)) = kind(rest) else { continue };
+    while let Some(start) = find(rest, BEGIN) {
+        line += count_lines(&rest[..start]);
+        rest = &rest[start + BEGIN.len()..];
+        let Some((kind, after)) = split_label(rest) else { continue };
         // Base64 holds no dashes, so the next ones belong to the end line.
         let length = find(after, DASHES).unwrap_or(after.len());
         let (body, end) = after.split_at(length);
-        let ends = end
+        let is_terminated = end
             .strip_prefix(b"-----END ")
             .and_then(|end| end.strip_prefix(kind.as_bytes()))
             .is_some_and(|end| end.starts_with(DASHES));
-        blocks.push(Block { kind, body, line, ends });
-        line += lines(body);
+        blocks.push(Block { kind, body, line, is_terminated });
+        line += count_lines(body);
         rest = end;
     }
     blocks
 }
 
 /// The kind that a begin line names, and what follows the line.
-fn kind(rest: &[u8]) -> Option<(&str, &[u8])> {
-    let start = &rest[..rest.len().min(KIND_BYTES_MAX + DASHES.len())];
+fn split_label(rest: &[u8]) -> Option<(&str, &[u8])> {
+    let start = &rest[..rest.len().min(LABEL_BYTES_MAX + DASHES.len())];
     let length = find(start, DASHES)?;
     let kind = std::str::from_utf8(&rest[..length]).ok()?;
-    (!kind.contains('\n')).then_some((kind, &rest[length + DASHES.len()..]))
+    if kind.contains('\n') {
+        return None;
+    }
+    Some((kind, &rest[length + DASHES.len()..]))
 }
 
-fn lines(bytes: &[u8]) -> usize {
+fn count_lines(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte == b'\n').count()
 }
 

@@ -45,7 +45,7 @@ pub struct Key {
 #[derive(Default)]
 pub struct Pkcs12 {
     /// True once the password has passed the MAC or decrypted a part.
-    is_proven: bool,
+    is_password_verified: bool,
     pub keys: Vec<Key>,
     pub certificates: Vec<(Vec<u8>, Attributes)>,
 }
@@ -61,11 +61,13 @@ pub fn read(bytes: &[u8], password: &str, budget: &mut Budget) -> Result<Pkcs12,
         return Err(KeyError::Encryption(der::dotted(kind)?).into());
     }
     let content = octets(&mut content, "content of the key store")?;
+
     let mut store = Pkcs12::default();
     if let Some(mac) = reader.optional(der::SEQUENCE, "seal of the key store")? {
         cipher::check_mac(Reader::new(mac), content, password, budget)?;
-        store.is_proven = true;
+        store.is_password_verified = true;
     }
+
     let content = ber::definite(content)?;
     let mut parts = Reader::new(&content).inside(der::SEQUENCE, "content of the key store")?;
     while !parts.is_empty() {
@@ -73,12 +75,12 @@ pub fn read(bytes: &[u8], password: &str, budget: &mut Budget) -> Result<Pkcs12,
         let kind = part.body(der::OID, "part of the key store")?;
         match kind.strip_prefix(PKCS7) {
             Some([1]) => {
-                store.bags(&ber::definite(octets(&mut part, "part of the key store")?)?, 0)?;
+                store.read_bags(&ber::definite(octets(&mut part, "part of the key store")?)?, 0)?;
             }
             Some([6]) => {
-                let plain = encrypted(&mut part, password, budget)?;
-                store.is_proven = true;
-                store.bags(&ber::definite(&plain)?, 0)?;
+                let plaintext = decrypt_part(&mut part, password, budget)?;
+                store.is_password_verified = true;
+                store.read_bags(&ber::definite(&plaintext)?, 0)?;
             }
             _ => return Err(KeyError::Encryption(der::dotted(kind)?).into()),
         }
@@ -91,7 +93,7 @@ fn octets<'a>(reader: &mut Reader<'a>, field: &'static str) -> Result<&'a [u8], 
     reader.inside(der::context(0), field)?.body(der::OCTETS, field)
 }
 
-fn encrypted(
+fn decrypt_part(
     part: &mut Reader<'_>,
     password: &str,
     budget: &mut Budget,
@@ -120,18 +122,19 @@ impl Pkcs12 {
             return Ok(key.der.clone());
         }
         match decrypt_key(&key.der, password, budget) {
-            Err(StoreError::WrongPassword) if self.is_proven => {
+            Err(StoreError::WrongPassword) if self.is_password_verified => {
                 Err(KeyError::PasswordOfItsOwn.into())
             }
             other => other,
         }
     }
 
-    fn bags(&mut self, bytes: &[u8], depth: usize) -> Result<(), StoreError> {
+    fn read_bags(&mut self, bytes: &[u8], depth: usize) -> Result<(), StoreError> {
         const FIELD: &str = "entry of the key store";
         if depth == DEPTH_MAX {
             return Err(Malformed { field: FIELD }.into());
         }
+
         let mut bags = Reader::new(bytes).inside(der::SEQUENCE, FIELD)?;
         while !bags.is_empty() {
             let mut bag = bags.inside(der::SEQUENCE, FIELD)?;
@@ -151,7 +154,7 @@ impl Pkcs12 {
                         self.certificates.push((der.to_vec(), attributes));
                     }
                 }
-                Some([6]) => self.bags(value, depth + 1)?,
+                Some([6]) => self.read_bags(value, depth + 1)?,
                 // TLS needs neither secret keys nor revocation lists from a store.
                 _ => {}
             }

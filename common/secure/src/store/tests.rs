@@ -64,7 +64,7 @@ fn stores_of_java_are_read() {
 #[test]
 fn a_store_whose_lengths_are_not_announced_is_read() {
     /// Writes elements without lengths, and octet strings in two pieces.
-    fn loose(mut rest: der::Reader<'_>, out: &mut Vec<u8>) {
+    fn write_ber(mut rest: der::Reader<'_>, out: &mut Vec<u8>) {
         while !rest.is_empty() {
             let element = rest.any("element").unwrap();
             let (first, second) = element.body.split_at(element.body.len() / 2);
@@ -76,7 +76,7 @@ fn a_store_whose_lengths_are_not_announced_is_read() {
                 }
                 tag if tag & 0x20 != 0 => {
                     out.extend([tag, 0x80]);
-                    loose(der::Reader::new(element.body), out);
+                    write_ber(der::Reader::new(element.body), out);
                 }
                 _ => {
                     out.extend(element.whole);
@@ -88,7 +88,7 @@ fn a_store_whose_lengths_are_not_announced_is_read() {
     }
     for sample in [samples::PKCS12, samples::PKCS12_OLD] {
         let mut store = Vec::new();
-        loose(der::Reader::new(&bytes(sample)), &mut store);
+        write_ber(der::Reader::new(&bytes(sample)), &mut store);
         assert_eq!(subjects(&trusted(&store, PASSWORD).unwrap().value), ["CN=CA"]);
         assert!(identity(&store, PASSWORD).is_ok());
     }
@@ -114,7 +114,8 @@ fn pem_is_read_whatever_stands_around_it() {
 
 #[test]
 fn a_key_that_does_not_belong_to_its_certificate_is_refused() {
-    let (one, other) = (pems(), pems());
+    let one = pems();
+    let other = pems();
     let rsa = "-----BEGIN RSA PRIVATE KEY-----\nMAA=\n-----END RSA PRIVATE KEY-----\n";
     for file in [one.leaf.clone() + &other.key, one.middle + &one.leaf + &one.key] {
         let error = identity(file.as_bytes(), "").unwrap_err();
@@ -128,7 +129,7 @@ fn what_cannot_be_used_is_named() {
     let Pems { root, leaf, key, .. } = pems();
     let headers = "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: IDEA-CBC,0011223344556677\n\n";
     let old_key = key.replacen("KEY-----\n", headers, 1);
-    let cut = &leaf[..leaf.len() / 2];
+    let truncated = &leaf[..leaf.len() / 2];
     let line = key.lines().count() + 1;
     let damaged = format!("the block CERTIFICATE that begins in line {line} is damaged");
     let bcfks = der::write(der::SEQUENCE, &[&der::write(der::SEQUENCE, &[&[5, 0]]), &[5, 0]]);
@@ -141,12 +142,12 @@ fn what_cannot_be_used_is_named() {
         (leaf.as_bytes(), "no private key found"),
         (key.as_bytes(), "no certificate for the private key"),
         (format!("{leaf}{old_key}").as_bytes(), "set the password"),
-        (format!("{key}{cut}").as_bytes(), &damaged),
+        (format!("{key}{truncated}").as_bytes(), &damaged),
         (&vec![b' '; BYTES_MAX + 1], "more than a store may have"),
     ] {
-        let found = identity(file, "").unwrap_err().to_string();
-        assert!(found.contains(error), "{found}");
-        assert!(!found.contains('\n') && !found.ends_with('.'), "{found}");
+        let message = identity(file, "").unwrap_err().to_string();
+        assert!(message.contains(error), "{message}");
+        assert!(!message.contains('\n') && !message.ends_with('.'), "{message}");
     }
     let unknown = identity((leaf + &old_key).as_bytes(), "secret").unwrap_err();
     assert_eq!(unknown, KeyError::Encryption("IDEA-CBC".to_owned()).into());
@@ -172,10 +173,10 @@ fn rounds_of_hashing_are_bounded() {
     assert_eq!(error, KeyError::Rounds(50).into());
     // The last number of the file is that of the seal.
     let mut reader = der::Reader::new(&store).inside(der::SEQUENCE, "store").unwrap();
-    let [version, content, seal] = [(); 3].map(|()| reader.any("part").unwrap());
-    let seal = seal.body.strip_suffix(&[der::INTEGER, 1, 50]).unwrap();
-    let seal = der::write(der::SEQUENCE, &[seal, &[der::INTEGER, 4, 0x7f, 0xff, 0xff, 0xff]]);
-    let costly = der::write(der::SEQUENCE, &[version.whole, content.whole, &seal]);
+    let [version, content, mac] = [(); 3].map(|()| reader.any("part").unwrap());
+    let mac = mac.body.strip_suffix(&[der::INTEGER, 1, 50]).unwrap();
+    let mac = der::write(der::SEQUENCE, &[mac, &[der::INTEGER, 4, 0x7f, 0xff, 0xff, 0xff]]);
+    let costly = der::write(der::SEQUENCE, &[version.whole, content.whole, &mac]);
     assert_eq!(identity(&costly, PASSWORD).unwrap_err(), KeyError::Rounds(0x7fff_ffff).into());
 }
 
@@ -187,7 +188,7 @@ fn damaged_stores_are_errors() {
     let mut stores: Vec<Vec<u8>> = SAMPLES.iter().map(|sample| bytes(sample)).collect();
     stores.push(format!("{root}{leaf}{key}").into_bytes());
     let mut state: u64 = 0x5eed;
-    let mut chance = |below: usize| {
+    let mut random_below = |below: usize| {
         state =
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % below
@@ -195,15 +196,17 @@ fn damaged_stores_are_errors() {
     for store in &stores {
         for _ in 0..2000 {
             let mut damaged = store.clone();
-            for _ in 0..=chance(3) {
-                let at = chance(damaged.len());
-                let end = at + chance((damaged.len() - at).min(40));
-                match chance(6) {
-                    0 => damaged.truncate(at + 1),
-                    1 => drop(damaged.drain(at..end)),
-                    2 => damaged.extend_from_within(at..end),
-                    3 => damaged[at] = [0, 0x7f, 0x80, 0xff][chance(4)],
-                    _ => damaged[at] ^= 1 << chance(8),
+            for _ in 0..=random_below(3) {
+                let start = random_below(damaged.len());
+                let end = start + random_below((damaged.len() - start).min(40));
+                match random_below(6) {
+                    0 => damaged.truncate(start + 1),
+                    1 => {
+                        damaged.drain(start..end);
+                    }
+                    2 => damaged.extend_from_within(start..end),
+                    3 => damaged[start] = [0, 0x7f, 0x80, 0xff][random_below(4)],
+                    _ => damaged[start] ^= 1 << random_below(8),
                 }
             }
             read_any(&damaged, PASSWORD);

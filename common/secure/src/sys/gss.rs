@@ -27,7 +27,7 @@ const ACCEPT: c_int = 2;
 const FLAGS: u32 = 4 | 8 | 16 | 32;
 const CONTINUE_NEEDED: u32 = 1;
 /// The bits of a status that mean errors; the others are informational.
-const ERRORS: u32 = 0xffff_0000;
+const ERROR_MASK: u32 = 0xffff_0000;
 /// The kinds of status: the interface's own, and the mechanism's.
 const GENERAL_STATUS: c_int = 1;
 const MECHANISM_STATUS: c_int = 2;
@@ -156,12 +156,12 @@ pub struct Library {
 impl Library {
     /// Opens the library, or returns the one that is open. The error is the loader's.
     pub fn load() -> Result<Library, String> {
-        static OPEN: OnceLock<Functions> = OnceLock::new();
-        if let Some(functions) = OPEN.get() {
+        static FUNCTIONS: OnceLock<Functions> = OnceLock::new();
+        if let Some(functions) = FUNCTIONS.get() {
             return Ok(Library { functions });
         }
         let functions = Functions::load()?;
-        Ok(Library { functions: OPEN.get_or_init(|| functions) })
+        Ok(Library { functions: FUNCTIONS.get_or_init(|| functions) })
     }
 
     /// A name of the form `service/host@REALM`, or without a realm for the default one.
@@ -196,10 +196,12 @@ impl Library {
     /// older one writes its own file.
     pub fn acceptor(self, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
         let keytab = (c"keytab", keytab);
-        let with = |cache| self.credential(name, ACCEPT, &[keytab, (c"rcache", cache)]).ok();
-        super::replays::cache()
-            .and_then(with)
-            .map_or_else(|| self.credential(name, ACCEPT, &[keytab]), Ok)
+        if let Some(cache) = super::replays::cache()
+            && let Ok(credential) = self.credential(name, ACCEPT, &[keytab, (c"rcache", cache)])
+        {
+            return Ok(credential);
+        }
+        self.credential(name, ACCEPT, &[keytab])
     }
 
     /// A credential from the user's ticket cache, or from a keytab. Tickets from a keytab are kept
@@ -234,6 +236,7 @@ impl Library {
             .collect();
         let store = Pairs { count: pairs.len() as u32, elements: pairs.as_ptr() };
         let store = if pairs.is_empty() { null() } else { &raw const store };
+
         let kerberos = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &kerberos };
         let name = name.map_or(null_mut(), |name| name.raw);
@@ -274,7 +277,7 @@ impl Library {
     }
 
     fn check(self, major: u32, minor: u32) -> Result<(), String> {
-        if major & ERRORS == 0 {
+        if major & ERROR_MASK == 0 {
             return Ok(());
         }
         // The mechanism's own text is the precise one; 0 means that the fault is not its own.
@@ -285,21 +288,21 @@ impl Library {
     fn status(self, status: u32, kind: c_int) -> String {
         let kerberos = oid(KERBEROS);
         let mut lines = Vec::new();
-        let mut more = 0;
+        let mut message_context = 0;
         while lines.len() < STATUS_LINES_MAX {
             let (major, line) = self.output(|buffer| {
                 // SAFETY: every pointer is to a value that lives for the whole call.
                 unsafe {
                     let status_of = self.functions.status;
-                    status_of(&mut 0, status, kind, &kerberos, &mut more, buffer)
+                    status_of(&mut 0, status, kind, &kerberos, &mut message_context, buffer)
                 }
             });
-            if major & ERRORS != 0 {
+            if major & ERROR_MASK != 0 {
                 break;
             }
             // It may contain names from the other side's token, and goes to the log.
             lines.push(String::from_utf8_lossy(&line).replace(char::is_control, "?"));
-            if more == 0 {
+            if message_context == 0 {
                 break;
             }
         }
@@ -321,6 +324,7 @@ impl Functions {
             // SAFETY: it is not null, ends with a zero byte, and is copied at once.
             return Err(unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned());
         }
+
         // SAFETY: the fields have the types that the library's header gives to these names.
         unsafe {
             Ok(Functions {
@@ -356,12 +360,12 @@ impl Functions {
 unsafe fn symbol<F: Copy>(library: Handle, name: &CStr) -> Result<F, String> {
     const { assert!(size_of::<F>() == size_of::<Handle>()) };
     // SAFETY: the library is open, and the name ends with a zero byte.
-    let found = unsafe { libc::dlsym(library, name.as_ptr()) };
-    if found.is_null() {
+    let address = unsafe { libc::dlsym(library, name.as_ptr()) };
+    if address.is_null() {
         return Err(format!("{} has no {}", LIBRARY.to_string_lossy(), name.to_string_lossy()));
     }
     // SAFETY: the caller promises the type; the sizes are the same, and it is not null.
-    Ok(unsafe { std::mem::transmute_copy(&found) })
+    Ok(unsafe { std::mem::transmute_copy(&address) })
 }
 
 /// Bytes for a call that only reads them.
@@ -394,6 +398,7 @@ impl Name {
             (functions.canonicalize)(&mut minor, self.raw, &oid(KERBEROS), &mut full.raw)
         };
         self.library.check(major, minor)?;
+
         // SAFETY: as above; the kind of the name is not asked for.
         let call = |text: &mut Buffer| unsafe {
             (functions.display)(&mut minor, full.raw, text, null_mut())

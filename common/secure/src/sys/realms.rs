@@ -21,7 +21,9 @@ impl Realms {
     /// Empty if `krb5.conf` gives the host no realm.
     pub fn of(&self, host: &str) -> Result<String, String> {
         let host = CString::new(host).map_err(|_| "the host contains a zero byte")?;
-        let (mut context, mut list, mut realm) = (null_mut(), null_mut(), String::new());
+        let mut context = null_mut();
+        let mut list = null_mut();
+        let mut realm = String::new();
         // SAFETY: the context is used only if it was opened, and the list only if it was filled. Its
         // first entry is null or a text, which is copied before the list is released.
         unsafe {

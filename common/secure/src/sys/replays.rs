@@ -13,8 +13,11 @@ pub fn cache() -> Option<&'static str> {
     if CACHE.get().is_none() {
         // SAFETY: the name ends with a zero byte.
         let descriptor = unsafe { libc::memfd_create(c"replays".as_ptr(), libc::MFD_CLOEXEC) };
-        // SAFETY: a descriptor that is not negative is open, and nothing else owns it.
-        let file = (descriptor >= 0).then(|| unsafe { File::from_raw_fd(descriptor) })?;
+        if descriptor < 0 {
+            return None;
+        }
+        // SAFETY: the descriptor was just opened, and nothing else owns it.
+        let file = unsafe { File::from_raw_fd(descriptor) };
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         File::options().write(true).open(&path).ok()?;
         CACHE.get_or_init(|| (file, format!("file2:{path}")));

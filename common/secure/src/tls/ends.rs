@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, Error as Cause, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, Error as RustlsError, ServerConfig, SupportedProtocolVersion};
 use sha2::{Digest, Sha256};
 
 use crate::certificate;
@@ -102,31 +102,39 @@ pub struct Server {
 impl Server {
     /// Checks the settings and prepares connections.
     pub fn new(settings: &Settings) -> Result<Server, Refusal> {
-        let Some(key) = settings.key.as_ref().filter(|_| !settings.chain.is_empty()) else {
-            return Err(Refusal::NoCertificate);
+        let key = match &settings.key {
+            Some(key) if !settings.chain.is_empty() => key,
+            _ => return Err(Refusal::NoCertificate),
         };
+
         let provider = provider(settings, false);
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
-            .map_err(other)?;
-        let asks = settings.clients != ClientCertificates::None;
-        let verifier = asks.then(|| verifier(settings, &provider)).transpose()?;
+            .map_err(setup_failure)?;
+        let verifier = if settings.clients == ClientCertificates::None {
+            None
+        } else {
+            Some(verifier(settings, &provider)?)
+        };
         let builder = match verifier.clone() {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(verifier),
         };
-        let mut config = builder.with_cert_resolver(own(&settings.chain, key)?);
-        config.ticketer = Ticketer::new().map_err(other)?;
+
+        let mut config = builder.with_cert_resolver(certified_key(&settings.chain, key)?);
+        config.ticketer = Ticketer::new().map_err(setup_failure)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         // Each costs the server an encryption and 1 KB on the wire, and clients use one.
         config.send_tls13_tickets = 1;
+
         let stats = Stats::default();
         let dates = settings.revoked.iter().filter_map(|list| certificate::next_update(list).ok());
         stats.set_revoked_until_s(dates.min());
         stats.set_trust_checksum(checksum(&settings.trusted));
-        stats.set_authorities_expire_s([&settings.chain[1..], &settings.trusted[..]].map(|all| {
-            all.iter().filter_map(|one| Some(certificate::read(one).ok()?.not_after)).min()
-        }));
+        stats.set_authorities_expire_s([
+            earliest_expiry_s(&settings.chain[1..]),
+            earliest_expiry_s(&settings.trusted),
+        ]);
         Ok(Server { config: Arc::new(config), verifier, stats: Arc::new(stats) })
     }
 
@@ -173,12 +181,12 @@ impl Client {
         let verifier = verifier(settings, &provider)?;
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
-            .map_err(other)?
+            .map_err(setup_failure)?
             .dangerous()
             .with_custom_certificate_verifier(verifier.clone());
         let mut config = match &settings.key {
             Some(key) if !settings.chain.is_empty() => {
-                builder.with_client_cert_resolver(own(&settings.chain, key)?)
+                builder.with_client_cert_resolver(certified_key(&settings.chain, key)?)
             }
             _ => builder.with_no_client_auth(),
         };
@@ -197,7 +205,7 @@ impl Client {
             }
             Err(_) => return Err(Refusal::Name(name.to_owned())),
         };
-        let engine = Engine::client(self.config.clone(), server).map_err(other)?;
+        let engine = Engine::client(self.config.clone(), server).map_err(setup_failure)?;
         Ok(TlsStream::new(engine, Some(self.verifier.clone()), Handshake::new(&self.stats, true)))
     }
 
@@ -225,12 +233,13 @@ fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
 }
 
 fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion>, Refusal> {
-    let (protocols, ciphers) = (settings.protocols, &settings.ciphers);
+    let protocols = settings.protocols;
+    let ciphers = &settings.ciphers;
     let mut versions = Vec::new();
     if protocols.tls13 {
         versions.push(&TLS13);
     }
-    if protocols.tls12 && ciphers.has(false) {
+    if protocols.tls12 && ciphers.has_tls12() {
         versions.push(&TLS12);
     } else if protocols.tls12 && (ciphers.lost_tls12 || !protocols.tls13) {
         return Err(Refusal::NoCiphers);
@@ -242,12 +251,14 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
     if settings.trusted.is_empty() {
         return Err(Refusal::NothingTrusted);
     }
-    let (mut trust, mut hints) = (Trust::default(), Vec::new());
+
+    let mut trust = Trust::default();
+    let mut hints = Vec::new();
     for trusted in &settings.trusted {
-        let info = trust.add(trusted);
-        let cause = |it: certificate::Malformed| format!("the {} is damaged", it.field);
-        let info =
-            info.map_err(|it| Refusal::Trusted { subject: subject(trusted), cause: cause(it) })?;
+        let info = trust.add(trusted).map_err(|error| Refusal::Trusted {
+            subject: subject(trusted),
+            cause: format!("the {} is damaged", error.field),
+        })?;
         hints.push(info.subject_der.clone());
     }
     if settings.clients_are_hosts {
@@ -256,6 +267,7 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
     for list in &settings.revoked {
         trust.revoke(List::read(list).map_err(|cause| Refusal::Revoked { cause })?);
     }
+
     if hints.iter().map(|subject| subject.len() + 2).sum::<usize>() > HINT_BYTES_MAX {
         hints.clear();
     }
@@ -269,13 +281,16 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
 }
 
 /// Our own certificate with its key. rustls's own check of the two takes only version 3.
-fn own(
+fn certified_key(
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
 ) -> Result<Arc<SingleCertAndKey>, Refusal> {
     let refuse = |cause: String| Refusal::Certificate { subject: subject(&chain[0]), cause };
-    let info = certificate::read(&chain[0]).map_err(|damage| refuse(damage.to_string()))?;
-    info.problem.map_or(Ok(()), |problem| Err(refuse(problem.to_string())))?;
+    let info = certificate::read(&chain[0]).map_err(|error| refuse(error.to_string()))?;
+    if let Some(problem) = info.problem {
+        return Err(refuse(problem.to_string()));
+    }
+
     let key = signing_key(key).map_err(|cause| {
         refuse(format!("the private key is not accepted ({cause}); create one on the curve P-256"))
     })?;
@@ -285,6 +300,11 @@ fn own(
         return Err(refuse(cause.to_owned()));
     }
     Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
+}
+
+fn earliest_expiry_s(certificates: &[CertificateDer<'_>]) -> Option<i64> {
+    let readable = certificates.iter().filter_map(|der| certificate::read(der).ok());
+    readable.map(|info| info.not_after).min()
 }
 
 /// Returns a checksum that ignores the order of the certificates and any duplicates.
@@ -299,7 +319,7 @@ fn subject(certificate: &CertificateDer<'_>) -> String {
     quoted(&certificate::subject(certificate).unwrap_or_default())
 }
 
-fn other(cause: Cause) -> Refusal {
+fn setup_failure(cause: RustlsError) -> Refusal {
     Refusal::Other(cause.to_string())
 }
 
@@ -311,11 +331,11 @@ mod tests {
     use super::*;
 
     fn good() -> Settings {
-        let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
-        let certificate = made.cert.der().clone();
+        let generated = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
+        let certificate = generated.cert.der().clone();
         Settings {
             chain: vec![certificate.clone()],
-            key: Some(PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into())),
+            key: Some(PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into())),
             trusted: vec![certificate],
             ..Settings::default()
         }

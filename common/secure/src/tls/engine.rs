@@ -9,7 +9,7 @@ use rustls::unbuffered::{
     ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedConnectionCommon,
     UnbufferedStatus, WriteTraffic,
 };
-use rustls::{ClientConfig, CommonState, Error as Cause, ServerConfig};
+use rustls::{ClientConfig, CommonState, Error as RustlsError, ServerConfig};
 
 use super::queue::Queue;
 
@@ -50,7 +50,7 @@ pub(super) enum Halt {
     /// The other side has sent close_notify.
     Ended,
     /// The connection is over. An alert for the other side may be among the records to send.
-    Failed(Cause),
+    Failed(RustlsError),
 }
 
 /// What is to be encrypted.
@@ -74,7 +74,10 @@ impl Engine {
         Engine::Server(Box::new(connection.expect("the settings were checked when they were made")))
     }
 
-    pub fn client(config: Arc<ClientConfig>, server: ServerName<'static>) -> Result<Engine, Cause> {
+    pub fn client(
+        config: Arc<ClientConfig>,
+        server: ServerName<'static>,
+    ) -> Result<Engine, RustlsError> {
         Ok(Engine::Client(Box::new(UnbufferedClientConnection::new(config, server)?)))
     }
 
@@ -90,12 +93,12 @@ impl Engine {
     pub fn run(
         &mut self,
         records: &mut [u8],
-        plain: &mut Plain<'_>,
+        plaintext: &mut Plain<'_>,
         out: &mut Queue,
     ) -> (usize, Halt) {
         match self {
-            Engine::Server(connection) => run(&mut ***connection, records, plain, out),
-            Engine::Client(connection) => run(&mut ***connection, records, plain, out),
+            Engine::Server(connection) => run(&mut ***connection, records, plaintext, out),
+            Engine::Client(connection) => run(&mut ***connection, records, plaintext, out),
         }
     }
 
@@ -104,13 +107,17 @@ impl Engine {
     pub fn seal(
         &mut self,
         outgoing: &Outgoing<'_>,
-        settled: &mut [u8],
-        to: &mut Vec<u8>,
+        leftover: &mut [u8],
+        ciphertext: &mut Vec<u8>,
         out: &mut Queue,
-    ) -> Result<usize, Cause> {
+    ) -> Result<usize, RustlsError> {
         match self {
-            Engine::Server(connection) => seal(&mut ***connection, outgoing, settled, to, out),
-            Engine::Client(connection) => seal(&mut ***connection, outgoing, settled, to, out),
+            Engine::Server(connection) => {
+                seal(&mut ***connection, outgoing, leftover, ciphertext, out)
+            }
+            Engine::Client(connection) => {
+                seal(&mut ***connection, outgoing, leftover, ciphertext, out)
+            }
         }
     }
 }
@@ -149,21 +156,21 @@ impl Connection for UnbufferedConnectionCommon<ClientConnectionData> {
 fn run<C: Connection>(
     connection: &mut C,
     records: &mut [u8],
-    plain: &mut Plain<'_>,
+    plaintext: &mut Plain<'_>,
     out: &mut Queue,
 ) -> (usize, Halt) {
-    let mut used = 0;
+    let mut consumed = 0;
     loop {
-        if plain.is_full() {
-            return (used, Halt::Full);
+        if plaintext.is_full() {
+            return (consumed, Halt::Full);
         }
-        let UnbufferedStatus { discard, state, .. } = connection.step(&mut records[used..]);
+        let UnbufferedStatus { discard, state, .. } = connection.step(&mut records[consumed..]);
         let mut halt = None;
         match state {
             Ok(ConnectionState::ReadTraffic(mut traffic)) => {
                 while let Some(Ok(record)) = traffic.next_record() {
-                    plain.put(record.payload);
-                    used += record.discard;
+                    plaintext.put(record.payload);
+                    consumed += record.discard;
                 }
             }
             Ok(ConnectionState::EncodeTlsData(data)) => encode(data, out),
@@ -173,12 +180,12 @@ fn run<C: Connection>(
             Ok(_) => halt = Some(Halt::Settled),
             Err(cause) => halt = Some(Halt::Failed(cause)),
         }
-        used += discard;
+        consumed += discard;
         if let Some(halt) = halt {
             if matches!(halt, Halt::Failed(_)) {
                 take_alerts(connection, out);
             }
-            return (used, halt);
+            return (consumed, halt);
         }
     }
 }
@@ -197,28 +204,28 @@ fn take_alerts<C: Connection>(connection: &mut C, out: &mut Queue) {
 fn encode<Data>(mut data: EncodeTlsData<'_, Data>, out: &mut Queue) {
     // An empty buffer is too small for any record; the answer is the size that it needs.
     let Err(EncodeError::InsufficientSize(size)) = data.encode(&mut []) else { return };
-    out.push_with(size.required_size, |room| data.encode(room).unwrap_or(0));
+    out.push_with(size.required_size, |buffer| data.encode(buffer).unwrap_or(0));
 }
 
 fn seal<C: Connection>(
     connection: &mut C,
     outgoing: &Outgoing<'_>,
-    settled: &mut [u8],
-    to: &mut Vec<u8>,
+    leftover: &mut [u8],
+    ciphertext: &mut Vec<u8>,
     out: &mut Queue,
-) -> Result<usize, Cause> {
+) -> Result<usize, RustlsError> {
     loop {
-        match connection.step(settled).state? {
+        match connection.step(leftover).state? {
             ConnectionState::WriteTraffic(mut traffic) => {
-                return encrypt(&mut traffic, outgoing, to).ok_or_else(|| {
+                return encrypt(&mut traffic, outgoing, ciphertext).ok_or_else(|| {
                     take_alerts(connection, out);
-                    Cause::EncryptError
+                    RustlsError::EncryptError
                 });
             }
             ConnectionState::EncodeTlsData(data) => encode(data, out),
             ConnectionState::TransmitTlsData(sent) => sent.done(),
             ConnectionState::PeerClosed => {}
-            _ => return Err(Cause::HandshakeNotComplete),
+            _ => return Err(RustlsError::HandshakeNotComplete),
         }
     }
 }
@@ -227,7 +234,7 @@ fn seal<C: Connection>(
 fn encrypt<Data>(
     traffic: &mut WriteTraffic<'_, Data>,
     outgoing: &Outgoing<'_>,
-    to: &mut Vec<u8>,
+    ciphertext: &mut Vec<u8>,
 ) -> Option<usize> {
     let mut rest = match outgoing {
         Outgoing::Data(bytes) | Outgoing::Frames(bytes) => *bytes,
@@ -237,14 +244,19 @@ fn encrypt<Data>(
     loop {
         let count =
             if matches!(outgoing, Outgoing::Frames(_)) { frame_bytes(rest) } else { rest.len() };
-        let sealed = match outgoing {
-            Outgoing::CloseNotify => traffic.queue_close_notify(to),
-            _ => traffic.encrypt(&rest[..count], &mut to[length..]),
+        let result = match outgoing {
+            Outgoing::CloseNotify => traffic.queue_close_notify(ciphertext),
+            _ => traffic.encrypt(&rest[..count], &mut ciphertext[length..]),
         };
-        match sealed {
-            Ok(more) if count == rest.len() => return Some(length + more),
-            Ok(more) => (length, rest) = (length + more, &rest[count..]),
-            Err(EncryptError::InsufficientSize(size)) => to.resize(length + size.required_size, 0),
+        match result {
+            Ok(written) if count == rest.len() => return Some(length + written),
+            Ok(written) => {
+                length += written;
+                rest = &rest[count..];
+            }
+            Err(EncryptError::InsufficientSize(size)) => {
+                ciphertext.resize(length + size.required_size, 0)
+            }
             Err(EncryptError::EncryptExhausted) => return None,
         }
     }

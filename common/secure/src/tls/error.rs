@@ -10,7 +10,7 @@ use crate::trust::{Fault, Kind};
 
 use super::outcome::Outcome;
 
-const KEYS_USED_UP: &str = "the keys of this connection have encrypted as many records as TLSv1.2 \
+const KEYS_EXHAUSTED: &str = "the keys of this connection have encrypted as many records as TLSv1.2 \
     allows; connect again, or enable TLSv1.3, which renews them";
 
 /// Why a connection failed. `Display` is one line with the cause and the remedy.
@@ -50,34 +50,40 @@ impl Error {
     /// Whether the ClientHello has no signature algorithms, which came with TLS 1.2.
     pub(super) fn is_old_greeting(error: &rustls::Error) -> bool {
         let reason = PeerIncompatible::SignatureAlgorithmsExtensionRequired;
-        matches!(error, rustls::Error::PeerIncompatible(found) if *found == reason)
+        matches!(error, rustls::Error::PeerIncompatible(actual) if *actual == reason)
     }
 
     /// What an error of rustls means.
     pub(super) fn of(error: &rustls::Error) -> Error {
-        use rustls::Error as Cause;
+        use rustls::Error as RustlsError;
         let text = match error {
-            Cause::InvalidCertificate(CertificateError::Other(inner)) => {
+            RustlsError::InvalidCertificate(CertificateError::Other(inner)) => {
                 // Our own verifier has already written the text, while it had the certificate.
                 match inner.0.downcast_ref::<Error>() {
                     Some(error) => return error.clone(),
                     None => format!("the other side's certificate is refused: {inner}"),
                 }
             }
-            Cause::AlertReceived(alert) => alert_text(*alert),
-            Cause::NoCertificatesPresented => "the client shows no certificate, and this server \
+            RustlsError::AlertReceived(alert) => alert_text(*alert),
+            RustlsError::NoCertificatesPresented => {
+                "the client shows no certificate, and this server \
                 requires one; give the client a key store, or check with zkctl tls check that \
                 its key is supported and its issuer is trusted"
-                .to_owned(),
-            Cause::PeerIncompatible(reason) => incompatible_text(reason),
-            Cause::InvalidMessage(_) | Cause::InappropriateMessage { .. } => format!(
+                    .to_owned()
+            }
+            RustlsError::PeerIncompatible(reason) => incompatible_text(reason),
+            RustlsError::InvalidMessage(_) | RustlsError::InappropriateMessage { .. } => format!(
                 "the other side sent damaged TLS ({error}); check the proxies between the two"
             ),
-            Cause::DecryptError => "a record was damaged on its way; check the proxies between \
+            RustlsError::DecryptError => {
+                "a record was damaged on its way; check the proxies between \
                 the two sides"
-                .to_owned(),
-            Cause::EncryptError => KEYS_USED_UP.to_owned(),
-            Cause::FailedToGetCurrentTime => "the system's date is before 1970; set it".to_owned(),
+                    .to_owned()
+            }
+            RustlsError::EncryptError => KEYS_EXHAUSTED.to_owned(),
+            RustlsError::FailedToGetCurrentTime => {
+                "the system's date is before 1970; set it".to_owned()
+            }
             error => format!("tls failed: {error}; see the log of the other side"),
         };
         let keys_exhausted = matches!(error, rustls::Error::EncryptError);
@@ -85,9 +91,11 @@ impl Error {
     }
 
     /// A server's certificate lacks the name that was dialled.
-    pub(super) fn of_name(info: &Info, dialled: &str) -> Error {
-        let (subject, dialled, names) = (quoted(&info.subject), quoted(dialled), names_text(info));
-        let text = format!("the certificate of {subject} does not fit {dialled}: it {names}");
+    pub(super) fn of_name(info: &Info, server_name: &str) -> Error {
+        let subject = quoted(&info.subject);
+        let server_name = quoted(server_name);
+        let names = names_text(info);
+        let text = format!("the certificate of {subject} does not fit {server_name}: it {names}");
         Error::with_outcome(text, Outcome::Name)
     }
 }
@@ -97,8 +105,8 @@ pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", printable(name))
 }
 
-pub(super) fn seconds(moment: UnixTime) -> i64 {
-    i64::try_from(moment.as_secs()).unwrap_or(i64::MAX)
+pub(super) fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
 /// The names in a server's certificate, and the remedy.

@@ -1,6 +1,6 @@
 //! How a handshake has ended, in the few classes that metrics have. The log has the exact reason.
 
-use rustls::{AlertDescription as Alert, Error as Cause};
+use rustls::{AlertDescription as Alert, Error as RustlsError};
 
 /// How a handshake has ended, whichever side refused the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,11 +40,11 @@ impl Outcome {
     ];
 
     /// The class of an error of rustls.
-    pub(super) fn of(cause: &Cause) -> Outcome {
-        match cause {
-            Cause::NoCertificatesPresented => Outcome::NoCertificate,
-            Cause::InvalidCertificate(_) => Outcome::UnknownCa,
-            Cause::AlertReceived(alert) => match *alert {
+    pub(super) fn of(error: &RustlsError) -> Outcome {
+        match error {
+            RustlsError::NoCertificatesPresented => Outcome::NoCertificate,
+            RustlsError::InvalidCertificate(_) => Outcome::UnknownCa,
+            RustlsError::AlertReceived(alert) => match *alert {
                 Alert::CertificateRequired => Outcome::NoCertificate,
                 Alert::CertificateExpired => Outcome::Expired,
                 Alert::UnrecognisedName => Outcome::Name,

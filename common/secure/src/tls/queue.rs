@@ -4,12 +4,12 @@
 #[derive(Default)]
 pub(super) struct Queue {
     bytes: Vec<u8>,
-    taken: usize,
+    consumed: usize,
 }
 
 impl Queue {
     pub fn len(&self) -> usize {
-        self.bytes.len() - self.taken
+        self.bytes.len() - self.consumed
     }
 
     pub fn is_empty(&self) -> bool {
@@ -17,11 +17,11 @@ impl Queue {
     }
 
     pub fn rest(&self) -> &[u8] {
-        &self.bytes[self.taken..]
+        &self.bytes[self.consumed..]
     }
 
     pub fn rest_mut(&mut self) -> &mut [u8] {
-        &mut self.bytes[self.taken..]
+        &mut self.bytes[self.consumed..]
     }
 
     pub fn push(&mut self, bytes: &[u8]) {
@@ -38,7 +38,7 @@ impl Queue {
 
     /// Replaces the content, without spare capacity.
     pub fn replace(&mut self, bytes: &[u8]) {
-        self.taken = 0;
+        self.consumed = 0;
         if bytes.is_empty() {
             self.bytes = Vec::new();
         } else {
@@ -51,16 +51,16 @@ impl Queue {
     /// Removes bytes from the front. The memory is freed when the queue becomes empty.
     pub fn advance(&mut self, count: usize) {
         assert!(count <= self.len(), "{count} bytes taken of {}", self.len());
-        self.taken += count;
+        self.consumed += count;
         if self.is_empty() {
             self.replace(&[]);
         }
     }
 
     /// Moves as much as fits to `to` and returns how much that was.
-    pub fn take(&mut self, to: &mut [u8]) -> usize {
-        let count = self.len().min(to.len());
-        to[..count].copy_from_slice(&self.rest()[..count]);
+    pub fn take(&mut self, buffer: &mut [u8]) -> usize {
+        let count = self.len().min(buffer.len());
+        buffer[..count].copy_from_slice(&self.rest()[..count]);
         self.advance(count);
         count
     }

@@ -133,8 +133,9 @@ impl Ciphers {
                  TLS_AES_256_GCM_SHA384"
             ));
         }
-        ciphers.lost_tls12 &= !ciphers.has(false);
-        if !ciphers.has(true) {
+
+        ciphers.lost_tls12 &= !ciphers.has_tls12();
+        if !ciphers.has_tls13() {
             let defaults = SUITES.iter().map(|(_, suite)| *suite).filter(|suite| is_tls13(*suite));
             ciphers.suites.splice(0..0, defaults);
             warnings.push(
@@ -142,7 +143,7 @@ impl Ciphers {
                  switch it off set the protocols to TLSv1.2"
                     .to_owned(),
             );
-        } else if !ciphers.has(false) && !ciphers.lost_tls12 {
+        } else if !ciphers.has_tls12() && !ciphers.lost_tls12 {
             warnings.push(
                 "the list of cipher suites names none of TLSv1.2, so TLSv1.3 alone is used"
                     .to_owned(),
@@ -151,9 +152,12 @@ impl Ciphers {
         Ok((ciphers, warnings))
     }
 
-    /// Whether a suite of TLS 1.3, or of 1.2, is among them.
-    pub(super) fn has(&self, tls13: bool) -> bool {
-        self.suites.iter().any(|suite| is_tls13(*suite) == tls13)
+    pub(super) fn has_tls12(&self) -> bool {
+        self.suites.iter().any(|suite| !is_tls13(*suite))
+    }
+
+    fn has_tls13(&self) -> bool {
+        self.suites.iter().any(|suite| is_tls13(*suite))
     }
 }
 

@@ -12,7 +12,7 @@ use rustls::ProtocolVersion;
 use super::outcome::Outcome;
 
 /// No date is known.
-const NEVER: i64 = i64::MAX;
+const UNKNOWN_TIME: i64 = i64::MAX;
 /// `none` means that the handshake ended before a version was agreed.
 const VERSIONS: [&str; 3] = ["TLSv1.3", "TLSv1.2", "none"];
 /// The upper bounds of the buckets of durations, in ms.
@@ -31,7 +31,8 @@ pub struct Stats {
     authorities_expire_s: [Date; 2],
     revoked_until_s: Date,
     trust_checksum: AtomicU64,
-    reloads: [AtomicU64; 2],
+    reloads_accepted: AtomicU64,
+    reloads_refused: AtomicU64,
     files_refused: AtomicBool,
     peers: Mutex<Vec<(Vec<String>, i64)>>,
 }
@@ -62,10 +63,13 @@ impl Stats {
     /// The durations of successful handshakes: each bound in seconds with the count up to it, the
     /// count of all, and their sum in seconds.
     pub fn durations(&self) -> (Vec<(f64, u64)>, u64, f64) {
-        let (mut buckets, mut count) = (Vec::new(), 0);
+        let mut buckets = Vec::new();
+        let mut count = 0;
         for (index, bucket) in self.durations.iter().enumerate() {
             count += bucket.load(Relaxed);
-            buckets.extend(BOUNDS_MS.get(index).map(|bound_ms| (*bound_ms as f64 / 1e3, count)));
+            if let Some(bound_ms) = BOUNDS_MS.get(index) {
+                buckets.push((*bound_ms as f64 / 1e3, count));
+            }
         }
         (buckets, count, self.durations_us.load(Relaxed) as f64 / 1e6)
     }
@@ -87,7 +91,9 @@ impl Stats {
 
     /// Records these two dates of newly loaded stores.
     pub fn set_authorities_expire_s(&self, expire_s: [Option<i64>; 2]) {
-        self.authorities_expire_s.iter().zip(expire_s).for_each(|(date, at_s)| date.set(at_s));
+        for (date, unix_s) in self.authorities_expire_s.iter().zip(expire_s) {
+            date.set(unix_s);
+        }
     }
 
     /// When the first list of revoked certificates is out of date, in seconds since 1970, if one names a time.
@@ -122,13 +128,14 @@ impl Stats {
 
     /// The reloads that were taken, and those that were refused.
     pub fn reloads(&self) -> [u64; 2] {
-        self.reloads.each_ref().map(|count| count.load(Relaxed))
+        [self.reloads_accepted.load(Relaxed), self.reloads_refused.load(Relaxed)]
     }
 
     /// Counts a reload of the files, and records whether it was refused.
-    pub fn count_reload(&self, is_taken: bool) {
-        self.reloads[usize::from(!is_taken)].fetch_add(1, Relaxed);
-        self.set_files_refused(!is_taken);
+    pub fn count_reload(&self, is_accepted: bool) {
+        let counter = if is_accepted { &self.reloads_accepted } else { &self.reloads_refused };
+        counter.fetch_add(1, Relaxed);
+        self.set_files_refused(!is_accepted);
     }
 
     /// The hosts and the expiry of the certificates that other servers have shown, the latest last.
@@ -155,10 +162,10 @@ impl Stats {
         self.handshakes[outcome as usize][version].fetch_add(1, Relaxed);
     }
 
-    fn count_duration(&self, took_us: u64) {
-        let bucket = BOUNDS_MS.partition_point(|bound_ms| bound_ms * 1000 < took_us);
+    fn count_duration(&self, duration_us: u64) {
+        let bucket = BOUNDS_MS.partition_point(|bound_ms| bound_ms * 1000 < duration_us);
         self.durations[bucket].fetch_add(1, Relaxed);
-        self.durations_us.fetch_add(took_us, Relaxed);
+        self.durations_us.fetch_add(duration_us, Relaxed);
     }
 }
 
@@ -168,24 +175,27 @@ struct Date(AtomicI64);
 
 impl Default for Date {
     fn default() -> Date {
-        Date(AtomicI64::new(NEVER))
+        Date(AtomicI64::new(UNKNOWN_TIME))
     }
 }
 
 impl Date {
     fn get(&self) -> Option<i64> {
-        Some(self.0.load(Relaxed)).filter(|at_s| *at_s != NEVER)
+        match self.0.load(Relaxed) {
+            UNKNOWN_TIME => None,
+            unix_s => Some(unix_s),
+        }
     }
 
-    fn set(&self, at_s: Option<i64>) {
-        self.0.store(at_s.unwrap_or(NEVER), Relaxed);
+    fn set(&self, unix_s: Option<i64>) {
+        self.0.store(unix_s.unwrap_or(UNKNOWN_TIME), Relaxed);
     }
 }
 
 /// One handshake. It is counted once: when it ends, or as failed when it is dropped before.
 pub(super) struct Handshake {
     stats: Option<Arc<Stats>>,
-    begun: Instant,
+    started: Instant,
     /// Bytes that the other side has sent for it.
     pub bytes: usize,
     pub version: Option<ProtocolVersion>,
@@ -201,7 +211,7 @@ impl Handshake {
     pub fn new(stats: &Arc<Stats>, is_client: bool) -> Handshake {
         Handshake {
             stats: Some(Arc::clone(stats)),
-            begun: Instant::now(),
+            started: Instant::now(),
             bytes: 0,
             version: None,
             is_cut: false,
@@ -215,7 +225,7 @@ impl Handshake {
         let Some(stats) = self.stats.take() else { return };
         stats.count(outcome, self.version);
         if outcome == Outcome::Ok {
-            stats.count_duration(self.begun.elapsed().as_micros() as u64);
+            stats.count_duration(self.started.elapsed().as_micros() as u64);
         }
     }
 }
@@ -236,7 +246,9 @@ mod tests {
     #[test]
     fn a_bucket_holds_its_bound_and_all_below() {
         let stats = Stats::default();
-        [1000, 1001, 10_997_999].into_iter().for_each(|took_us| stats.count_duration(took_us));
+        for duration_us in [1000, 1001, 10_997_999] {
+            stats.count_duration(duration_us);
+        }
         let (buckets, count, sum_s) = stats.durations();
         assert_eq!((&buckets[..2], buckets[11]), (&[(0.001, 1), (0.002, 2)][..], (10.0, 2)));
         assert_eq!((count, sum_s), (3, 11.0));

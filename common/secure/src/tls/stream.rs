@@ -36,7 +36,7 @@ const RECORD_BYTES_MAX: usize = (16 << 10) + 2048 + 5;
 
 /// Most bytes that are kept of an incomplete record or message. After the handshake only tickets
 /// span records.
-const KEPT_BYTES_MAX: usize = 128 << 10;
+const BUFFERED_BYTES_MAX: usize = 128 << 10;
 
 /// Most bytes that one call reads without getting plaintext: TLS's own records, or empty ones.
 const NO_DATA_BYTES_MAX: usize = 256 << 10;
@@ -74,13 +74,13 @@ pub struct TlsStream {
     /// `None` on a server that asks for no certificates.
     verifier: Option<Arc<Verifier>>,
     /// Received ciphertext that is not consumed yet.
-    kept: Queue,
+    received: Queue,
     /// Nothing in `kept` can be used before more comes.
-    is_settled: bool,
-    plain: Queue,
-    out: Queue,
+    needs_input: bool,
+    plaintext: Queue,
+    unsent: Queue,
     /// Bytes that are still to be written of a frame which is too long for one call.
-    frame_rest: usize,
+    frame_bytes_left: usize,
     handshake: Handshake,
     read_state: ReadState,
     /// The connection has ended or failed, and no call has reported that yet.
@@ -95,14 +95,14 @@ impl TlsStream {
         verifier: Option<Arc<Verifier>>,
         handshake: Handshake,
     ) -> TlsStream {
-        let mut sealed = TlsStream {
+        let mut stream = TlsStream {
             engine,
             verifier,
-            kept: Queue::default(),
-            is_settled: true,
-            plain: Queue::default(),
-            out: Queue::default(),
-            frame_rest: 0,
+            received: Queue::default(),
+            needs_input: true,
+            plaintext: Queue::default(),
+            unsent: Queue::default(),
+            frame_bytes_left: 0,
             handshake,
             read_state: ReadState::Open,
             has_unreported_end: false,
@@ -110,8 +110,8 @@ impl TlsStream {
             has_closed: false,
         };
         // A client speaks first.
-        sealed.run_kept(&mut []);
-        sealed
+        stream.process_received(&mut []);
+        stream
     }
 
     /// Reads plain bytes and returns how many; 0 means that the other side has ended the
@@ -120,13 +120,13 @@ impl TlsStream {
     /// Errors: `WouldBlock` when the socket has nothing more; the socket's own; and `InvalidData`
     /// with an [`Error`] inside when TLS fails, after which an alert may wait for
     /// [`TlsStream::flush`].
-    pub fn read(&mut self, socket: &mut impl Read, to: &mut [u8]) -> io::Result<usize> {
+    pub fn read(&mut self, socket: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
         // Bytes may have arrived since the last call, and this one may return without reading them.
         self.is_drained = false;
         let mut without_data = 0;
         loop {
-            if !self.plain.is_empty() || to.is_empty() {
-                return Ok(self.plain.take(to));
+            if !self.plaintext.is_empty() || buffer.is_empty() {
+                return Ok(self.plaintext.take(buffer));
             }
             match &self.read_state {
                 ReadState::Open => {}
@@ -139,7 +139,8 @@ impl TlsStream {
                     return Err(error.clone().into());
                 }
             }
-            let filled = if self.is_settled || self.has_closed {
+
+            let filled = if self.needs_input || self.has_closed {
                 if without_data > NO_DATA_BYTES_MAX {
                     self.fail(Error::new(
                         "the other side keeps sending records without data in them, or after the \
@@ -147,11 +148,11 @@ impl TlsStream {
                     ));
                     continue;
                 }
-                let (read, filled) = self.read_records(socket, to)?;
+                let (read, filled) = self.read_records(socket, buffer)?;
                 without_data += read;
                 filled
             } else {
-                self.run_kept(to)
+                self.process_received(buffer)
             };
             if filled > 0 {
                 return Ok(filled);
@@ -164,9 +165,9 @@ impl TlsStream {
     ///
     /// Errors: `WouldBlock` while earlier ciphertext waits, and before the handshake is over;
     /// `BrokenPipe` after [`TlsStream::end`]; the socket's own.
-    pub fn write(&mut self, socket: &mut impl Write, from: &[u8]) -> io::Result<usize> {
-        let from = &from[..from.len().min(WRITE_BYTES_MAX)];
-        self.send(socket, &Outgoing::Data(from)).map(|()| from.len())
+    pub fn write(&mut self, socket: &mut impl Write, data: &[u8]) -> io::Result<usize> {
+        let data = &data[..data.len().min(WRITE_BYTES_MAX)];
+        self.send(socket, &Outgoing::Data(data)).map(|()| data.len())
     }
 
     /// As [`TlsStream::write`], for frames that begin with four bytes of length: each frame ends its
@@ -174,18 +175,20 @@ impl TlsStream {
     ///
     /// kazoo and Apache's C client read one frame and then wait for the socket. They would not see a second frame
     /// that their TLS library has decrypted already.
-    pub fn write_frames(&mut self, socket: &mut impl Write, from: &[u8]) -> io::Result<usize> {
-        let first = if self.frame_rest > 0 { self.frame_rest } else { frame_bytes(from) };
-        if self.frame_rest > 0 || first > WRITE_BYTES_MAX || first == from.len() {
-            let taken = self.write(socket, &from[..first.min(from.len())])?;
-            self.frame_rest = first - taken;
+    pub fn write_frames(&mut self, socket: &mut impl Write, data: &[u8]) -> io::Result<usize> {
+        let first =
+            if self.frame_bytes_left > 0 { self.frame_bytes_left } else { frame_bytes(data) };
+        if self.frame_bytes_left > 0 || first > WRITE_BYTES_MAX || first == data.len() {
+            let taken = self.write(socket, &data[..first.min(data.len())])?;
+            self.frame_bytes_left = first - taken;
             return Ok(taken);
         }
+
         let mut end = first;
-        while end < from.len() && end + frame_bytes(&from[end..]) <= WRITE_BYTES_MAX {
-            end += frame_bytes(&from[end..]);
+        while end < data.len() && end + frame_bytes(&data[end..]) <= WRITE_BYTES_MAX {
+            end += frame_bytes(&data[end..]);
         }
-        self.send(socket, &Outgoing::Frames(&from[..end])).map(|()| end)
+        self.send(socket, &Outgoing::Frames(&data[..end])).map(|()| end)
     }
 
     fn send(&mut self, socket: &mut impl Write, outgoing: &Outgoing<'_>) -> io::Result<()> {
@@ -202,15 +205,16 @@ impl TlsStream {
         if matches!(outgoing, Outgoing::Data([])) {
             return Ok(());
         }
+
         let mut shared = borrow_shared(SHARED_BYTES);
         let result = self.seal(outgoing, &mut shared).and_then(|length| {
-            if !self.out.is_empty() {
+            if !self.unsent.is_empty() {
                 // TLS has produced a record of its own, which must go before the data.
-                self.out.push(&shared[..length]);
-                return self.flush(socket).or_else(unless_blocked);
+                self.unsent.push(&shared[..length]);
+                return self.flush(socket).or_else(ignore_would_block);
             }
             let written = write_some(socket, &shared[..length])?;
-            self.out.push(&shared[written..length]);
+            self.unsent.push(&shared[written..length]);
             Ok(())
         });
         SHARED.set(shared);
@@ -219,15 +223,15 @@ impl TlsStream {
 
     /// Hands kept ciphertext to the socket. `WouldBlock` while some is left.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
-        let written = write_some(socket, self.out.rest());
+        let written = write_some(socket, self.unsent.rest());
         let written = written.inspect_err(|_| self.handshake.is_cut = true)?;
-        self.out.advance(written);
-        if self.out.is_empty() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
+        self.unsent.advance(written);
+        if self.unsent.is_empty() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
 
     /// Bytes of ciphertext that wait for the socket.
     pub fn owed(&self) -> usize {
-        self.out.len()
+        self.unsent.len()
     }
 
     /// Reads ciphertext of a handshake without any cryptography, for [`TlsStream::shake`]. Returns how
@@ -235,15 +239,16 @@ impl TlsStream {
     /// nothing, when 64 KB wait already, and after the handshake, when [`TlsStream::read`] takes over.
     pub fn fetch(&mut self, socket: &mut impl Read) -> io::Result<usize> {
         // After the handshake, [`TlsStream::seal`] requires that new records are processed at once.
-        if self.is_open() || self.kept.len() >= HANDSHAKE_BYTES_MAX {
+        if self.is_open() || self.received.len() >= HANDSHAKE_BYTES_MAX {
             self.is_drained = false;
             return Err(ErrorKind::WouldBlock.into());
         }
+
         let mut shared = borrow_shared(SHARED_BYTES);
         let result = self.read_some(socket, &mut shared[..RECORD_BYTES_MAX]);
         if let Ok(length) = result {
-            self.kept.push(&shared[..length]);
-            self.is_settled &= length == 0;
+            self.received.push(&shared[..length]);
+            self.needs_input &= length == 0;
         }
         SHARED.set(shared);
         result
@@ -256,8 +261,9 @@ impl TlsStream {
     /// In TLS 1.3 a client learns only by its first read after the handshake that the server
     /// refuses its certificate.
     pub fn shake(&mut self) -> Result<bool, Error> {
-        if !self.is_open() && !self.is_settled && !matches!(self.read_state, ReadState::Failed(_)) {
-            self.run_kept(&mut []);
+        if !self.is_open() && !self.needs_input && !matches!(self.read_state, ReadState::Failed(_))
+        {
+            self.process_received(&mut []);
         }
         if let ReadState::Failed(error) = &self.read_state {
             self.has_unreported_end = false;
@@ -272,7 +278,7 @@ impl TlsStream {
     /// ends the connection.
     pub fn shake_hands(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
         loop {
-            self.flush(socket).or_else(unless_blocked)?;
+            self.flush(socket).or_else(ignore_would_block)?;
             if self.is_open() {
                 return Ok(true);
             }
@@ -298,13 +304,13 @@ impl TlsStream {
     /// Whether the next read returns without the socket: with plaintext, whole records, or the end.
     /// The socket raises no event for these.
     pub fn has_more(&self) -> bool {
-        let has_record = || match self.kept.rest() {
+        let has_record = || match self.received.rest() {
             [_, _, _, high, low, body @ ..] => {
                 body.len() >= usize::from(u16::from_be_bytes([*high, *low]))
             }
             _ => false,
         };
-        !self.plain.is_empty() || self.has_unreported_end || (!self.is_settled && has_record())
+        !self.plaintext.is_empty() || self.has_unreported_end || (!self.needs_input && has_record())
     }
 
     /// Whether the last call read the socket and got less than it asked for. The socket is empty
@@ -319,16 +325,17 @@ impl TlsStream {
         if self.has_closed || !self.is_open() || matches!(self.read_state, ReadState::Failed(_)) {
             return;
         }
+
         let mut record = Vec::new();
         // This fails if the keys are exhausted, and then close_notify is already queued.
         if let Ok(length) = self.seal(&Outgoing::CloseNotify, &mut record) {
-            self.out.push(&record[..length]);
+            self.unsent.push(&record[..length]);
         }
         // rustls asserts in debug builds that no alert follows close_notify, and a damaged record
         // would cause one. So it sees no further record.
         self.has_closed = true;
-        self.kept = Queue::default();
-        self.plain = Queue::default();
+        self.received = Queue::default();
+        self.plaintext = Queue::default();
     }
 
     /// The certificates that the other side presented, its own first. None if there are none.
@@ -365,20 +372,20 @@ impl TlsStream {
     fn read_records(
         &mut self,
         socket: &mut impl Read,
-        to: &mut [u8],
+        buffer: &mut [u8],
     ) -> io::Result<(usize, usize)> {
-        let kept = self.kept.len();
+        let buffered = self.received.len();
         // Read no more than fits into `to`, so that nothing is left over, but at least one record.
-        let wanted = to.len().saturating_sub(kept).clamp(RECORD_BYTES_MAX, READ_BYTES_MAX);
-        let mut shared = borrow_shared(SHARED_BYTES.max(kept + wanted));
-        let result = self.read_some(socket, &mut shared[kept..kept + wanted]).map(|read| {
+        let wanted = buffer.len().saturating_sub(buffered).clamp(RECORD_BYTES_MAX, READ_BYTES_MAX);
+        let mut shared = borrow_shared(SHARED_BYTES.max(buffered + wanted));
+        let result = self.read_some(socket, &mut shared[buffered..buffered + wanted]).map(|read| {
             if self.has_closed {
                 return (read, 0);
             }
-            shared[..kept].copy_from_slice(self.kept.rest());
-            let records = &mut shared[..kept + read];
-            let (used, filled) = self.run(records, to);
-            self.kept.replace(&records[used..]);
+            shared[..buffered].copy_from_slice(self.received.rest());
+            let records = &mut shared[..buffered + read];
+            let (consumed, filled) = self.process(records, buffer);
+            self.received.replace(&records[consumed..]);
             self.check_bounds();
             (read, filled)
         });
@@ -387,16 +394,16 @@ impl TlsStream {
     }
 
     /// Reads the socket once, and records the end of stream.
-    fn read_some(&mut self, socket: &mut impl Read, to: &mut [u8]) -> io::Result<usize> {
+    fn read_some(&mut self, socket: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
         let read = loop {
-            match socket.read(to) {
+            match socket.read(buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 result => break result,
             }
         };
-        self.is_drained = !matches!(read, Ok(length) if length == to.len());
-        let read =
-            read.inspect_err(|e| self.handshake.is_cut |= e.kind() != ErrorKind::WouldBlock)?;
+        self.is_drained = !matches!(read, Ok(length) if length == buffer.len());
+        let read = read
+            .inspect_err(|error| self.handshake.is_cut |= error.kind() != ErrorKind::WouldBlock)?;
         if read == 0 {
             self.handshake.is_cut = true;
             self.read_state = ReadState::Ended;
@@ -408,18 +415,18 @@ impl TlsStream {
     }
 
     /// Processes the kept records in place. Returns the plain bytes that `to` received.
-    fn run_kept(&mut self, to: &mut [u8]) -> usize {
-        let mut kept = mem::take(&mut self.kept);
-        let (used, filled) = self.run(kept.rest_mut(), to);
-        kept.advance(used);
-        self.kept = kept;
+    fn process_received(&mut self, buffer: &mut [u8]) -> usize {
+        let mut received = mem::take(&mut self.received);
+        let (consumed, filled) = self.process(received.rest_mut(), buffer);
+        received.advance(consumed);
+        self.received = received;
         self.check_bounds();
         filled
     }
 
     /// Processes records. Returns how many bytes of them are consumed, and the plain bytes that
     /// `to` received.
-    fn run(&mut self, records: &mut [u8], to: &mut [u8]) -> (usize, usize) {
+    fn process(&mut self, records: &mut [u8], buffer: &mut [u8]) -> (usize, usize) {
         // Record types are 20 to 23. A first byte from 128 is an SSL 2 hello, which is meant as
         // TLS.
         let is_first = self.engine.state().protocol_version().is_none();
@@ -427,24 +434,26 @@ impl TlsStream {
             self.fail(Error::plain_text());
             return (records.len(), 0);
         }
+
         let was_open = self.is_open();
-        let mut plain = Plain { to, filled: 0, rest: &mut self.plain };
-        let (used, halt) = self.engine.run(records, &mut plain, &mut self.out);
-        let filled = plain.filled;
+        let mut plaintext = Plain { to: buffer, filled: 0, rest: &mut self.plaintext };
+        let (consumed, halt) = self.engine.run(records, &mut plaintext, &mut self.unsent);
+        let filled = plaintext.filled;
         self.handshake.version = self.engine.state().protocol_version();
-        self.is_settled = matches!(halt, Halt::Settled);
+        self.needs_input = matches!(halt, Halt::Settled);
+
         match halt {
             Halt::Settled | Halt::Full => {
-                let settled = if self.is_settled { &mut records[used..] } else { &mut [] };
+                let leftover = if self.needs_input { &mut records[consumed..] } else { &mut [] };
                 if !was_open && self.is_open() {
-                    if self.has_expired(settled) {
+                    if self.close_if_expired(leftover) {
                         return (records.len(), 0);
                     }
                     if !self.handshake.is_on_probation {
                         self.handshake.end(Outcome::Ok);
                     }
                 }
-                (used, filled)
+                (consumed, filled)
             }
             Halt::Ended => {
                 self.handshake.is_cut = true;
@@ -454,7 +463,7 @@ impl TlsStream {
             }
             Halt::Failed(cause) => {
                 if Error::is_old_greeting(&cause) {
-                    self.out.replace(&PROTOCOL_ALERT);
+                    self.unsent.replace(&PROTOCOL_ALERT);
                 }
                 self.fail(Error::of(&cause));
                 (records.len(), filled)
@@ -464,32 +473,34 @@ impl TlsStream {
 
     /// Ends a resumed connection when a certificate of the other side has expired meanwhile, and
     /// discards its data. `settled` is what the engine left over, if it had settled.
-    fn has_expired(&mut self, settled: &mut [u8]) -> bool {
+    fn close_if_expired(&mut self, leftover: &mut [u8]) -> bool {
+        if !self.was_resumed() {
+            return false;
+        }
+        let Some(verifier) = &self.verifier else { return false };
+        let Some(chain) = self.certificates() else { return false };
         let role =
             if matches!(self.engine, Engine::Server(_)) { Role::Client } else { Role::Server };
-        let resumed =
-            self.verifier.as_ref().zip(self.certificates()).filter(|_| self.was_resumed());
-        let Some(Err(error)) = resumed.map(|(verifier, chain)| verifier.check_again(chain, role))
-        else {
-            return false;
-        };
+        let Err(error) = verifier.check_again(chain, role) else { return false };
+
         let mut record = Vec::new();
         if let Ok(length) =
-            self.engine.seal(&Outgoing::CloseNotify, settled, &mut record, &mut self.out)
+            self.engine.seal(&Outgoing::CloseNotify, leftover, &mut record, &mut self.unsent)
         {
-            self.out.push(&record[..length]);
+            self.unsent.push(&record[..length]);
         }
-        self.plain = Queue::default();
+        self.plaintext = Queue::default();
         self.fail(error);
         true
     }
 
     fn check_bounds(&mut self) {
-        let is_long = match self.is_open() {
-            false => self.handshake.bytes > HANDSHAKE_BYTES_MAX,
-            true => self.is_settled && self.kept.len() > KEPT_BYTES_MAX,
+        let is_too_long = if self.is_open() {
+            self.needs_input && self.received.len() > BUFFERED_BYTES_MAX
+        } else {
+            self.handshake.bytes > HANDSHAKE_BYTES_MAX
         };
-        if is_long && matches!(self.read_state, ReadState::Open) {
+        if is_too_long && matches!(self.read_state, ReadState::Open) {
             self.fail(Error::new(
                 "the other side's handshake is longer than 64 KB; shorten its chain",
             ));
@@ -500,15 +511,15 @@ impl TlsStream {
         self.handshake.end(error.outcome);
         self.read_state = ReadState::Failed(error);
         self.has_unreported_end = true;
-        self.kept = Queue::default();
+        self.received = Queue::default();
     }
 
-    fn seal(&mut self, outgoing: &Outgoing<'_>, to: &mut Vec<u8>) -> io::Result<usize> {
+    fn seal(&mut self, outgoing: &Outgoing<'_>, buffer: &mut Vec<u8>) -> io::Result<usize> {
         // rustls must get the partial message that it left over again, or it panics. Whole records
         // that wait must not be processed now. No partial message precedes them, because they wait
         // only after a record with data.
-        let settled = if self.is_settled { self.kept.rest_mut() } else { &mut [] };
-        self.engine.seal(outgoing, settled, to, &mut self.out).map_err(|cause| {
+        let leftover = if self.needs_input { self.received.rest_mut() } else { &mut [] };
+        self.engine.seal(outgoing, leftover, buffer, &mut self.unsent).map_err(|cause| {
             let error = Error::of(&cause);
             self.fail(error.clone());
             error.into()
@@ -551,6 +562,6 @@ fn write_some(socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
     Ok(written)
 }
 
-fn unless_blocked(error: io::Error) -> io::Result<()> {
+fn ignore_would_block(error: io::Error) -> io::Result<()> {
     if error.kind() == ErrorKind::WouldBlock { Ok(()) } else { Err(error) }
 }

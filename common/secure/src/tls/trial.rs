@@ -21,14 +21,14 @@ fn connect(settings: &Settings) -> Result<(TlsStream, TlsStream), String> {
     let client = Client::new(settings).and_then(|client| client.open(""));
     let mut client = client.map_err(|refusal| refusal.to_string())?;
     for _ in 0..FLIGHTS {
-        pass(&mut client, &mut server)?;
-        pass(&mut server, &mut client)?;
+        transfer(&mut client, &mut server)?;
+        transfer(&mut server, &mut client)?;
     }
     Ok((client, server))
 }
 
 /// Gives one side all that the other has to send.
-fn pass(from: &mut TlsStream, to: &mut TlsStream) -> Result<(), String> {
+fn transfer(from: &mut TlsStream, to: &mut TlsStream) -> Result<(), String> {
     let mut records = Vec::new();
     from.flush(&mut records).expect("a vector takes all bytes");
     let mut rest = &records[..];
@@ -61,10 +61,10 @@ mod tests {
         ca.distinguished_name.push(rcgen::DnType::CommonName, "CA");
         ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         let trusted = vec![ca.self_signed(&ca_key).unwrap().der().clone()];
-        let own = params.signed_by(&key, &rcgen::Issuer::new(ca, ca_key)).unwrap();
+        let leaf = params.signed_by(&key, &rcgen::Issuer::new(ca, ca_key)).unwrap();
         Settings {
             trusted,
-            chain: vec![own.der().clone()],
+            chain: vec![leaf.der().clone()],
             key: Some(PrivateKeyDer::Pkcs8(key.serialize_der().into())),
             names: Names::Unchecked,
             ..Settings::default()
@@ -83,52 +83,62 @@ mod tests {
     #[test]
     fn no_two_frames_share_a_record() {
         /// What TLS 1.3 adds inside a record: the type of its content, and the tag.
-        const ADDED: usize = 17;
+        const RECORD_OVERHEAD: usize = 17;
         let (_, mut server) = connect(&settings(&[])).unwrap();
-        let (mut frames, mut ends) = (Vec::new(), Vec::new());
+        let mut frames = Vec::new();
+        let mut ends = Vec::new();
         for length in [16u32, 0, 200_000, 16, 65_532, 65_533, 20_000].into_iter().chain([16; 9_000])
         {
             frames.extend(length.to_be_bytes());
             frames.resize(frames.len() + length as usize, 0);
             ends.push(frames.len());
         }
-        let (mut records, mut sent) = (Vec::new(), 0);
+
+        let mut records = Vec::new();
+        let mut sent = 0;
         while sent < frames.len() {
             sent += server.write_frames(&mut records, &frames[sent..]).unwrap();
         }
-        let (mut rest, mut cuts) = (&records[..], vec![0]);
+
+        let mut rest = &records[..];
+        let mut record_ends = vec![0];
         while let [_, _, _, high, low, body @ ..] = rest {
             let length = usize::from(u16::from_be_bytes([*high, *low]));
-            cuts.push(cuts[cuts.len() - 1] + length - ADDED);
+            record_ends.push(record_ends[record_ends.len() - 1] + length - RECORD_OVERHEAD);
             rest = &body[length..];
         }
-        assert!(ends.iter().all(|end| cuts.binary_search(end).is_ok()));
-        assert!(cuts.len() < ends.len() + 30, "large frames fill their records");
+        assert!(ends.iter().all(|end| record_ends.binary_search(end).is_ok()));
+        assert!(record_ends.len() < ends.len() + 30, "large frames fill their records");
     }
 
     /// The handshakes that are counted, as `result version`.
     fn counted(stats: &Stats) -> Vec<String> {
-        let mut all = Vec::new();
+        let mut labels = Vec::new();
         for (outcome, name) in Outcome::ALL {
             for (version, count) in stats.handshakes(outcome) {
-                all.extend((0..count).map(|_| format!("{name} {version}")));
+                labels.extend((0..count).map(|_| format!("{name} {version}")));
             }
         }
-        all
+        labels
     }
 
     /// What a server and a client count for one handshake. The server trusts the client's
     /// CA if `is_trusted`.
     fn outcomes(mut client: Settings, is_trusted: bool) -> [Vec<String>; 2] {
         let mut server = settings(&[]);
-        server.trusted.extend(client.trusted.iter().filter(|_| is_trusted).cloned());
+        if is_trusted {
+            server.trusted.extend(client.trusted.iter().cloned());
+        }
         client.trusted = server.chain.clone();
-        let (server, mut client) = (Server::new(&server).unwrap(), Client::new(&client).unwrap());
+        let server = Server::new(&server).unwrap();
+        let mut client = Client::new(&client).unwrap();
         let stats = Arc::default();
         client.count_by(&stats);
-        let (mut accepted, mut dialed) = (server.open(), client.open("zk2").unwrap());
+        let mut accepted = server.open();
+        let mut dialed = client.open("zk2").unwrap();
         for _ in 0..FLIGHTS {
-            let _ = (pass(&mut dialed, &mut accepted), pass(&mut accepted, &mut dialed));
+            let _ = transfer(&mut dialed, &mut accepted);
+            let _ = transfer(&mut accepted, &mut dialed);
         }
         drop((accepted, dialed));
         [counted(server.stats()), counted(&stats)]
@@ -155,19 +165,21 @@ mod tests {
 
     #[test]
     fn a_handshake_that_never_ends_is_counted_by_what_came() {
-        let begun: &[u8] = &[0x16, 3, 1];
-        for (mut bytes, is_cut, expected) in [
+        let partial_record: &[u8] = &[0x16, 3, 1];
+        for (mut bytes, is_closed, expected) in [
             (&[][..], true, &[][..]),
             (&b"ruok"[..], false, &["plain_text none"][..]),
-            (begun, false, &["timeout none"][..]),
-            (begun, true, &["protocol none"][..]),
+            (partial_record, false, &["timeout none"][..]),
+            (partial_record, true, &["protocol none"][..]),
         ] {
             let server = Server::new(&settings(&[])).unwrap();
-            let mut sealed = server.open();
-            for _ in 0..=usize::from(is_cut) {
-                let _ = (sealed.fetch(&mut bytes), sealed.shake());
+            let mut stream = server.open();
+            let reads = if is_closed { 2 } else { 1 };
+            for _ in 0..reads {
+                let _ = stream.fetch(&mut bytes);
+                let _ = stream.shake();
             }
-            drop(sealed);
+            drop(stream);
             assert_eq!(counted(server.stats()), expected);
         }
     }
@@ -177,19 +189,25 @@ mod tests {
     #[test]
     fn an_expired_issuer_ends_resumption() {
         use std::time::{Duration, Instant, UNIX_EPOCH};
-        let issue = |name: &str, life: Duration, by: Option<&rcgen::Issuer<'_, rcgen::KeyPair>>| {
-            let (mut params, key) =
-                (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
-            params.distinguished_name.push(rcgen::DnType::CommonName, name);
-            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-            params.not_after = rcgen::date_time_ymd(1970, 1, 1) + life;
-            let made = by.map_or_else(|| params.self_signed(&key), |by| params.signed_by(&key, by));
-            (made.unwrap().der().clone(), rcgen::Issuer::new(params, key))
-        };
+        let issue =
+            |name: &str, expiry: Duration, ca: Option<&rcgen::Issuer<'_, rcgen::KeyPair>>| {
+                let mut params = rcgen::CertificateParams::default();
+                let key = rcgen::KeyPair::generate().unwrap();
+                params.distinguished_name.push(rcgen::DnType::CommonName, name);
+                params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+                params.not_after = rcgen::date_time_ymd(1970, 1, 1) + expiry;
+                let certificate = match ca {
+                    Some(ca) => params.signed_by(&key, ca),
+                    None => params.self_signed(&key),
+                };
+                (certificate.unwrap().der().clone(), rcgen::Issuer::new(params, key))
+            };
+
         let now = UNIX_EPOCH.elapsed().unwrap();
-        let (root, old) = (issue("root", now * 2, None), issue("old", now / 2, None));
-        let [brief, lasting] = [now + Duration::from_secs(4), now * 2].map(|life| {
-            let middle = issue("middle", life, Some(&root.1));
+        let root = issue("root", now * 2, None);
+        let old = issue("old", now / 2, None);
+        let [brief, lasting] = [now + Duration::from_secs(4), now * 2].map(|expiry| {
+            let middle = issue("middle", expiry, Some(&root.1));
             let leaf = issue("leaf", now * 2, Some(&middle.1));
             Settings {
                 chain: vec![leaf.0, middle.0, old.0.clone()],
@@ -198,27 +216,33 @@ mod tests {
                 ..Settings::default()
             }
         });
+
         let ends = |client, server| (Client::new(client).unwrap(), Server::new(server).unwrap());
-        let meet = |(client, server): &(Client, Server)| {
-            let (mut client, mut server) = (client.open("leaf").unwrap(), server.open());
-            let result = pass(&mut client, &mut server)
-                .and_then(|()| pass(&mut server, &mut client))
-                .and_then(|()| pass(&mut client, &mut server));
+        let handshake = |(client, server): &(Client, Server)| {
+            let mut client = client.open("leaf").unwrap();
+            let mut server = server.open();
+            let result = transfer(&mut client, &mut server)
+                .and_then(|()| transfer(&mut server, &mut client))
+                .and_then(|()| transfer(&mut client, &mut server));
             let mut ticket = Vec::new();
             server.flush(&mut ticket).unwrap();
             assert!(client.read(&mut &ticket[..], &mut [0]).is_ok() || result.is_err());
             (client.was_resumed(), result)
         };
+
         let pairs = [ends(&brief, &lasting), ends(&lasting, &brief)];
         for is_resumed in [false, true] {
-            pairs.iter().for_each(|pair| assert_eq!(meet(pair), (is_resumed, Ok(()))));
+            for pair in &pairs {
+                assert_eq!(handshake(pair), (is_resumed, Ok(())));
+            }
         }
-        let begun = Instant::now();
+
+        let started = Instant::now();
         for pair in &pairs {
             let (is_resumed, refusal) = loop {
-                match meet(pair) {
+                match handshake(pair) {
                     (is_resumed, Err(refusal)) => break (is_resumed, refusal),
-                    _ => assert!(begun.elapsed() < Duration::from_secs(60), "still resumed"),
+                    _ => assert!(started.elapsed() < Duration::from_secs(60), "still resumed"),
                 }
             };
             assert!(is_resumed && refusal.contains("\"CN=middle\", expired on"), "{refusal}");

@@ -9,7 +9,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error as Cause, OtherError,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error as RustlsError, OtherError,
     SignatureScheme,
 };
 
@@ -29,13 +29,13 @@ pub(super) struct Verifier {
     pub names: Names,
 }
 
-type Signature = Result<HandshakeSignatureValid, Cause>;
+type SignatureResult = Result<HandshakeSignatureValid, RustlsError>;
 
-fn refuse(error: Error) -> Cause {
+fn refuse(error: Error) -> RustlsError {
     CertificateError::Other(OtherError(Arc::new(error))).into()
 }
 
-fn key_of(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, Cause> {
+fn public_key(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, RustlsError> {
     Ok(certificate::read(leaf).map_err(|_| CertificateError::BadEncoding)?.key)
 }
 
@@ -44,8 +44,9 @@ impl Verifier {
     /// ticket, so a session could otherwise outlive its certificates for ever.
     pub fn check_again(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<(), Error> {
         let now_s = seconds(UnixTime::now());
-        let has_expired =
-            |it: &CertificateDer<'_>| certificate::read(it).is_ok_and(|it| it.not_after < now_s);
+        let has_expired = |der: &CertificateDer<'_>| {
+            certificate::read(der).is_ok_and(|info| info.not_after < now_s)
+        };
         // Signatures take time, and only the date has changed. An expired certificate may be off the path.
         if chain.iter().any(has_expired) {
             self.trust.check(&chain[0], &chain[1..], role, now_s)?;
@@ -56,34 +57,44 @@ impl Verifier {
     fn check(
         &self,
         leaf: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         role: Role,
         now: UnixTime,
-    ) -> Result<Info, Cause> {
-        self.trust.check(leaf, others, role, seconds(now)).map_err(|fault| refuse(fault.into()))
+    ) -> Result<Info, RustlsError> {
+        self.trust
+            .check(leaf, intermediates, role, seconds(now))
+            .map_err(|fault| refuse(fault.into()))
     }
 
     /// rustls's own function takes only certificates of version 3.
-    fn tls12(
+    fn check_tls12_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        by: &DigitallySignedStruct,
-    ) -> Signature {
-        let found = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == by.scheme);
-        match is_signed(found.map_or(&[], |it| it.1), &key_of(leaf)?, message, by.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        signed: &DigitallySignedStruct,
+    ) -> SignatureResult {
+        let key = public_key(leaf)?;
+        let entry = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
+        match entry {
+            Some((_, algorithms)) if is_signed(algorithms, &key, message, signed.signature()) => {
+                Ok(HandshakeSignatureValid::assertion())
+            }
+            _ => Err(CertificateError::BadSignature.into()),
         }
     }
 
-    fn tls13(
+    fn check_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        by: &DigitallySignedStruct,
-    ) -> Signature {
-        verify_tls13_signature_with_raw_key(message, &key_of(leaf)?.into(), by, &self.algorithms)
+        signed: &DigitallySignedStruct,
+    ) -> SignatureResult {
+        verify_tls13_signature_with_raw_key(
+            message,
+            &public_key(leaf)?.into(),
+            signed,
+            &self.algorithms,
+        )
     }
 }
 
@@ -99,28 +110,28 @@ impl ClientCertVerifier for Verifier {
     fn verify_client_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> Result<ClientCertVerified, Cause> {
-        self.check(leaf, others, Role::Client, now).map(|_| ClientCertVerified::assertion())
+    ) -> Result<ClientCertVerified, RustlsError> {
+        self.check(leaf, intermediates, Role::Client, now).map(|_| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        by: &DigitallySignedStruct,
-    ) -> Signature {
-        self.tls12(message, leaf, by)
+        signed: &DigitallySignedStruct,
+    ) -> SignatureResult {
+        self.check_tls12_signature(message, leaf, signed)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        by: &DigitallySignedStruct,
-    ) -> Signature {
-        self.tls13(message, leaf, by)
+        signed: &DigitallySignedStruct,
+    ) -> SignatureResult {
+        self.check_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -132,18 +143,21 @@ impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Cause> {
-        let (mut info, name) = (self.check(leaf, others, Role::Server, now)?, name.to_str());
+    ) -> Result<ServerCertVerified, RustlsError> {
+        let mut info = self.check(leaf, intermediates, Role::Server, now)?;
+        let name = name.to_str();
         if info.dns_names.is_empty() && info.addresses.is_empty() {
             // As for Java's client, the common name counts then.
-            let common = certificate::hosts_named(&info);
-            info.addresses
-                .extend(common.iter().filter_map(|it| it.parse::<std::net::IpAddr>().ok()));
-            info.dns_names.extend(common.into_iter().filter(|_| info.addresses.is_empty()));
+            for common_name in certificate::hosts_named(&info) {
+                match common_name.parse::<std::net::IpAddr>() {
+                    Ok(address) => info.addresses.push(address),
+                    Err(_) => info.dns_names.push(common_name),
+                }
+            }
         }
         if self.names == Names::Checked && !certificate::named(&info, &name) {
             return Err(refuse(Error::of_name(&info, &name)));
@@ -155,18 +169,18 @@ impl ServerCertVerifier for Verifier {
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        by: &DigitallySignedStruct,
-    ) -> Signature {
-        self.tls12(message, leaf, by)
+        signed: &DigitallySignedStruct,
+    ) -> SignatureResult {
+        self.check_tls12_signature(message, leaf, signed)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        by: &DigitallySignedStruct,
-    ) -> Signature {
-        self.tls13(message, leaf, by)
+        signed: &DigitallySignedStruct,
+    ) -> SignatureResult {
+        self.check_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -24,14 +24,17 @@ pub struct Fault {
 }
 
 impl Fault {
-    pub(super) fn of(leaf: &Info, kind: Kind, what: impl fmt::Display) -> Fault {
-        Fault { kind, text: format!("the certificate of \"{}\" {what}", printable(&leaf.subject)) }
+    pub(super) fn of(leaf: &Info, kind: Kind, problem: impl fmt::Display) -> Fault {
+        Fault {
+            kind,
+            text: format!("the certificate of \"{}\" {problem}", printable(&leaf.subject)),
+        }
     }
 }
 
 impl From<Malformed> for Fault {
-    fn from(damage: Malformed) -> Fault {
-        let text = format!("the other side's certificate is refused: {damage}");
+    fn from(error: Malformed) -> Fault {
+        let text = format!("the other side's certificate is refused: {error}");
         Fault { kind: Kind::Untrusted, text }
     }
 }

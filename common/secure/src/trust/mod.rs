@@ -49,9 +49,9 @@ impl Trust {
     /// When it cannot be read.
     pub fn add(&mut self, certificate: &[u8]) -> Result<&Info, Malformed> {
         let parsed = Parsed::read(certificate)?;
-        let namesakes = self.by_subject.entry(parsed.subject.clone()).or_default();
-        namesakes.push(parsed);
-        Ok(&namesakes[namesakes.len() - 1].info)
+        let same_subject = self.by_subject.entry(parsed.subject.clone()).or_default();
+        same_subject.push(parsed);
+        Ok(&same_subject[same_subject.len() - 1].info)
     }
 
     /// Refuses the certificates of a list from now on.
@@ -72,17 +72,18 @@ impl Trust {
     pub fn check(
         &self,
         leaf: &[u8],
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         role: Role,
         now_s: i64,
     ) -> Result<Info, Fault> {
         let leaf = Parsed::read(leaf)?;
-        if others.len() >= CHAIN_MAX {
+        if intermediates.len() >= CHAIN_MAX {
             let text = "comes with more than 9 others; send only those of its issuers";
             return Err(Fault::of(&leaf.info, Kind::Untrusted, text));
         }
-        let others: Result<Vec<Parsed>, _> = others.iter().map(|it| Parsed::read(it)).collect();
-        Search::new(self, &others?, role, now_s).run(&leaf)?;
+        let intermediates: Result<Vec<Parsed>, _> =
+            intermediates.iter().map(|der| Parsed::read(der)).collect();
+        Search::new(self, &intermediates?, role, now_s).run(&leaf)?;
         Ok(leaf.info)
     }
 

@@ -13,7 +13,7 @@ const ADDRESS: u8 = 0x87;
 const COMMON_NAME: &[u8] = &[85, 4, 3];
 const EMAIL_ADDRESS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1];
 /// UTF8String and PrintableString.
-const FOLDED: [u8; 2] = [0x0c, 0x13];
+const CASE_FOLDED_TAGS: [u8; 2] = [0x0c, 0x13];
 
 /// The object identifier of an attribute, and its value.
 type Attribute = (Vec<u8>, Vec<u8>);
@@ -32,7 +32,7 @@ fn parts(name: &[u8]) -> Result<Vec<Part<'_>>, Malformed> {
         let mut pair = Reader::new(pair);
         Ok((pair.body(der::OID, FIELD)?, pair.any(FIELD)?))
     };
-    let part = |set| Reader::new(set).all(FIELD)?.iter().map(|it| attribute(it.body)).collect();
+    let part = |set| Reader::new(set).all(FIELD)?.iter().map(|pair| attribute(pair.body)).collect();
     sets.iter().map(|set| part(set.body)).collect()
 }
 
@@ -40,9 +40,10 @@ impl Name {
     /// Case, repeated blanks and the type of the string do not count in the usual attributes.
     pub fn read(name: &[u8]) -> Result<Name, Malformed> {
         let fold = |(oid, value): (&[u8], der::Element<'_>)| match std::str::from_utf8(value.body) {
-            Ok(text) if has_keyword(oid) && FOLDED.contains(&value.tag) => {
+            Ok(text) if has_keyword(oid) && CASE_FOLDED_TAGS.contains(&value.tag) => {
                 let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();
-                (oid.to_vec(), der::write(FOLDED[0], &[words.join(" ").to_lowercase().as_bytes()]))
+                let folded = words.join(" ").to_lowercase();
+                (oid.to_vec(), der::write(CASE_FOLDED_TAGS[0], &[folded.as_bytes()]))
             }
             _ => (oid.to_vec(), value.whole.to_vec()),
         };
@@ -68,11 +69,18 @@ pub enum SingleLabel {
 
 /// A GeneralName: its tag and its body.
 #[derive(Clone, Debug)]
-pub struct General(u8, Vec<u8>);
+pub struct General {
+    tag: u8,
+    body: Vec<u8>,
+}
 
 impl General {
+    fn new(tag: u8, body: &[u8]) -> General {
+        General { tag, body: body.to_vec() }
+    }
+
     pub fn of(element: der::Element<'_>) -> General {
-        General(element.tag, element.body.to_vec())
+        General::new(element.tag, element.body)
     }
 
     /// All names of a certificate that constraints apply to. The subject's common name and e-mail address
@@ -82,52 +90,66 @@ impl General {
         alternatives: &[General],
         single_label: SingleLabel,
     ) -> Result<Vec<General>, Malformed> {
-        let (mut all, parts) = (alternatives.to_vec(), parts(subject)?);
+        let mut names = alternatives.to_vec();
+        let parts = parts(subject)?;
         let values = |wanted| parts.iter().flatten().filter(move |(oid, _)| *oid == wanted);
         if alternatives.is_empty() {
-            all.extend(values(EMAIL_ADDRESS).map(|(_, value)| General(EMAIL, value.body.to_vec())));
+            names.extend(values(EMAIL_ADDRESS).map(|(_, value)| General::new(EMAIL, value.body)));
         }
-        let common = values(COMMON_NAME).next_back();
-        let host = common.and_then(|(_, value)| {
+
+        let common_name = values(COMMON_NAME).next_back();
+        let host = common_name.and_then(|(_, value)| {
             General::of_host(std::str::from_utf8(value.body).ok()?, single_label)
         });
-        all.extend(host.filter(|host| alternatives.iter().all(|name| name.0 != host.0)));
-        all.extend((!parts.is_empty()).then(|| General(DIRECTORY, subject.to_vec())));
-        Ok(all)
+        if let Some(host) = host
+            && alternatives.iter().all(|name| name.tag != host.tag)
+        {
+            names.push(host);
+        }
+        if !parts.is_empty() {
+            names.push(General::new(DIRECTORY, subject));
+        }
+        Ok(names)
     }
 
     fn of_host(text: &str, single_label: SingleLabel) -> Option<General> {
         let is_label = |label: &str| {
             label.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && label.chars().all(|it| it.is_ascii_alphanumeric() || it == '-')
+                && label.chars().all(|char| char.is_ascii_alphanumeric() || char == '-')
         };
         match text.parse() {
-            Ok(IpAddr::V4(address)) => Some(General(ADDRESS, address.octets().into())),
-            Ok(IpAddr::V6(address)) => Some(General(ADDRESS, address.octets().into())),
+            Ok(IpAddr::V4(address)) => Some(General::new(ADDRESS, &address.octets())),
+            Ok(IpAddr::V6(address)) => Some(General::new(ADDRESS, &address.octets())),
             Err(_) if single_label == SingleLabel::Unconstrained && !text.contains('.') => None,
-            Err(_) => text.split('.').all(is_label).then(|| General(DNS, text.into())),
+            Err(_) if text.split('.').all(is_label) => Some(General::new(DNS, text.as_bytes())),
+            Err(_) => None,
         }
     }
 
     /// Whether it lies in a subtree of its own kind; `None` if that cannot be decided.
-    fn is_within(&self, General(_, base): &General) -> Option<bool> {
-        let General(kind, name) = self;
-        if *kind == DIRECTORY {
+    fn is_within(&self, subtree: &General) -> Option<bool> {
+        let General { tag, body: name } = self;
+        let base = &subtree.body;
+        if *tag == DIRECTORY {
             return Some(Name::read(name).ok()?.0.starts_with(&Name::read(base).ok()?.0));
         }
-        if *kind == ADDRESS {
+        if *tag == ADDRESS {
             let (network, mask) = base.split_at(base.len() / 2);
             let mut bytes = name.iter().zip(network).zip(mask);
             let is_equal = bytes.all(|((name, network), mask)| name & mask == *network);
             return Some(base.len() == 2 * name.len() && is_equal);
         }
+
         let text = |bytes| Some(std::str::from_utf8(bytes).ok()?.to_ascii_lowercase());
-        let (name, base) = (text(name)?, text(base)?);
+        let name = text(name)?;
+        let base = text(base)?;
         let is_host = |host: &str| host == base || (base.starts_with('.') && host.ends_with(&base));
-        match *kind {
+        match *tag {
             DNS => {
-                let below = name.strip_suffix(&base);
-                Some(is_host(&name) || below.is_some_and(|it| base.is_empty() || it.ends_with('.')))
+                let prefix = name.strip_suffix(&base);
+                let is_subdomain =
+                    prefix.is_some_and(|prefix| base.is_empty() || prefix.ends_with('.'));
+                Some(is_host(&name) || is_subdomain)
             }
             EMAIL => Some(name == base || is_host(name.rsplit_once('@')?.1)),
             URI => {
@@ -149,9 +171,9 @@ pub struct Constraints {
 impl Constraints {
     pub fn read(mut value: Reader<'_>) -> Result<Constraints, Malformed> {
         const FIELD: &str = "list of name constraints";
-        let mut both = value.inside(der::SEQUENCE, FIELD)?;
+        let mut fields = value.inside(der::SEQUENCE, FIELD)?;
         let mut subtrees = |number| -> Result<Vec<General>, Malformed> {
-            let list = both.optional(der::context(number), FIELD)?.unwrap_or(&[]);
+            let list = fields.optional(der::context(number), FIELD)?.unwrap_or(&[]);
             // A subtree may also have a least and a largest depth, which RFC 5280 forbids.
             let base = |subtree: &der::Element<'_>| match Reader::new(subtree.body).all(FIELD)?[..]
             {
@@ -165,9 +187,11 @@ impl Constraints {
 
     /// What cannot be decided is not allowed.
     pub fn allow(&self, name: &General) -> bool {
-        let of_kind = |base: &&General| base.0 == name.0;
-        let mut permitted = self.permitted.iter().filter(of_kind).peekable();
-        (permitted.peek().is_none() || permitted.any(|base| name.is_within(base) == Some(true)))
-            && self.excluded.iter().filter(of_kind).all(|base| name.is_within(base) == Some(false))
+        let has_same_type = |base: &&General| base.tag == name.tag;
+        let mut permitted = self.permitted.iter().filter(has_same_type).peekable();
+        let mut excluded = self.excluded.iter().filter(has_same_type);
+        let is_permitted =
+            permitted.peek().is_none() || permitted.any(|base| name.is_within(base) == Some(true));
+        is_permitted && excluded.all(|base| name.is_within(base) == Some(false))
     }
 }

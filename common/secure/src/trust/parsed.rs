@@ -6,12 +6,27 @@ use super::signature::Signed;
 use crate::certificate::der::{self, Reader};
 use crate::certificate::{self, Extension, Info, Malformed};
 
-/// Bits of the first byte of the key usage, and of Netscape's type.
+// Flags in the first byte of the key usage and Netscape certificate type extensions.
 const DIGITAL_SIGNATURE: u8 = 0x80;
 const KEY_CERT_SIGN: u8 = 0x04;
 const SSL_CLIENT: u8 = 0x80;
 const SSL_SERVER: u8 = 0x40;
+
+// The object identifiers of extensions.
+const SUBJECT_KEY_ID: &[u8] = &[85, 29, 14];
+const KEY_USAGE: &[u8] = &[85, 29, 15];
+const SUBJECT_ALT_NAME: &[u8] = &[85, 29, 17];
+const BASIC_CONSTRAINTS: &[u8] = &[85, 29, 19];
+const NAME_CONSTRAINTS: &[u8] = &[85, 29, 30];
+const CERTIFICATE_POLICIES: &[u8] = &[85, 29, 32];
+const POLICY_MAPPINGS: &[u8] = &[85, 29, 33];
+pub const AUTHORITY_KEY_ID: &[u8] = &[85, 29, 35];
+const POLICY_CONSTRAINTS: &[u8] = &[85, 29, 36];
+const EXTENDED_KEY_USAGE: &[u8] = &[85, 29, 37];
+const INHIBIT_ANY_POLICY: &[u8] = &[85, 29, 54];
 const NETSCAPE_TYPE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 1, 1];
+
+// The object identifiers of extended key usages and policies.
 const ANY_PURPOSE: &[u8] = &[85, 29, 37, 0];
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
@@ -42,7 +57,7 @@ pub struct Parsed {
     pub serial: Vec<u8>,
     pub subject: Name,
     pub issuer: Name,
-    pub more: Extensions,
+    pub extensions: Extensions,
 }
 
 /// What its extensions state.
@@ -66,25 +81,42 @@ pub struct Extensions {
 
 impl Parsed {
     pub fn read(bytes: &[u8]) -> Result<Parsed, Malformed> {
-        let (info, fields) = (certificate::read(bytes)?, certificate::fields(bytes)?);
+        let info = certificate::read(bytes)?;
+        let fields = certificate::fields(bytes)?;
         let signed = Signed::read(bytes, "certificate")?;
-        let (subject, issuer) = (Name::read(&info.subject_der)?, Name::read(&info.issuer_der)?);
-        let all = fields.extensions.map_or(Ok(Vec::new()), certificate::extensions)?;
-        let mut kinds: Vec<&[u8]> = all.iter().map(|it| it.oid).collect();
-        kinds.sort_unstable();
-        let has_critical_names = all.iter().any(|it| it.oid == [85, 29, 17] && it.is_critical);
-        let damaged = match () {
-            () if signed.algorithm != fields.algorithm => Some("signature algorithm"),
-            () if kinds.windows(2).any(|pair| pair[0] == pair[1]) => Some("list of extensions"),
-            () if info.version < 3 && !all.is_empty() => Some("version"),
-            () if issuer.is_empty() => Some("issuer"),
-            () if subject.is_empty() && !has_critical_names => Some("subject"),
-            () => None,
+        let subject = Name::read(&info.subject_der)?;
+        let issuer = Name::read(&info.issuer_der)?;
+        let raw_extensions = match fields.extensions {
+            Some(list) => certificate::extensions(list)?,
+            None => Vec::new(),
         };
-        damaged.map_or(Ok(()), |field| Err(Malformed { field }))?;
-        let mut more = Extensions::default();
-        all.iter().try_for_each(|extension| more.take(extension))?;
-        Ok(Parsed { info, signed, serial: fields.serial.to_vec(), subject, issuer, more })
+
+        if signed.algorithm != fields.algorithm {
+            return Err(Malformed { field: "signature algorithm" });
+        }
+        let mut oids: Vec<&[u8]> = raw_extensions.iter().map(|extension| extension.oid).collect();
+        oids.sort_unstable();
+        if oids.windows(2).any(|pair| pair[0] == pair[1]) {
+            return Err(Malformed { field: "list of extensions" });
+        }
+        if info.version < 3 && !raw_extensions.is_empty() {
+            return Err(Malformed { field: "version" });
+        }
+        if issuer.is_empty() {
+            return Err(Malformed { field: "issuer" });
+        }
+        let has_critical_names = raw_extensions
+            .iter()
+            .any(|extension| extension.oid == SUBJECT_ALT_NAME && extension.is_critical);
+        if subject.is_empty() && !has_critical_names {
+            return Err(Malformed { field: "subject" });
+        }
+
+        let mut extensions = Extensions::default();
+        for extension in &raw_extensions {
+            extensions.record(extension)?;
+        }
+        Ok(Parsed { info, signed, serial: fields.serial.to_vec(), subject, issuer, extensions })
     }
 
     pub fn is_self_issued(&self) -> bool {
@@ -95,15 +127,19 @@ impl Parsed {
     /// store.
     pub fn is_authority(&self, is_trusted: bool) -> bool {
         match self.info.version {
-            3 => self.info.is_authority && has(self.more.usage, KEY_CERT_SIGN),
+            3 => self.info.is_authority && allows(self.extensions.usage, KEY_CERT_SIGN),
             _ => is_trusted && self.is_self_issued(),
         }
     }
 
     /// Whether it is the certificate that another one names as its issuer's.
     pub fn is_named_by(&self, AuthorityId { key, serial }: &AuthorityId) -> bool {
-        key.as_ref().zip(self.more.key_id.as_ref()).is_none_or(|(named, own)| named == own)
-            && (self.info.version < 3 || serial.as_ref().is_none_or(|it| *it == self.serial))
+        if let (Some(expected), Some(actual)) = (key, &self.extensions.key_id)
+            && expected != actual
+        {
+            return false;
+        }
+        self.info.version < 3 || serial.as_ref().is_none_or(|serial| *serial == self.serial)
     }
 
     pub fn may_be(&self, role: Role) -> bool {
@@ -111,57 +147,72 @@ impl Parsed {
             Role::Client => (CLIENT_AUTH, SSL_CLIENT),
             Role::Server => (SERVER_AUTH, SSL_SERVER),
         };
-        let fits = |all: &Vec<Vec<u8>>| all.iter().any(|it| it == purpose || it == ANY_PURPOSE);
-        has(self.more.usage, DIGITAL_SIGNATURE)
-            && has(self.more.netscape_type, netscape)
-            && self.more.purposes.as_ref().is_none_or(fits)
+        let has_purpose = |purposes: &Vec<Vec<u8>>| {
+            purposes.iter().any(|oid| oid == purpose || oid == ANY_PURPOSE)
+        };
+        allows(self.extensions.usage, DIGITAL_SIGNATURE)
+            && allows(self.extensions.netscape_type, netscape)
+            && self.extensions.purposes.as_ref().is_none_or(has_purpose)
     }
 }
 
 /// Without the extension everything is allowed.
-fn has(bits: Option<u8>, wanted: u8) -> bool {
+fn allows(bits: Option<u8>, wanted: u8) -> bool {
     bits.is_none_or(|bits| bits & wanted != 0)
 }
 
 impl Extensions {
-    fn take(&mut self, extension: &Extension<'_>) -> Result<(), Malformed> {
+    fn record(&mut self, extension: &Extension<'_>) -> Result<(), Malformed> {
         const FIELD: &str = "extension";
-        let (mut value, mut is_understood) = (Reader::new(extension.value), true);
+        let mut value = Reader::new(extension.value);
+        let mut is_understood = true;
         let list = || Reader::new(extension.value).inside(der::SEQUENCE, FIELD)?.all(FIELD);
         let mut first_bits = || Ok(value.body(der::BITS, FIELD)?.get(1).copied().or(Some(0)));
+
         match extension.oid {
-            [85, 29, 14] => {
-                (self.key_id, is_understood) =
-                    (Some(value.body(der::OCTETS, FIELD)?.into()), false);
+            SUBJECT_KEY_ID => {
+                self.key_id = Some(value.body(der::OCTETS, FIELD)?.into());
+                is_understood = false;
             }
-            [85, 29, 15] => self.usage = first_bits()?,
-            [85, 29, 17] => self.alternatives = list()?.into_iter().map(General::of).collect(),
-            [85, 29, 19] => {
-                let length = list()?.into_iter().find(|it| it.tag == der::INTEGER);
+            KEY_USAGE => self.usage = first_bits()?,
+            SUBJECT_ALT_NAME => self.alternatives = list()?.into_iter().map(General::of).collect(),
+            BASIC_CONSTRAINTS => {
+                let length = list()?.into_iter().find(|element| element.tag == der::INTEGER);
                 self.path_length =
-                    length.map(|it| Reader::new(it.whole).number(FIELD)).transpose()?;
+                    length.map(|element| Reader::new(element.whole).number(FIELD)).transpose()?;
             }
-            [85, 29, 30] => self.constraints = Some(Constraints::read(value)?),
-            [85, 29, 32] => match read_policies(value) {
+            NAME_CONSTRAINTS => self.constraints = Some(Constraints::read(value)?),
+            CERTIFICATE_POLICIES => match read_policies(value) {
                 Ok(policies) => (self.policies, is_understood) = policies,
-                Err(damage) if extension.is_critical => return Err(damage),
+                Err(error) if extension.is_critical => return Err(error),
                 // As in Java, the certificate then has no policies, which grants it nothing.
                 Err(_) => {}
             },
-            [85, 29, 33] => {
+            POLICY_MAPPINGS => {
                 self.maps_policies = true;
-                if extension.value.windows(ANY_POLICY.len()).any(|it| it == ANY_POLICY) {
+                if extension.value.windows(ANY_POLICY.len()).any(|window| window == ANY_POLICY) {
                     return Err(Malformed { field: "mapping of policies" });
                 }
             }
-            [85, 29, 35] => (self.authority, is_understood) = (AuthorityId::read(value)?, false),
-            [85, 29, 36] => self.requires_policy = list()?.iter().any(|it| it.tag == 0x80),
-            [85, 29, 37] => self.purposes = Some(list()?.iter().map(|it| it.body.into()).collect()),
+            AUTHORITY_KEY_ID => {
+                self.authority = AuthorityId::read(value)?;
+                is_understood = false;
+            }
+            POLICY_CONSTRAINTS => {
+                self.requires_policy = list()?.iter().any(|element| element.tag == 0x80);
+            }
+            EXTENDED_KEY_USAGE => {
+                self.purposes = Some(list()?.iter().map(|oid| oid.body.into()).collect());
+            }
             // inhibitAnyPolicy: where a policy is required, anyPolicy never counts here.
-            [85, 29, 54] => {}
-            NETSCAPE_TYPE => (self.netscape_type, is_understood) = (first_bits()?, false),
+            INHIBIT_ANY_POLICY => {}
+            NETSCAPE_TYPE => {
+                self.netscape_type = first_bits()?;
+                is_understood = false;
+            }
             _ => is_understood = false,
         }
+
         if extension.is_critical && !is_understood {
             self.unknown = Some(der::dotted(extension.oid)?);
         }

@@ -13,56 +13,64 @@ use crate::certificate::{Problem, day, printable};
 /// Signatures that are checked in the search for one path.
 const SIGNATURES_MAX: u32 = 32;
 /// CAs between a certificate and the trust store, if they were not sent in order; as in Java.
-const SEARCHED_MAX: usize = 5;
+const UNORDERED_INTERMEDIATES_MAX: usize = 5;
 /// Names of a certificate below a CA with name constraints.
 const NAMES_MAX: usize = 1000;
 
-type Verdict = Result<(), Fault>;
+type CheckResult = Result<(), Fault>;
 
 /// The search for one chain. A path begins with the other side's certificate, and leaves out the trusted one.
 pub struct Search<'a> {
     trust: &'a Trust,
-    others: &'a [Parsed],
+    intermediates: &'a [Parsed],
     role: Role,
     now_s: i64,
     signatures_left: u32,
 }
 
 impl<'a> Search<'a> {
-    pub fn new(trust: &'a Trust, others: &'a [Parsed], role: Role, now_s: i64) -> Search<'a> {
-        Search { trust, others, role, now_s, signatures_left: SIGNATURES_MAX }
+    pub fn new(
+        trust: &'a Trust,
+        intermediates: &'a [Parsed],
+        role: Role,
+        now_s: i64,
+    ) -> Search<'a> {
+        Search { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
     }
 
-    pub fn run(mut self, leaf: &'a Parsed) -> Verdict {
+    pub fn run(mut self, leaf: &'a Parsed) -> CheckResult {
         if let Some(problem) = leaf.info.problem.filter(|problem| problem.is_of_key()) {
             return Err(fault(&[leaf], Kind::Untrusted, format_args!("is refused: {problem}")));
         }
         self.check_dates(&[leaf])?;
         if self.is_trusted(leaf) {
-            return self.check_lists(&[leaf]);
+            return self.check_revocation(&[leaf]);
         }
-        match self.in_order(leaf) {
+
+        match self.ordered_path(leaf) {
             Some(path) => {
                 for end in 1..path.len() {
-                    self.check_link(&path[..end], path[end])?;
+                    self.check_intermediate(&path[..end], path[end])?;
                 }
-                self.end(&path, true)?;
+                self.check_anchors(&path, true)?;
             }
             None => self.extend(&mut vec![leaf])?,
         }
+
         let usage = "has the wrong usage: a client needs clientAuth, a server serverAuth, or no \
             extended key usage at all, and a key usage must have digitalSignature; issue it again";
         if leaf.may_be(self.role) { Ok(()) } else { Err(fault(&[leaf], Kind::Usage, usage)) }
     }
 
     /// The chain up to the trust store, if each certificate is followed by its issuer's.
-    fn in_order(&self, leaf: &'a Parsed) -> Option<Vec<&'a Parsed>> {
+    fn ordered_path(&self, leaf: &'a Parsed) -> Option<Vec<&'a Parsed>> {
         let mut path = vec![leaf];
-        for next in self.others {
+        for next in self.intermediates {
             if next.subject != last(&path).issuer {
                 return None;
             }
-            if self.trust.named(&next.subject).iter().any(|it| it.info.key == next.info.key) {
+            if self.trust.named(&next.subject).iter().any(|anchor| anchor.info.key == next.info.key)
+            {
                 break;
             }
             path.push(next);
@@ -71,41 +79,49 @@ impl<'a> Search<'a> {
     }
 
     /// Tries the trust store, and then each other certificate, as the issuer of the path's last one.
-    fn extend(&mut self, path: &mut Vec<&'a Parsed>) -> Verdict {
-        self.check_rivals(path)?;
-        let (top, mut verdict) = (last(path), self.end(path, false));
-        let namesakes = self.trust.named(&top.issuer);
-        let mut has_reason = !namesakes.is_empty();
-        for next in self.others {
-            let is_new = path.iter().all(|it| it.info.key != next.info.key);
-            let fits = next.subject == top.issuer;
-            if verdict.is_err() && is_new && fits && path.len() <= SEARCHED_MAX {
-                let link = self.check_link(path, next);
+    fn extend(&mut self, path: &mut Vec<&'a Parsed>) -> CheckResult {
+        self.check_ambiguous_issuers(path)?;
+        let top = last(path);
+        let mut result = self.check_anchors(path, false);
+        let anchors = self.trust.named(&top.issuer);
+        let mut has_reason = !anchors.is_empty();
+
+        for next in self.intermediates {
+            let is_new = path.iter().all(|cert| cert.info.key != next.info.key);
+            let name_matches = next.subject == top.issuer;
+            if result.is_err()
+                && is_new
+                && name_matches
+                && path.len() <= UNORDERED_INTERMEDIATES_MAX
+            {
+                let link = self.check_intermediate(path, next);
                 // The best reason is about the issuer that has signed, and a trusted one's comes first.
                 let is_better =
-                    link.is_ok() && namesakes.iter().all(|it| it.info.key != next.info.key);
-                let longer = link.and_then(|()| {
+                    link.is_ok() && anchors.iter().all(|anchor| anchor.info.key != next.info.key);
+                let extended = link.and_then(|()| {
                     path.push(next);
-                    (self.extend(path), path.pop()).0
+                    let outcome = self.extend(path);
+                    path.pop();
+                    outcome
                 });
-                verdict = if has_reason && !is_better { longer.or(verdict) } else { longer };
+                result = if has_reason && !is_better { extended.or(result) } else { extended };
                 has_reason |= is_better;
             }
         }
-        verdict
+        result
     }
 
     /// Java's search gives up at two certificates in a row that have their issuer's name, even if the trusted
     /// issuer would have been its next candidate.
-    fn check_rivals(&self, path: &[&Parsed]) -> Verdict {
+    fn check_ambiguous_issuers(&self, path: &[&Parsed]) -> CheckResult {
         let top = last(path);
-        let is_rival = |it: &Parsed| {
-            it.subject == top.subject
-                && it.is_self_issued()
-                && it.signed != top.signed
-                && !self.is_trusted(it)
+        let is_rival = |cert: &Parsed| {
+            cert.subject == top.subject
+                && cert.is_self_issued()
+                && cert.signed != top.signed
+                && !self.is_trusted(cert)
         };
-        if top.is_self_issued() && self.others.iter().any(is_rival) {
+        if top.is_self_issued() && self.intermediates.iter().any(is_rival) {
             let text = "has several possible issuers of its own name; send the chain in order";
             return Err(fault(path, Kind::Untrusted, text));
         }
@@ -113,33 +129,43 @@ impl<'a> Search<'a> {
     }
 
     fn is_trusted(&self, certificate: &Parsed) -> bool {
-        self.trust.named(&certificate.subject).iter().any(|it| it.signed == certificate.signed)
+        self.trust
+            .named(&certificate.subject)
+            .iter()
+            .any(|anchor| anchor.signed == certificate.signed)
     }
 
     /// Tries each trusted certificate as the issuer of the path's last one. Java compares key identifiers
     /// only for a chain in order, and looks at the dates of a root only above CAs that were out of order.
-    fn end(&mut self, path: &[&Parsed], is_in_order: bool) -> Verdict {
-        let (top, mut best) = (last(path), None);
-        let named = self.trust.named(&top.issuer).iter();
-        for root in named.filter(|it| !is_in_order || it.is_named_by(&top.more.authority)) {
-            let whole = [path, &[root]].concat();
-            let verdict = self.check_issuer(path, root, true).and_then(|()| {
-                if is_in_order || path.len() == 1 { Ok(()) } else { self.check_dates(&whole) }?;
-                self.check_lists(&whole)?;
+    fn check_anchors(&mut self, path: &[&Parsed], is_in_order: bool) -> CheckResult {
+        let top = last(path);
+        let mut best_error = None;
+        let anchors = self.trust.named(&top.issuer).iter();
+        for root in
+            anchors.filter(|anchor| !is_in_order || anchor.is_named_by(&top.extensions.authority))
+        {
+            let full_path = [path, &[root]].concat();
+            let result = self.check_issuer(path, root, true).and_then(|()| {
+                if !is_in_order && path.len() != 1 {
+                    self.check_dates(&full_path)?;
+                }
+                self.check_revocation(&full_path)?;
                 // Only now, because the constraints of an untrusted certificate could take long.
-                for at in 1..path.len() {
-                    check_names(&path[..at], path[at], SingleLabel::HostName)?;
+                for index in 1..path.len() {
+                    check_names(&path[..index], path[index], SingleLabel::HostName)?;
                 }
                 check_names(path, root, self.single_label_for_root(path[0]))?;
                 check_policies(path)
             });
-            let Err(fault) = verdict else { return Ok(()) };
+            let Err(fault) = result else { return Ok(()) };
             // Of two CAs with one name, the reason should be about the one that has signed.
-            if best.is_none() || (self.signatures_left > 0 && top.signed.is_by(&root.info.key)) {
-                best = Some(fault);
+            if best_error.is_none()
+                || (self.signatures_left > 0 && top.signed.is_by(&root.info.key))
+            {
+                best_error = Some(fault);
             }
         }
-        Err(best.unwrap_or_else(|| self.unknown_issuer(path)))
+        Err(best_error.unwrap_or_else(|| self.unknown_issuer(path)))
     }
 
     /// Java ignores the name constraints of a trusted CA, so they apply to a common name without a
@@ -154,7 +180,8 @@ impl<'a> Search<'a> {
     }
 
     fn unknown_issuer(&self, path: &[&Parsed]) -> Fault {
-        let (top, issuer) = (last(path), printable(&last(path).info.issuer));
+        let top = last(path);
+        let issuer = printable(&top.info.issuer);
         let text = match self.trust.named(&top.issuer) {
             _ if path.len() == 1 && top.is_self_issued() => {
                 "is self-signed and not in the trust store; add it there".to_owned()
@@ -172,26 +199,28 @@ impl<'a> Search<'a> {
     }
 
     /// Checks a certificate that was sent, as the issuer of the path's last one.
-    fn check_link(&mut self, path: &[&Parsed], issuer: &Parsed) -> Verdict {
+    fn check_intermediate(&mut self, path: &[&Parsed], issuer: &Parsed) -> CheckResult {
         self.check_issuer(path, issuer, false)?;
-        let longer = [path, &[issuer]].concat();
-        let below = path[1..].iter().filter(|it| !it.is_self_issued()).count() as u64;
-        if issuer.more.path_length.is_some_and(|most| below > most) {
+        let extended = [path, &[issuer]].concat();
+        let below = path[1..].iter().filter(|cert| !cert.is_self_issued()).count() as u64;
+        if issuer.extensions.path_length.is_some_and(|limit| below > limit) {
             let text = "allows fewer CAs below it; issue the certificate directly";
-            return Err(fault(&longer, Kind::Untrusted, text));
+            return Err(fault(&extended, Kind::Untrusted, text));
         }
-        self.check_dates(&longer)
+        self.check_dates(&extended)
     }
 
     /// The checks that also apply to a trusted issuer.
-    fn check_issuer(&mut self, path: &[&Parsed], issuer: &Parsed, is_trusted: bool) -> Verdict {
-        let (top, longer) = (last(path), [path, &[issuer]].concat());
+    fn check_issuer(&mut self, path: &[&Parsed], issuer: &Parsed, is_trusted: bool) -> CheckResult {
+        let top = last(path);
+        let extended = [path, &[issuer]].concat();
         let refuse = |path, text: &dyn Display| Err(fault(path, Kind::Untrusted, text));
+
         if let Some(problem @ Problem::WeakSignature) = top.info.problem {
             return refuse(path, &format_args!("is refused: {problem}"));
         }
         if let Some(problem) = issuer.info.problem.filter(|problem| problem.is_of_key()) {
-            return refuse(&longer, &format_args!("is refused: {problem}"));
+            return refuse(&extended, &format_args!("is refused: {problem}"));
         }
         if let Some(name) = top.signed.unsupported() {
             let remedy = "issue it again with SHA-256 (openssl x509 -req -sha256)";
@@ -200,10 +229,11 @@ impl<'a> Search<'a> {
                 &format_args!("is signed by {name}, which is not supported; {remedy}"),
             );
         }
-        if let Some(oid) = &top.more.unknown {
+        if let Some(oid) = &top.extensions.unknown {
             let remedy = "issue it again without that";
             return refuse(path, &format_args!("has the critical extension {oid}; {remedy}"));
         }
+
         let Some(left) = self.signatures_left.checked_sub(1) else {
             return refuse(&path[..1], &"has too many possible issuers; send them in order");
         };
@@ -217,13 +247,13 @@ impl<'a> Search<'a> {
         if !issuer.is_authority(is_trusted) {
             let text =
                 "may not sign others, for it lacks CA:true or keyCertSign; have a CA issue it";
-            return refuse(&longer, &text);
+            return refuse(&extended, &text);
         }
-        self.check_lists(path)
+        self.check_revocation(path)
     }
 
     /// Checks the path's last certificate.
-    fn check_dates(&self, path: &[&Parsed]) -> Verdict {
+    fn check_dates(&self, path: &[&Parsed]) -> CheckResult {
         let info = &last(path).info;
         let text = match self.now_s {
             now_s if now_s > info.not_after => {
@@ -238,12 +268,13 @@ impl<'a> Search<'a> {
     }
 
     /// Checks the path's last certificate.
-    fn check_lists(&self, path: &[&Parsed]) -> Verdict {
-        let (top, namesakes) = (last(path), self.trust.named(&last(path).issuer));
-        match self.trust.lists.iter().any(|list| list.revokes(top, namesakes)) {
-            true => Err(fault(path, Kind::Untrusted, "was revoked by its issuer; replace it")),
-            false => Ok(()),
+    fn check_revocation(&self, path: &[&Parsed]) -> CheckResult {
+        let top = last(path);
+        let anchors = self.trust.named(&top.issuer);
+        if self.trust.lists.iter().any(|list| list.revokes(top, anchors)) {
+            return Err(fault(path, Kind::Untrusted, "was revoked by its issuer; replace it"));
         }
+        Ok(())
     }
 }
 
@@ -252,26 +283,30 @@ fn last<'a>(path: &[&'a Parsed]) -> &'a Parsed {
 }
 
 /// `what` is said of the path's last certificate.
-fn fault(path: &[&Parsed], kind: Kind, what: impl Display) -> Fault {
+fn fault(path: &[&Parsed], kind: Kind, problem: impl Display) -> Fault {
     let name = printable(&last(path).info.subject);
     match path {
-        [leaf] => Fault::of(&leaf.info, kind, what),
+        [leaf] => Fault::of(&leaf.info, kind, problem),
         _ => {
-            let what = format_args!("has an issuer whose certificate, of \"{name}\", {what}");
-            Fault::of(&path[0].info, kind, what)
+            let problem = format!("has an issuer whose certificate, of \"{name}\", {problem}");
+            Fault::of(&path[0].info, kind, problem)
         }
     }
 }
 
-fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> Verdict {
-    let Some(constraints) = &issuer.more.constraints else { return Ok(()) };
-    for (at, it) in path.iter().enumerate().filter(|(at, it)| *at == 0 || !it.is_self_issued()) {
-        let names = General::all(&it.info.subject_der, &it.more.alternatives, single_label)?;
+fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> CheckResult {
+    let Some(constraints) = &issuer.extensions.constraints else { return Ok(()) };
+    for (index, cert) in path.iter().enumerate() {
+        if index > 0 && cert.is_self_issued() {
+            continue;
+        }
+        let names =
+            General::all(&cert.info.subject_der, &cert.extensions.alternatives, single_label)?;
         if names.len() > NAMES_MAX || !names.iter().all(|name| constraints.allow(name)) {
             let issuer = printable(&issuer.info.subject);
             let text =
                 format!("has a name that \"{issuer}\" may not issue; see its name constraints");
-            return Err(fault(&path[..=at], Kind::Untrusted, text));
+            return Err(fault(&path[..=index], Kind::Untrusted, text));
         }
     }
     Ok(())
@@ -279,13 +314,15 @@ fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> 
 
 /// Where a policy is required, all certificates must name one and the same. That is stricter than RFC 5280,
 /// and needs no tree of policies.
-fn check_policies(path: &[&Parsed]) -> Verdict {
+fn check_policies(path: &[&Parsed]) -> CheckResult {
     let is_common = |policy: &Vec<u8>| {
         policy != ANY_POLICY
-            && path.iter().all(|it| it.more.policies.contains(policy) && !it.more.maps_policies)
+            && path.iter().all(|cert| {
+                cert.extensions.policies.contains(policy) && !cert.extensions.maps_policies
+            })
     };
-    if path.iter().any(|it| it.more.requires_policy)
-        && !last(path).more.policies.iter().any(is_common)
+    if path.iter().any(|cert| cert.extensions.requires_policy)
+        && !last(path).extensions.policies.iter().any(is_common)
     {
         let text = "lacks the policy that an issuer requires; name the same one in the whole chain";
         return Err(fault(&path[..1], Kind::Untrusted, text));

@@ -8,14 +8,13 @@ use std::collections::HashSet;
 use std::sync::Once;
 
 use super::names::Name;
-use super::parsed::{AuthorityId, Parsed};
+use super::parsed::{AUTHORITY_KEY_ID, AuthorityId, Parsed};
 use super::signature::Signed;
 use crate::certificate::der::{self, Reader};
 use crate::certificate::{Malformed, extensions, printable};
 
 const FIELD: &str = "list of revoked certificates";
 const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
-const AUTHORITY_ID: &[u8] = &[85, 29, 35];
 /// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
 const COUNTER_BYTES_MAX: usize = 3;
 
@@ -52,7 +51,8 @@ impl List {
         while matches!(fields.next_tag(), Some(0x17 | 0x18)) {
             fields.any("date")?;
         }
-        let (mut serials, mut authority) = (HashSet::new(), AuthorityId::default());
+
+        let mut serials = HashSet::new();
         let mut entries = Reader::new(fields.optional(der::SEQUENCE, FIELD)?.unwrap_or(&[]));
         let mut is_understood = true;
         while !entries.is_empty() {
@@ -60,16 +60,22 @@ impl List {
             serials.insert(entry.body(der::INTEGER, "serial number")?.to_vec());
             entry.any("date")?;
             if !entry.is_empty() {
-                is_understood &=
-                    extensions(entry.any(FIELD)?.whole)?.iter().all(|it| !it.is_critical);
+                is_understood &= extensions(entry.any(FIELD)?.whole)?
+                    .iter()
+                    .all(|extension| !extension.is_critical);
             }
         }
-        let own = fields.optional(der::context(0), FIELD)?;
-        for extension in own.map_or(Ok(Vec::new()), extensions)? {
-            match extension.oid {
-                AUTHORITY_ID => authority = AuthorityId::read(Reader::new(extension.value))?,
-                ISSUING_DISTRIBUTION_POINT => {}
-                _ => is_understood &= !extension.is_critical,
+
+        let mut authority = AuthorityId::default();
+        if let Some(list) = fields.optional(der::context(0), FIELD)? {
+            for extension in extensions(list)? {
+                match extension.oid {
+                    AUTHORITY_KEY_ID => {
+                        authority = AuthorityId::read(Reader::new(extension.value))?
+                    }
+                    ISSUING_DISTRIBUTION_POINT => {}
+                    _ => is_understood &= !extension.is_critical,
+                }
             }
         }
         if !fields.is_empty() {
@@ -82,12 +88,13 @@ impl List {
     }
 
     /// Whether it revokes a certificate. `namesakes`: the trusted certificates with its issuer's name.
-    pub(super) fn revokes(&self, certificate: &Parsed, namesakes: &[Parsed]) -> bool {
+    pub(super) fn revokes(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
         if !self.serials.contains(&certificate.serial) || self.issuer != certificate.issuer {
             return false;
         }
+
         let may_be_coincidence = certificate.serial.len() <= COUNTER_BYTES_MAX
-            && self.is_from_another_root(certificate, namesakes);
+            && self.is_from_another_root(certificate, anchors);
         if may_be_coincidence {
             self.ambiguity_warning.call_once(|| {
                 log::warn!(
@@ -104,12 +111,13 @@ impl List {
 
     /// Whether a trusted root issued the certificate, and a different key signed this list. Nothing
     /// shows whether the two keys belong to the same CA.
-    fn is_from_another_root(&self, certificate: &Parsed, namesakes: &[Parsed]) -> bool {
+    fn is_from_another_root(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
         let signed_list = |ca: &Parsed| self.signed.is_by(&ca.info.key);
-        let key_ids = self.authority.key.as_ref().zip(certificate.more.authority.key.as_ref());
-        let mut roots = namesakes.iter().filter(|ca| ca.is_self_issued());
+        let key_ids =
+            self.authority.key.as_ref().zip(certificate.extensions.authority.key.as_ref());
+        let mut roots = anchors.iter().filter(|ca| ca.is_self_issued());
         roots.any(|root| certificate.signed.is_by(&root.info.key) && !signed_list(root))
-            && (key_ids.is_some_and(|(own, named)| own != named)
-                || namesakes.iter().any(signed_list))
+            && (key_ids.is_some_and(|(list_key, certificate_key)| list_key != certificate_key)
+                || anchors.iter().any(signed_list))
     }
 }

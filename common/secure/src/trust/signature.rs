@@ -12,8 +12,9 @@ pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 /// Whether a signature is valid for a SubjectPublicKeyInfo, by the algorithm that fits that key.
 pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let Ok((kind, bits)) = key_parts(key) else { return false };
-    let fitting = algorithms.iter().find(|it| it.public_key_alg_id().as_ref() == kind);
-    fitting.is_some_and(|it| it.verify_signature(bits, message, signature).is_ok())
+    let matching =
+        algorithms.iter().find(|algorithm| algorithm.public_key_alg_id().as_ref() == kind);
+    matching.is_some_and(|algorithm| algorithm.verify_signature(bits, message, signature).is_ok())
 }
 
 /// The algorithm and the bits of a SubjectPublicKeyInfo.
@@ -34,19 +35,21 @@ pub struct Signed {
 
 impl Signed {
     pub fn read(bytes: &[u8], field: &'static str) -> Result<Signed, Malformed> {
-        let mut whole = Reader::new(bytes);
-        let mut parts = whole.inside(der::SEQUENCE, field)?;
+        let mut outer = Reader::new(bytes);
+        let mut parts = outer.inside(der::SEQUENCE, field)?;
         let signed = Signed {
             content: parts.element(der::SEQUENCE, field)?.whole.to_vec(),
             algorithm: parts.body(der::SEQUENCE, "signature algorithm")?.to_vec(),
             signature: parts.bits("signature")?.to_vec(),
         };
-        if whole.is_empty() && parts.is_empty() { Ok(signed) } else { Err(Malformed { field }) }
+        if outer.is_empty() && parts.is_empty() { Ok(signed) } else { Err(Malformed { field }) }
     }
 
     fn algorithms(&self) -> Vec<&'static dyn SignatureVerificationAlgorithm> {
-        let all = signature_algorithms().all.iter().copied();
-        all.filter(|it| it.signature_alg_id().as_ref() == self.algorithm).collect()
+        let supported = signature_algorithms().all.iter().copied();
+        supported
+            .filter(|algorithm| algorithm.signature_alg_id().as_ref() == self.algorithm)
+            .collect()
     }
 
     pub fn is_by(&self, key: &[u8]) -> bool {

@@ -6,13 +6,18 @@ use super::*;
 
 const NOW_S: i64 = 1_800_000_000;
 
-struct Made {
+struct TestCertificate {
     der: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
 }
 
-fn issue(name: &str, serial: u64, is_ca: bool, by: Option<&Made>) -> Made {
-    issue_from(CertificateParams::default(), name, serial, is_ca, by)
+fn issue(
+    name: &str,
+    serial: u64,
+    is_ca: bool,
+    signer: Option<&TestCertificate>,
+) -> TestCertificate {
+    issue_from(CertificateParams::default(), name, serial, is_ca, signer)
 }
 
 fn issue_from(
@@ -20,18 +25,21 @@ fn issue_from(
     name: &str,
     serial: u64,
     is_ca: bool,
-    by: Option<&Made>,
-) -> Made {
+    signer: Option<&TestCertificate>,
+) -> TestCertificate {
     let key = KeyPair::generate().unwrap();
     params.use_authority_key_identifier_extension = true;
     params.distinguished_name.push(DnType::CommonName, name);
     params.serial_number = Some(serial.into());
     params.is_ca = if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::NoCa };
-    let made = by.map_or_else(|| params.self_signed(&key), |by| params.signed_by(&key, &by.issuer));
-    Made { der: made.unwrap().der().clone(), issuer: Issuer::new(params, key) }
+    let certificate = match signer {
+        Some(signer) => params.signed_by(&key, &signer.issuer),
+        None => params.self_signed(&key),
+    };
+    TestCertificate { der: certificate.unwrap().der().clone(), issuer: Issuer::new(params, key) }
 }
 
-fn list(by: &Made, serial: u64) -> List {
+fn list(signer: &TestCertificate, serial: u64) -> List {
     let day = date_time_ymd(2020, 1, 1);
     let entry = rcgen::RevokedCertParams {
         serial_number: serial.into(),
@@ -47,13 +55,19 @@ fn list(by: &Made, serial: u64) -> List {
         revoked_certs: vec![entry],
         key_identifier_method: rcgen::KeyIdMethod::Sha256,
     };
-    List::read(params.signed_by(&by.issuer).unwrap().der()).unwrap()
+    List::read(params.signed_by(&signer.issuer).unwrap().der()).unwrap()
 }
 
-fn check(trusted: &[&Made], lists: Vec<List>, chain: &[&Made]) -> Result<(), String> {
+fn check(
+    trusted: &[&TestCertificate],
+    lists: Vec<List>,
+    chain: &[&TestCertificate],
+) -> Result<(), String> {
     let mut trust = Trust { lists, ..Trust::default() };
-    trusted.iter().for_each(|it| _ = trust.add(&it.der).unwrap());
-    let others: Vec<_> = chain[1..].iter().map(|it| it.der.clone()).collect();
+    for anchor in trusted {
+        trust.add(&anchor.der).unwrap();
+    }
+    let others: Vec<_> = chain[1..].iter().map(|certificate| certificate.der.clone()).collect();
     let verdict = trust.check(&chain[0].der, &others, Role::Client, NOW_S);
     verdict.map(drop).map_err(|fault| fault.to_string())
 }
@@ -61,7 +75,8 @@ fn check(trusted: &[&Made], lists: Vec<List>, chain: &[&Made]) -> Result<(), Str
 #[test]
 fn a_trusted_certificate_that_is_no_ca_vouches_only_for_itself() {
     let ca = issue("ca", 1, true, None);
-    let (alice, bob) = (issue("alice", 2, false, Some(&ca)), issue("bob", 3, false, Some(&ca)));
+    let alice = issue("alice", 2, false, Some(&ca));
+    let bob = issue("bob", 3, false, Some(&ca));
     let forged = issue("root", 4, false, Some(&alice));
     assert_eq!(check(&[&alice], vec![], &[&alice, &ca]), Ok(()));
     assert!(check(&[&alice], vec![], &[&bob, &ca]).unwrap_err().contains("does not hold"));
@@ -81,15 +96,17 @@ fn revocation_counts_along_the_whole_path() {
     let path = [&root, &upper, &lower, &leaf];
     for chain in [[&leaf, &lower, &upper], [&leaf, &upper, &lower]] {
         for trusted in 0..4 {
-            for (revoked, by) in (1..4).flat_map(|revoked| (0..3).map(move |by| (revoked, by))) {
-                let lists = vec![list(path[by], revoked as u64 + 1)];
+            for (revoked, signer) in
+                (1..4).flat_map(|revoked| (0..3).map(move |signer| (revoked, signer)))
+            {
+                let lists = vec![list(path[signer], revoked as u64 + 1)];
                 let verdict = check(&[path[trusted]], lists, &chain);
-                let counts = by + 1 == revoked && revoked >= trusted;
-                let is_revoked = verdict.as_ref().is_err_and(|it| it.contains("was revoked"));
+                let applies = signer + 1 == revoked && revoked >= trusted;
+                let is_revoked = verdict.as_ref().is_err_and(|error| error.contains("was revoked"));
                 assert_eq!(
                     (verdict.is_err(), is_revoked),
-                    (counts, counts),
-                    "{trusted} {revoked} {by}"
+                    (applies, applies),
+                    "{trusted} {revoked} {signer}"
                 );
             }
         }
@@ -99,7 +116,7 @@ fn revocation_counts_along_the_whole_path() {
 #[test]
 fn each_of_two_cas_with_one_name_revokes_only_its_own() {
     let [old, new] = [1, 2].map(|serial| issue("ca", serial, true, None));
-    let [alice, eve] = [&old, &new].map(|by| issue("client", 7, false, Some(by)));
+    let [alice, eve] = [&old, &new].map(|signer| issue("client", 7, false, Some(signer)));
     assert_eq!(check(&[&old, &new], vec![list(&new, 7)], &[&alice]), Ok(()));
     assert!(check(&[&old, &new], vec![list(&old, 8), list(&new, 7)], &[&eve]).is_err());
 }
@@ -181,12 +198,13 @@ fn two_certificates_with_their_issuers_name_must_come_in_order() {
 #[test]
 fn no_changed_byte_passes() {
     let ca = issue("ca", 1, true, None);
-    let (mut trust, leaf) = (Trust::default(), issue("leaf", 2, false, Some(&ca)).der);
+    let leaf = issue("leaf", 2, false, Some(&ca)).der;
+    let mut trust = Trust::default();
     trust.add(&ca.der).unwrap();
     assert!(trust.check(&leaf, &[], Role::Server, NOW_S).is_ok());
-    for at in 0..leaf.len() {
+    for index in 0..leaf.len() {
         let mut changed = leaf.to_vec();
-        changed[at] ^= 1 << (at % 8);
-        assert!(trust.check(&changed, &[], Role::Server, NOW_S).is_err(), "byte {at}");
+        changed[index] ^= 1 << (index % 8);
+        assert!(trust.check(&changed, &[], Role::Server, NOW_S).is_err(), "byte {index}");
     }
 }

@@ -11,7 +11,7 @@ const CAROL: [&str; 4] = [
 ];
 /// User, password, cnonce and response: ASCII, ISO 8859-1, neither, a mixture, and what needs
 /// escapes.
-const JAVA: [[&str; 4]; 5] = [
+const JAVA_EXCHANGES: [[&str; 4]; 5] = [
     CAROL,
     [
         "müller",
@@ -36,7 +36,7 @@ const JAVA: [[&str; 4]; 5] = [
 
 fn users() -> Users {
     let mut users = Users::default();
-    for [user, password, ..] in JAVA {
+    for [user, password, ..] in JAVA_EXCHANGES {
         users.passwords.insert(user.to_string(), password.to_string());
     }
     users
@@ -51,7 +51,8 @@ fn challenge(server: &mut Server) -> Vec<u8> {
 
 /// The response of Java's client for one of the users above.
 fn response([user, _, cnonce, response]: [&str; 4]) -> String {
-    let (user, nonce) = (quoted(user), "dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh");
+    let user = quoted(user);
+    let nonce = "dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh";
     format!(
         "charset=utf-8,username=\"{user}\",realm=\"zk-sasl-md5\",nonce=\"{nonce}\",nc=00000001,\
          cnonce=\"{cnonce}\",digest-uri=\"zookeeper/zk-sasl-md5\",maxbuf=65536,\
@@ -92,7 +93,8 @@ fn signed(user: &str, password: &str, authzid: Option<&str>, rest: &str) -> Stri
 
 #[test]
 fn the_hash_is_that_of_the_rfc() {
-    let (nonce, cnonce) = ("OA6MG9tEQGm2hh", b"OA6MHXh6VqTrRk");
+    let nonce = "OA6MG9tEQGm2hh";
+    let cnonce = b"OA6MHXh6VqTrRk";
     let a1 =
         a1(&secret(b"chris", b"elwood.innosoft.com", b"secret"), nonce.as_bytes(), cnonce, None);
     let uri = "imap/elwood.innosoft.com";
@@ -107,7 +109,7 @@ fn the_server_takes_what_java_clients_send() {
     let expected = "realm=\"zk-sasl-md5\",nonce=\"dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh\",\
                     charset=utf-8,algorithm=md5-sess";
     assert_eq!(challenge(&mut server), expected.as_bytes());
-    for user in JAVA {
+    for user in JAVA_EXCHANGES {
         let step = verify(&response(user));
         assert!(matches!(&step, Step::Done { token: Some(_), id } if id == user[0]), "{step:?}");
     }
@@ -115,7 +117,7 @@ fn the_server_takes_what_java_clients_send() {
 
 #[test]
 fn the_client_sends_what_java_clients_send() {
-    for user in JAVA {
+    for user in JAVA_EXCHANGES {
         let mut server = Server::new(*NONCE);
         let mut client = Client::new(user[0], user[1], cnonce(user[2]), CLIENTS);
         assert_eq!(client.step(b""), ClientStep::Continue(Vec::new()));
@@ -296,7 +298,8 @@ fn users_come_from_sections_lines_and_the_super_password() {
     let mut users = Users::from_section(&file.sections[0]);
     users.set_super_password("s2");
     users.add_lines("# operators\n\ncarol:with: colon \r\nbob:b2").unwrap();
-    let known: Vec<_> = users.passwords.iter().map(|(name, word)| (&**name, &**word)).collect();
+    let known: Vec<_> =
+        users.passwords.iter().map(|(name, password)| (&**name, &**password)).collect();
     assert_eq!(known, [("bob", "b2"), ("carol", "with: colon "), ("super", "s2")]);
     assert_eq!(format!("{users:?}"), r#"{"bob", "carol", "super"}"#);
 
