@@ -27,7 +27,10 @@ pub fn year_month_day(days: i64) -> (i64, i64, i64) {
     (year, month, day_of_year - days_before_month(months_since_march) + 1)
 }
 
-/// From March on, the month lengths repeat in the pattern 31, 30, 31, 30, 31, which is 153 days.
+/// Returns the number of days from March 1 to the start of a month.
+///
+/// Starting in March, month lengths repeat in the pattern 31, 30, 31, 30, 31, which totals 153
+/// days.
 fn days_before_month(months_since_march: i64) -> i64 {
     (months_since_march * 153 + 2) / 5
 }

@@ -1,16 +1,16 @@
-//! The id that a client gets from its certificate: the subject, or one of the alternative names,
-//! such as a SPIFFE id.
+//! Derives a client's ID from its certificate, using either the subject or an alternative name such
+//! as a SPIFFE ID.
 //!
-//! The rule comes from the settings, the certificate from a client whose issuer is trusted. A
-//! certificate that does not fit the rule gives no id; there is no fallback.
+//! The operator configures the rule, and the certificate has already been verified. A certificate
+//! that does not match the rule yields no ID. There is no fallback to the subject.
 
 use crate::certificate::{self, printable};
 use crate::pattern::{Pattern, is_one_line};
 
-/// Longer alternative names are not used as ids: the work of a pattern grows with the text.
+/// The maximum length of an alternative name that is used as an ID. This bounds the matching time.
 const NAME_BYTES_MAX: usize = 1024;
 
-/// The kinds of alternative names, by their number in a certificate.
+/// The type of a subject alternative name. The discriminant is its X.509 tag number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Email = 1,
@@ -20,7 +20,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind with this number.
+    /// Returns the type with the given tag number, if it is supported.
     pub fn of(number: i64) -> Option<Kind> {
         [Kind::Email, Kind::Dns, Kind::Uri, Kind::Address]
             .into_iter()
@@ -28,22 +28,23 @@ impl Kind {
     }
 }
 
-/// Takes the id from an alternative name.
+/// A rule that extracts the client's ID from a subject alternative name.
 #[derive(Clone, Debug)]
 pub struct Alternative {
     kind: Kind,
-    /// Exactly one name of the kind has to contain a match of this.
+    /// The pattern that selects the name. It must match exactly one name of the given type.
     selector: Pattern,
-    /// The id is a group of this pattern's first match in that name.
+    /// The pattern that extracts the ID from the selected name, as a group of its first match.
     extract: Pattern,
     group: usize,
 }
 
 impl Alternative {
-    /// A rule. `group` 0 is the whole match.
+    /// Creates a rule. A `group` of 0 selects the entire match.
     ///
     /// # Errors
-    /// When `extract` has no such group, or does not keep its text.
+    ///
+    /// Fails if `extract` has no such group, or if the group is nested in a repeated group.
     pub fn new(
         kind: Kind,
         selector: Pattern,
@@ -89,20 +90,20 @@ impl Alternative {
     }
 }
 
-/// Which part of a client's certificate is its x509 id.
+/// The part of a client's certificate that provides its `x509` ID.
 #[derive(Clone, Debug, Default)]
 pub enum ClientId {
     #[default]
     Subject,
-    /// An alternative name.
     Alternative(Box<Alternative>),
 }
 
 impl ClientId {
-    /// The id of a client that has presented this certificate, in DER.
+    /// Returns the ID of the client that presented this DER-encoded certificate.
     ///
     /// # Errors
-    /// If the certificate gives no id: the reason, for the log.
+    ///
+    /// Returns a message for the log if the certificate yields no ID.
     pub fn of(&self, leaf: &[u8]) -> Result<String, String> {
         match self {
             ClientId::Subject => certificate::subject(leaf).map_err(|error| error.to_string()),
@@ -137,7 +138,8 @@ mod tests {
         assert_eq!(rule(6, "^spiffe:", ".*", 0).of(&leaf).unwrap(), web);
         assert_eq!(rule(6, "^spiffe:", "/ns/(.*)/(.*)", 2).of(&leaf).unwrap(), "web");
         assert_eq!(rule(2, ".*", ".*", 0).of(&leaf).unwrap(), "web.example");
-        // Two names fit; no name fits; the certificate has no name of the kind; the id would be empty.
+        // The rules fail because two names match, no name matches, no name has the required type,
+        // and the ID would be empty, respectively.
         for id in [
             rule(6, ".*", ".*", 0),
             rule(6, "^urn:", ".*", 0),

@@ -1,9 +1,9 @@
-//! Authentication and encryption: certificates, key stores, TLS and SASL.
+//! Certificates, key stores, TLS and SASL for the server and the client library.
 //!
-//! Shared by the server and the client library, and independent of both. It has no socket or
-//! thread, and reads the clock only to check certificates. Files and the other side's bytes are
-//! untrusted input; an error names the file, the cause and the remedy. `unsafe` is only in `sys`,
-//! which calls the system's Kerberos library.
+//! This crate opens no sockets and starts no threads. It reads the clock only to check certificates
+//! and to time handshakes. File contents and data from peers are untrusted input, and errors state
+//! both the cause and a fix. `unsafe` code is confined to `sys`, which calls the system's Kerberos
+//! library.
 #![deny(unsafe_code)]
 
 #[allow(unsafe_code, reason = "the one room for it")]

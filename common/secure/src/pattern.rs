@@ -1,18 +1,20 @@
-//! Java's regular expressions, for the rules that derive ids from principals and from names in
-//! certificates. They are translated for regex-lite, whose work is bounded by pattern times text.
+//! Translates Java regular expressions for regex-lite. They are used in the rules that derive IDs
+//! from principals and certificate names.
 //!
-//! Syntax that regex-lite lacks or reads differently is refused, so a pattern never gives another
-//! result than in Java. The crate's README lists it, and `tests/tests/interop/rules` compares the two.
+//! Matching time is bounded by the pattern size times the text length. Syntax that regex-lite lacks
+//! or interprets differently is rejected, so a pattern always gives the same result as in Java.
+//! `docs/AUTHENTICATION.md` describes the supported syntax, and `tests/tests/interop/rules`
+//! compares the two implementations.
 
 use std::fmt;
 
 use regex_lite::{Captures, Regex, RegexBuilder};
 
-/// Most memory for a compiled pattern, in which counted repetitions are written out.
+/// The maximum size of a compiled pattern, after counted repetitions have been expanded.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
-/// Deepest nesting of groups; each level uses the stack.
+/// The maximum nesting depth of groups, which bounds the parser's stack usage.
 const DEPTH_MAX: usize = 16;
-/// The classes of `\p{…}` that regex-lite has, in lower case.
+/// The `\p{…}` classes that regex-lite supports. It spells their names in lowercase.
 const POSIX_CLASSES: [&str; 13] = [
     "Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank",
     "Cntrl", "XDigit", "Space",
@@ -82,7 +84,7 @@ impl fmt::Display for SyntaxError {
     }
 }
 
-/// A pattern, ready for searches.
+/// A compiled Java regular expression.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     anywhere: Regex,
@@ -92,20 +94,23 @@ pub struct Pattern {
 
 #[derive(Clone, Debug, Default)]
 struct Groups {
-    /// From group 1 on; empty for one without a name.
+    /// The group names, starting with group 1. An unnamed group has an empty string.
     names: Vec<String>,
-    /// Groups inside a repeated group. Java may keep their text from a round that it has undone.
+    /// The numbers of the groups that are nested in a repeated group. Java may report text that
+    /// they captured in an iteration that was later backtracked.
     nested: Vec<usize>,
 }
 
-/// Whether patterns may be applied to a text. They may not if it has a line end, at which Java's `.`
-/// and `$` differ from those of regex-lite.
+/// Returns whether the text is free of line terminators.
+///
+/// Patterns must only be applied to such text, because `.` and `$` treat line terminators
+/// differently in Java and regex-lite.
 pub fn is_one_line(text: &str) -> bool {
     !text.contains(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'])
 }
 
 impl Pattern {
-    /// The error names what is refused.
+    /// Compiles a pattern. The error describes the invalid or unsupported syntax.
     pub fn parse(text: &str) -> Result<Pattern, String> {
         let plain = expand_quotes(text);
         let mut reader = Reader { rest: &plain, groups: Groups::default(), ignores_case: false };
@@ -123,12 +128,12 @@ impl Pattern {
         Ok(Pattern { anywhere, whole, groups: reader.groups })
     }
 
-    /// How many groups the pattern has.
+    /// Returns the number of capture groups.
     pub fn groups(&self) -> usize {
         self.groups.names.len()
     }
 
-    /// The number of the group `(?<name>…)`.
+    /// Returns the number of the group that was declared as `(?<name>…)`.
     pub(crate) fn group_named(&self, name: &str) -> Option<usize> {
         if name.is_empty() {
             return None;
@@ -137,7 +142,7 @@ impl Pattern {
         Some(index + 1)
     }
 
-    /// Refuses a group whose text could differ from Java's.
+    /// Fails if the group could capture different text than it would in Java.
     pub(crate) fn check_group(&self, number: usize) -> Result<(), String> {
         if self.groups.nested.contains(&number) {
             return Err(format!(
@@ -147,23 +152,24 @@ impl Pattern {
         Ok(())
     }
 
-    /// True if the pattern matches the whole text.
+    /// Returns whether the pattern matches the entire text.
     pub(crate) fn matches(&self, text: &str) -> bool {
         self.whole.is_match(text)
     }
 
-    /// The first match that begins at the byte `from` or later.
+    /// Returns the first match that starts at or after the byte offset `from`.
     pub(crate) fn find<'a>(&self, text: &'a str, from: usize) -> Option<Captures<'a>> {
         self.anywhere.captures_at(text, from)
     }
 }
 
-/// An escape that means this character everywhere, for Java and for regex-lite.
+/// Returns an escape sequence that matches the character literally in both Java and regex-lite.
 fn literal(char: char) -> String {
     format!("\\x{{{:x}}}", u32::from(char))
 }
 
-/// Replaces `\Q…\E` by escapes. Without `\E` the rest of the pattern is quoted.
+/// Replaces each `\Q…\E` section with escaped characters. An unterminated `\Q` quotes the rest of
+/// the pattern.
 fn expand_quotes(mut rest: &str) -> String {
     let mut plain = String::new();
     while let Some((before, after)) = rest.split_once('\\') {
@@ -182,33 +188,34 @@ fn expand_quotes(mut rest: &str) -> String {
     plain + rest
 }
 
-/// Whether a part of a pattern matches the empty text.
+/// The conditions under which a subexpression matches the empty string.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Empty {
     Never,
-    /// Early, or only in some places.
+    /// The empty match depends on the position, or is tried before a longer match.
     Sometimes,
-    /// Everywhere, and only after every longer match has been tried.
+    /// The empty match is always possible, but is tried only after all longer matches.
     Last,
 }
 
-/// A translated part of a pattern.
+/// A subexpression in regex-lite syntax.
 struct Part {
     text: String,
     empty: Empty,
 }
 
-/// What is written as one character or escape.
+/// A single character or escape sequence in a pattern.
 enum Member {
     Char(char),
-    /// A class, as regex-lite has it inside `[…]`.
+    /// A character class, in the syntax that regex-lite expects inside `[…]`.
     Class(String),
 }
 
 struct Reader<'a> {
     rest: &'a str,
     groups: Groups,
-    /// Whether `(?i)` is in force. That of regex-lite misses letters of some ranges.
+    /// Whether `(?i)` is active. Case folding is done during translation, because regex-lite's own
+    /// flag misses letters in some ranges.
     ignores_case: bool,
 }
 
@@ -234,7 +241,7 @@ impl<'a> Reader<'a> {
         Ok(before)
     }
 
-    /// Reads up to the end, or to a `)` that it does not consume.
+    /// Translates an alternation, stopping at the end of the pattern or before a `)`.
     fn alternatives(&mut self, depth: usize) -> Result<Part, SyntaxError> {
         if depth > DEPTH_MAX {
             return Err(SyntaxError::TooDeep);
@@ -263,7 +270,7 @@ impl<'a> Reader<'a> {
         Ok(combined)
     }
 
-    /// A character, class, anchor or group, with its repetition.
+    /// Translates a character, class, anchor or group, together with its quantifier.
     fn repeated(&mut self, depth: usize) -> Result<Part, SyntaxError> {
         let outer_ignores_case = self.ignores_case;
         let opening = self.opening()?;
@@ -302,18 +309,19 @@ impl<'a> Reader<'a> {
         if empty != Empty::Last || max.is_some() || min > 1 || !nested.is_empty() {
             return Err(SyntaxError::EmptyRepetition);
         }
-        // Java ends such a repetition with an empty round, whose text the group keeps.
+        // Java ends such a repetition with an empty iteration, so the group captures an empty
+        // string.
         Ok(Part { text: format!("(?:{})*{opening})", inner.text), empty })
     }
 
-    /// `s` concerns only line ends.
+    /// Applies an inline flag. The `s` flag is ignored, because it only affects line terminators.
     fn set_flag(&mut self, flag: &str) {
         if flag.contains('i') {
             self.ignores_case = !flag.contains('-');
         }
     }
 
-    /// A range inside `[…]`. As in Java, only ASCII letters have another case.
+    /// Formats a range for use inside `[…]`. As in Java, only ASCII letters are case-folded.
     fn range(&self, first: char, last: char) -> String {
         let mut text = format!("{}-{}", literal(first), literal(last));
         if self.ignores_case {
@@ -325,7 +333,7 @@ impl<'a> Reader<'a> {
         text
     }
 
-    /// The beginning of a group; empty if none comes next.
+    /// Translates the opening of a group. Returns an empty string if no group starts here.
     fn opening(&mut self) -> Result<&'static str, SyntaxError> {
         if let Some(prefix) = ["(?:", "(?i:", "(?-i:"].into_iter().find(|prefix| self.skip(prefix))
         {
@@ -351,7 +359,7 @@ impl<'a> Reader<'a> {
         Ok("(")
     }
 
-    /// The least and the most rounds of a repetition, if one comes next.
+    /// Parses a quantifier, if one follows, and returns its minimum and maximum counts.
     fn count(&mut self) -> Result<Option<(u32, Option<u32>)>, SyntaxError> {
         let quantifiers = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
         if !self.skip("{") {
@@ -391,7 +399,7 @@ impl<'a> Reader<'a> {
         Ok(Part { text, empty: Empty::Never })
     }
 
-    /// The class after its `[`. A `]` in the first place is a member.
+    /// Translates a character class whose `[` has been consumed. A leading `]` is a literal.
     fn set(&mut self) -> Result<String, SyntaxError> {
         let mut text = if self.skip("^") { "[^" } else { "[" }.to_string();
         loop {
@@ -459,7 +467,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The character with this hexadecimal code.
+/// Converts a hexadecimal code point to a character.
 fn parse_code_point(code: &str) -> Result<char, SyntaxError> {
     if code.starts_with('+') {
         return Err(SyntaxError::InvalidCodePoint);
@@ -471,7 +479,8 @@ fn parse_code_point(code: &str) -> Result<char, SyntaxError> {
 mod tests {
     use super::*;
 
-    /// The texts of the whole match and its groups, as Java gives them.
+    /// Returns the entire match and its groups, separated by `|`. An unmatched group is `null`, as
+    /// in Java.
     fn captured_groups(pattern: &str, text: &str) -> String {
         let Some(captures) = Pattern::parse(pattern).unwrap().find(text, 0) else {
             return "none".to_string();
@@ -558,8 +567,8 @@ mod tests {
         }
     }
 
-    /// Goal: patterns that backtrack exponentially in other engines end at once. Method: each would
-    /// try 2^200 ways.
+    /// Goal: patterns that take exponential time in a backtracking engine finish quickly. Method:
+    /// use an input on which backtracking would try 2^200 paths.
     #[test]
     fn work_is_bounded_by_pattern_and_text() {
         let text = "a".repeat(200);

@@ -1,7 +1,7 @@
-//! The encoding of certificates and key stores: tag, length, value.
+//! Reads and writes DER, the tag-length-value encoding used by certificates and key stores.
 //!
-//! A reader borrows from its bytes and only moves forward. Lengths must be definite and must fit
-//! into the input, so a length field alone never causes an allocation.
+//! The reader borrows its input and only moves forward. Lengths must be definite and must fit
+//! within the input, so a length field alone never causes an allocation.
 
 use super::Malformed;
 
@@ -14,7 +14,7 @@ pub const OID: u8 = 0x06;
 pub const SEQUENCE: u8 = 0x30;
 pub const SET: u8 = 0x31;
 
-/// The tag of a constructed, context-specific element: `[number]`.
+/// Returns the tag of the constructed, context-specific element that ASN.1 writes as `[number]`.
 pub const fn context(number: u8) -> u8 {
     0xa0 | number
 }
@@ -22,39 +22,39 @@ pub const fn context(number: u8) -> u8 {
 #[derive(Clone, Copy, Debug)]
 pub struct Element<'a> {
     pub tag: u8,
-    /// The content, after tag and length.
+    /// The content, without the tag and length.
     pub body: &'a [u8],
-    /// The element with its tag and length.
+    /// The complete encoding, including the tag and length.
     pub whole: &'a [u8],
 }
 
-/// Reads elements one after the other.
+/// A cursor over consecutive DER elements.
+///
+/// The `field` argument of each method describes the element in error messages.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// A reader of the elements in `bytes`.
     pub fn new(bytes: &'a [u8]) -> Reader<'a> {
         Reader { rest: bytes }
     }
 
-    /// True after the last element.
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// The tag of the next element.
+    /// Returns the tag of the next element without consuming it.
     pub fn next_tag(&self) -> Option<u8> {
         self.rest.first().copied()
     }
 
-    /// The next element, whatever its tag. `field` names it in the error.
+    /// Reads the next element, regardless of its tag.
     pub fn any(&mut self, field: &'static str) -> Result<Element<'a>, Malformed> {
         let malformed = Malformed { field };
         let [tag, first, rest @ ..] = self.rest else { return Err(malformed) };
-        // Tags above 30 take more than one byte. No field that is read here has one.
+        // Tag numbers above 30 take several bytes, but none of the fields we read uses one.
         if tag & 0x1f == 0x1f {
             return Err(malformed);
         }
@@ -75,7 +75,7 @@ impl<'a> Reader<'a> {
         Ok(Element { tag: *tag, body, whole })
     }
 
-    /// All elements that are left.
+    /// Reads all remaining elements.
     pub fn all(mut self, field: &'static str) -> Result<Vec<Element<'a>>, Malformed> {
         let mut elements = Vec::new();
         while !self.is_empty() {
@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
         Ok(elements)
     }
 
-    /// The next element, which must have this tag.
+    /// Reads the next element, which must have the given tag.
     pub fn element(&mut self, tag: u8, field: &'static str) -> Result<Element<'a>, Malformed> {
         if self.next_tag() != Some(tag) {
             return Err(Malformed { field });
@@ -92,12 +92,12 @@ impl<'a> Reader<'a> {
         self.any(field)
     }
 
-    /// The body of the next element, which must have this tag.
+    /// Reads the next element, which must have the given tag, and returns its body.
     pub fn body(&mut self, tag: u8, field: &'static str) -> Result<&'a [u8], Malformed> {
         Ok(self.element(tag, field)?.body)
     }
 
-    /// The body of the next element if it has this tag.
+    /// Reads the body of the next element if its tag matches. Otherwise, consumes nothing.
     pub fn optional(
         &mut self,
         tag: u8,
@@ -109,12 +109,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A reader of the content of the next element, which must have this tag.
+    /// Reads the next element, which must have the given tag, and returns a reader for its body.
     pub fn inside(&mut self, tag: u8, field: &'static str) -> Result<Reader<'a>, Malformed> {
         Ok(Reader::new(self.body(tag, field)?))
     }
 
-    /// A whole number from 0 to 2^63 - 1.
+    /// Reads an integer between 0 and 2^63 - 1.
     pub fn number(&mut self, field: &'static str) -> Result<u64, Malformed> {
         let body = self.body(INTEGER, field)?;
         if body.is_empty() || body.len() > 8 || body[0] & 0x80 != 0 {
@@ -123,7 +123,7 @@ impl<'a> Reader<'a> {
         Ok(body.iter().fold(0, |sum, digit| sum << 8 | u64::from(*digit)))
     }
 
-    /// The bytes of a bit string, which must have no unused bits.
+    /// Reads a bit string that has no unused bits, and returns its bytes.
     pub fn bits(&mut self, field: &'static str) -> Result<&'a [u8], Malformed> {
         match self.body(BITS, field)? {
             [0, bytes @ ..] => Ok(bytes),
@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Writes an element.
+/// Encodes an element whose body is the concatenation of `parts`.
 pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     let mut out = vec![tag];
@@ -150,7 +150,7 @@ pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// An object identifier with dots, from the body of its element.
+/// Formats the body of an object identifier in dotted notation, such as `2.5.4.3`.
 pub fn dotted(body: &[u8]) -> Result<String, Malformed> {
     const MALFORMED: Malformed = Malformed { field: "object identifier" };
     let mut out = String::new();
@@ -160,7 +160,7 @@ pub fn dotted(body: &[u8]) -> Result<String, Malformed> {
     }
 
     for byte in body {
-        // Ids made of a UUID have an arc of 128 bits; none in use is longer.
+        // The longest arcs in use are derived from UUIDs and have 128 bits.
         if arc >> 121 != 0 {
             return Err(MALFORMED);
         }
@@ -169,7 +169,7 @@ pub fn dotted(body: &[u8]) -> Result<String, Malformed> {
             continue;
         }
         if out.is_empty() {
-            // The first number holds two arcs.
+            // The first number encodes two arcs.
             let top = (arc / 40).min(2);
             out = format!("{top}.{}", arc - top * 40);
         } else {

@@ -1,8 +1,7 @@
-//! The content of a certificate: its subject in the form of ZooKeeper's ids, its names, its dates
-//! and its key.
+//! Parses X.509 certificates to extract their subject, names, validity period and public key.
 //!
-//! Nothing here decides whether a certificate is trusted: `trust` does. Certificates come from files
-//! and from other machines, so each one is input, and a damaged one is an error that names the
+//! Trust decisions are made in the `trust` module. Certificates come from files and remote peers,
+//! so they are untrusted input. A malformed certificate produces an error that names the invalid
 //! field.
 
 pub mod der;
@@ -19,10 +18,10 @@ pub(crate) use name::has_keyword;
 pub use name::print as name;
 pub use problem::Problem;
 
-/// Most characters of a certificate's text in one log line.
+/// The length at which text from a certificate is truncated for logging.
 const PRINTABLE_CHARS_MAX: usize = 200;
 
-/// A field of a certificate or key with an invalid encoding.
+/// An encoding error in a field of a certificate or key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed {
     pub field: &'static str,
@@ -36,47 +35,46 @@ impl fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
-/// The content of a certificate.
+/// The decoded contents of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Info {
-    /// The x509 id; empty when the certificate has no subject.
+    /// The subject, formatted as an `x509` ACL ID. Empty if the certificate has no subject.
     pub subject: String,
-    /// The issuer, in the form of the subject.
+    /// The issuer, in the same format as the subject.
     pub issuer: String,
-    /// The serial number in hex, in lower case.
+    /// The serial number in lowercase hexadecimal.
     pub serial: String,
-    /// The first second in which the certificate is valid, since 1970.
+    /// The start of the validity period (inclusive), in seconds since the Unix epoch.
     pub not_before: i64,
-    /// The last second in which the certificate is valid, since 1970.
+    /// The end of the validity period (inclusive), in seconds since the Unix epoch.
     pub not_after: i64,
-    /// Alternative names of type DNS, as written in the certificate.
+    /// The DNS names among the subject alternative names, exactly as they were encoded.
     pub dns_names: Vec<String>,
-    /// Alternative names of type IP address.
+    /// The IP addresses among the subject alternative names.
     pub addresses: Vec<IpAddr>,
-    /// Alternative names of type e-mail.
+    /// The email addresses among the subject alternative names.
     pub emails: Vec<String>,
-    /// Alternative names of type URI.
+    /// The URIs among the subject alternative names.
     pub uris: Vec<String>,
-    /// 1 or 3.
+    /// The X.509 version, from 1 to 3.
     pub version: u8,
-    /// SubjectPublicKeyInfo in DER.
+    /// The DER-encoded SubjectPublicKeyInfo.
     pub key: Vec<u8>,
-    /// True when the certificate may sign others.
+    /// Whether the basic constraints mark this as a CA certificate.
     pub is_authority: bool,
-    /// The subject in DER.
     pub subject_der: Vec<u8>,
-    /// The issuer in DER.
     pub issuer_der: Vec<u8>,
-    /// Why this certificate cannot be used for a server or client; `None` if it can.
+    /// The unsupported algorithm, if any, that prevents a server or client from using this
+    /// certificate.
     pub problem: Option<Problem>,
 }
 
-/// The x509 id of a certificate, exactly as Java prints it.
+/// Returns a certificate's subject as an `x509` ACL ID, formatted exactly as in Java.
 pub fn subject(der: &[u8]) -> Result<String, Malformed> {
     name(fields(der)?.subject.whole)
 }
 
-/// Reads a certificate.
+/// Parses a DER-encoded certificate.
 pub fn read(der: &[u8]) -> Result<Info, Malformed> {
     let fields = fields(der)?;
     let mut dates = Reader::new(fields.validity.body);
@@ -103,7 +101,7 @@ pub fn read(der: &[u8]) -> Result<Info, Malformed> {
     Ok(info)
 }
 
-/// When a list of revoked certificates is out of date, in seconds since 1970.
+/// Returns the `nextUpdate` time of a revocation list, in seconds since the Unix epoch.
 pub fn next_update(list: &[u8]) -> Result<i64, Malformed> {
     const FIELD: &str = "list of revoked certificates";
     let mut reader =
@@ -115,7 +113,7 @@ pub fn next_update(list: &[u8]) -> Result<i64, Malformed> {
     date(reader.any("date nextUpdate")?, "date nextUpdate")
 }
 
-/// The parts of a certificate, in their order.
+/// The undecoded fields of a certificate, in the order in which they are encoded.
 pub(crate) struct Fields<'a> {
     version: u8,
     pub serial: &'a [u8],
@@ -156,14 +154,14 @@ pub(crate) fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
     Ok(Fields { version, serial, algorithm, issuer, validity, subject, key, extensions })
 }
 
-/// An extension of a certificate or of a list of revoked ones.
+/// An undecoded extension of a certificate or revocation list.
 pub(crate) struct Extension<'a> {
     pub oid: &'a [u8],
     pub is_critical: bool,
     pub value: &'a [u8],
 }
 
-/// The extensions in a sequence.
+/// Splits a DER sequence into its extensions.
 pub(crate) fn extensions(list: &[u8]) -> Result<Vec<Extension<'_>>, Malformed> {
     const FIELD: &str = "extension";
     let read = |body| {
@@ -200,7 +198,7 @@ fn read_extensions(list: &[u8], info: &mut Info) -> Result<(), Malformed> {
     Ok(())
 }
 
-/// A name with an invalid encoding for its type is left out.
+/// Adds a subject alternative name to `info`, unless its encoding is invalid for its type.
 fn read_alternative_name(name: der::Element<'_>, info: &mut Info) {
     let texts = match name.tag {
         0x81 => &mut info.emails,
@@ -219,7 +217,8 @@ fn read_alternative_name(name: der::Element<'_>, info: &mut Info) {
     }
 }
 
-/// Seconds since 1970 of a UTCTime (two digits of the year) or GeneralizedTime (four).
+/// Converts a UTCTime (two-digit year) or GeneralizedTime (four-digit year) to seconds since the
+/// Unix epoch.
 pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malformed> {
     let malformed = Malformed { field };
     let (year_digits, body) = match element.tag {
@@ -251,18 +250,19 @@ pub fn date(element: der::Element<'_>, field: &'static str) -> Result<i64, Malfo
     Ok(days_since_1970(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
 }
 
-/// The day of a time in seconds since 1970, in UTC: `2026-11-02`.
+/// Formats a Unix timestamp as a UTC date, such as `2026-11-02`.
 pub fn day(unix_s: i64) -> String {
     let (year, month, day) = year_month_day(unix_s.div_euclid(86_400));
-    // Only dates that a certificate can hold are printed as such.
+    // Certificates cannot represent other years, so fall back to the raw timestamp.
     if !(0..=9999).contains(&year) {
         return format!("{unix_s} s");
     }
     format!("{year:04}-{month:02}-{day:02}")
 }
 
-/// True when a DNS name or IP address of the certificate is `host`, a name or an address as text.
-/// The common name does not count. A first label `*` matches one whole label.
+/// Returns whether a subject alternative name matches `host`, which is a host name or IP address.
+///
+/// The common name is ignored. A leading `*` wildcard matches exactly one label.
 pub fn named(info: &Info, host: &str) -> bool {
     if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return info.addresses.contains(&address);
@@ -279,8 +279,10 @@ pub fn named(info: &Info, host: &str) -> bool {
     })
 }
 
-/// The hosts that a certificate names, as text. Without alternative names the common name counts:
-/// many stores for Java have none.
+/// Returns the host names and IP addresses that a certificate was issued for.
+///
+/// Falls back to the common name if there are no such alternative names, as is often the case in
+/// Java key stores.
 pub fn hosts_named(info: &Info) -> Vec<String> {
     let addresses = info.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
@@ -288,8 +290,7 @@ pub fn hosts_named(info: &Info) -> Vec<String> {
         return names;
     }
 
-    // A separator or `=` within a value is escaped by a backslash, so no value can look like a
-    // part.
+    // Any `=` inside a value is escaped, so a value cannot be mistaken for a `CN=` attribute.
     let mut parts = info.subject.split([',', '+']);
     match parts.find_map(|part| part.strip_prefix("CN=")) {
         Some(common_name) => vec![common_name.to_owned()],
@@ -297,7 +298,7 @@ pub fn hosts_named(info: &Info) -> Vec<String> {
     }
 }
 
-/// Text of a certificate for a log line: control characters are escaped, and long text is cut.
+/// Makes text from a certificate safe to log by escaping control characters and truncating it.
 pub fn printable(text: &str) -> String {
     let mut out = String::new();
     for (count, c) in text.chars().enumerate() {
@@ -317,7 +318,7 @@ pub fn printable(text: &str) -> String {
     out
 }
 
-/// Bytes in lower-case hex.
+/// Formats bytes as lowercase hexadecimal.
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

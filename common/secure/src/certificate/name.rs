@@ -1,13 +1,13 @@
-//! Distinguished names as Java prints them: the ids of the scheme x509.
+//! Formats distinguished names as Java does, to produce the IDs of the `x509` ACL scheme.
 //!
-//! ACLs hold these strings and are compared byte for byte, so each detail counts, the odd ones too:
-//! the last part comes first, few attributes have a keyword, and a value is read as UTF-8
-//! regardless of its type.
+//! These strings are stored in ACLs and compared byte for byte, so all of Java's quirks must be
+//! reproduced. Components appear in reverse order, only a few attributes have a keyword, and string
+//! values are decoded as UTF-8 regardless of their type.
 
 use super::Malformed;
 use super::der::{self, Reader};
 
-/// The attributes that Java prints with a keyword, by the body of their object identifier.
+/// The object identifiers and keywords of the attributes that Java prints by keyword.
 const KEYWORDS: &[(&[u8], &str)] = &[
     (&[85, 4, 3], "CN"),
     (&[85, 4, 6], "C"),
@@ -24,12 +24,12 @@ const KEYWORDS: &[(&[u8], &str)] = &[
 /// GeneralString and BMPString.
 const STRING_TAGS: &[u8] = &[0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
-/// Whether Java prints an attribute with a keyword.
+/// Returns whether Java prints this attribute by keyword rather than by object identifier.
 pub fn has_keyword(oid: &[u8]) -> bool {
     KEYWORDS.iter().any(|(known, _)| *known == oid)
 }
 
-/// A name in DER as Java prints it. An empty name gives the empty text.
+/// Formats a DER-encoded name as Java does. An empty name produces an empty string.
 pub fn print(name: &[u8]) -> Result<String, Malformed> {
     let mut parts = Vec::new();
     let mut sequence = Reader::new(name).inside(der::SEQUENCE, "name")?;
@@ -58,9 +58,10 @@ fn format_attribute(mut reader: Reader<'_>) -> Result<String, Malformed> {
     }
 }
 
-/// Bytes read as UTF-8, with U+FFFD for what is not. Java gives one for a surrogate of UTF-16 that
-/// was encoded by itself (ED, A0 to BF, and a third byte), where Rust gives one for each of its
-/// bytes.
+/// Decodes UTF-8, replacing invalid sequences with U+FFFD as Java does.
+///
+/// For an encoded UTF-16 surrogate (ED, then A0 to BF, then a third byte), Java emits a single
+/// replacement character, whereas Rust would emit one per byte.
 fn decode_utf8_like_java(mut bytes: &[u8]) -> String {
     let mut normalized = Vec::with_capacity(bytes.len());
     while let [first, rest @ ..] = bytes {

@@ -1,4 +1,4 @@
-//! Certificates that Java accepts and that cannot be used here, each with its remedy.
+//! Detects key and signature algorithms that Java accepts but this crate does not support.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use super::Malformed;
 use super::der::{self, Reader};
 use super::oid;
 
-/// MD5 and SHA-1, with RSA, with DSA and with ECDSA.
+/// The object identifiers of MD5 with RSA, and of SHA-1 with RSA, DSA and ECDSA.
 const WEAK_SIGNATURES: &[&[u8]] = &[
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 4],
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 5],
@@ -16,23 +16,24 @@ const WEAK_SIGNATURES: &[&[u8]] = &[
 
 const RSA_BITS_MIN: usize = 2048;
 
-/// Why a certificate is not used. The text states the cause and the remedy.
+/// An algorithm that makes a certificate unusable. The `Display` output suggests a fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// The signature uses SHA-1 or MD5.
     WeakSignature,
     /// An RSA key with fewer than 2048 bits.
     RsaBits(usize),
-    /// A key for RSASSA-PSS only.
+    /// An RSA key that is restricted to RSASSA-PSS.
     RsaPss,
-    /// An elliptic curve other than P-256, P-384 and P-521.
+    /// An elliptic curve key with an unsupported curve or encoding, which the string describes.
     Curve(&'static str),
-    /// A key that is neither RSA nor ECDSA nor Ed25519.
+    /// A key type other than RSA, ECDSA and Ed25519.
     KeyKind,
 }
 
 impl Problem {
-    /// True when the cause is the key, so that certificates signed by it are unusable too.
+    /// Returns whether the key itself is unsupported, which also makes every certificate that it
+    /// signed unusable.
     pub fn is_of_key(self) -> bool {
         self != Problem::WeakSignature
     }
@@ -61,7 +62,9 @@ impl fmt::Display for Problem {
     }
 }
 
-/// The first problem of a certificate, from the bodies of its key and of its signature's algorithm.
+/// Checks a certificate's key and then its signature algorithm, and returns the first problem.
+///
+/// The arguments are the bodies of the SubjectPublicKeyInfo and the AlgorithmIdentifier.
 pub fn find(key: &[u8], algorithm: &[u8]) -> Result<Option<Problem>, Malformed> {
     let signature = Reader::new(algorithm).body(der::OID, "signature algorithm")?;
     let problem = key_problem(key)?;

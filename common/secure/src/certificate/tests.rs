@@ -1,6 +1,6 @@
 use super::*;
 
-/// One attribute of a name: type, tag of the value, value.
+/// Encodes one attribute of a distinguished name.
 fn attribute(oid: &[u8], tag: u8, value: &[u8]) -> Vec<u8> {
     der::write(der::SEQUENCE, &[&der::write(der::OID, &[oid]), &der::write(tag, &[value])])
 }

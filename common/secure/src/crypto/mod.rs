@@ -1,4 +1,4 @@
-//! The public-key algorithms of every port and client.
+//! Provides the public-key algorithms for all TLS servers and clients.
 //!
 //! ring implements most of them. RustCrypto's crates add the ones that Java has and ring lacks:
 //! the curve P-521, and ECDSA with SHA-512.

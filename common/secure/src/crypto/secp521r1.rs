@@ -22,7 +22,7 @@ const FIELD: &str = "P-521 key";
 pub struct P521Key(SecretKey);
 
 impl P521Key {
-    /// Fails if the key is damaged or of another type.
+    /// Parses a PKCS#8 key. Fails if it is malformed or is not a P-521 key.
     pub fn from_pkcs8(pkcs8: &[u8]) -> Result<P521Key, Malformed> {
         let mut outer = Reader::new(pkcs8).inside(der::SEQUENCE, FIELD)?;
         outer.number(FIELD)?;
@@ -110,7 +110,7 @@ impl ActiveKeyExchange for P521Exchange {
     }
 }
 
-/// Whether a SubjectPublicKeyInfo contains a P-521 key.
+/// Returns whether a SubjectPublicKeyInfo contains a P-521 key.
 pub fn is_p521(public_key: &[u8]) -> bool {
     Reader::new(public_key)
         .inside(der::SEQUENCE, FIELD)

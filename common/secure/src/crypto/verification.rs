@@ -14,8 +14,8 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::alg_id::{self, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512};
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};
 
-/// The combinations that ring lacks. P-521 comes first, because TLS 1.3 uses only the first
-/// algorithm of a signature scheme.
+/// The combinations of curve and hash that ring lacks. P-521 comes first, because TLS 1.3 uses only
+/// the first algorithm of a signature scheme.
 static EXTRA_ALGORITHMS: [EcdsaAlgorithm; 5] = [
     EcdsaAlgorithm { curve: NamedCurve::P521, hash: &SHA512, id: ECDSA_SHA512 },
     EcdsaAlgorithm { curve: NamedCurve::P521, hash: &SHA384, id: ECDSA_SHA384 },
@@ -51,7 +51,7 @@ fn extend_ring() -> WebPkiSupportedAlgorithms {
     WebPkiSupportedAlgorithms { all, mapping: mapping.leak() }
 }
 
-/// rustls requires static tables. They are built once per process.
+/// Leaks a table, because rustls requires a static lifetime. Each table is built once per process.
 fn leak(algorithms: impl Iterator<Item = AlgorithmRef>) -> &'static [AlgorithmRef] {
     Vec::from_iter(algorithms).leak()
 }

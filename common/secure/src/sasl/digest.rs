@@ -1,4 +1,5 @@
-//! DIGEST-MD5 (RFC 2831) as ZooKeeper uses it: both sides, quality of protection `auth` only.
+//! Implements the client and server sides of DIGEST-MD5 (RFC 2831). As in ZooKeeper, the only
+//! supported quality of protection is `auth`.
 //!
 //! ```text
 //! client  (empty)
@@ -7,10 +8,10 @@
 //! server  rspauth=…
 //! ```
 //!
-//! No password is sent, but both sides hash with MD5: an eavesdropper can guess passwords offline.
-//! The server accepts and refuses the same tokens as Java's implementation. The caller supplies the
-//! random `nonce` and `cnonce`. Comparisons take constant time, and an unknown user costs the
-//! server the same hash as a known one.
+//! The password is never sent, but an eavesdropper can use the MD5 hashes to guess it offline. The
+//! server accepts and rejects the same tokens as Java's implementation. The caller supplies the
+//! random `nonce` and `cnonce`. To avoid timing leaks, comparisons run in constant time, and the
+//! server computes the same hashes for known and unknown users.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -24,21 +25,22 @@ use super::{ClientStep, Step, jaas, shown};
 
 /// The user whose password `SASLAuthenticationProvider.superPassword` sets.
 const SUPER: &str = "super";
-/// A client authenticates once in a connection, so its nonce count is always this.
+/// The nonce count, which is fixed because a client authenticates only once per connection.
 const NONCE_COUNT: &str = "00000001";
 
-/// The service that a response is made for. It goes into the hash, so both sides must agree on it.
+/// The service that a client authenticates to. It is part of the hash, so both sides must agree on
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service<'a> {
-    /// The protocol's name, the first half of `digest-uri`.
+    /// The protocol name, which is the first part of `digest-uri`.
     pub name: &'a str,
-    /// The "host", which in ZooKeeper is a constant; it is the realm as well.
+    /// The host part of `digest-uri`. ZooKeeper uses a constant, which also serves as the realm.
     pub host: &'a str,
 }
 
-/// The service between clients and servers.
+/// The service for client connections.
 pub const CLIENTS: Service<'static> = Service { name: "zookeeper", host: "zk-sasl-md5" };
-/// The service between servers.
+/// The service for connections between servers.
 pub const QUORUM: Service<'static> =
     Service { name: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
@@ -54,7 +56,7 @@ pub struct Users {
     passwords: BTreeMap<String, String>,
 }
 
-/// Shows names only.
+/// Prints only the user names, so that passwords never reach a log.
 impl fmt::Debug for Users {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         out.debug_set().entries(self.passwords.keys()).finish()
@@ -62,7 +64,7 @@ impl fmt::Debug for Users {
 }
 
 impl Users {
-    /// The users of a section: its options `user_NAME=password`, of all modules.
+    /// Collects the `user_NAME=password` options from all modules of a JAAS section.
     pub fn from_section(section: &jaas::Section) -> Users {
         let options = section.modules.iter().flat_map(|module| &module.options);
         let users = options.filter_map(|(key, password)| {
@@ -71,7 +73,7 @@ impl Users {
         Users { passwords: users.collect() }
     }
 
-    /// The names with their passwords.
+    /// Iterates over pairs of user name and password.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.passwords.iter().map(|(name, password)| (name.as_str(), password.as_str()))
     }
@@ -87,15 +89,16 @@ impl Users {
         expected.map(|_| difference == 0)
     }
 
-    /// Gives the user `super` this password, whatever it was before.
+    /// Sets the password of the user `super`, replacing any existing one.
     pub fn set_super_password(&mut self, password: &str) {
         self.passwords.insert(SUPER.to_string(), password.to_string());
     }
 
-    /// Adds the users of a `sasl.users` file: lines `name:password`, of which the later one counts.
+    /// Adds the users from a `sasl.users` file, which has one `name:password` entry per line.
     ///
-    /// Empty lines and those that begin with `#` are skipped. A password may contain colons and
-    /// blanks. The error names the line but shows nothing of it, and no user has been added then.
+    /// Empty lines and lines that start with `#` are skipped. A password may contain colons and
+    /// spaces. If a name appears twice, the last entry wins. On failure, no users are added, and
+    /// the error gives the line number without revealing the line's content.
     pub fn add_lines(&mut self, text: &str) -> Result<(), String> {
         let mut added = BTreeMap::new();
         for (index, line) in user_lines(text).enumerate() {
@@ -117,7 +120,7 @@ impl Users {
         Ok(())
     }
 
-    /// True if there is no user, so that every client would be refused.
+    /// Returns whether there are no users, in which case every client would be rejected.
     pub fn is_empty(&self) -> bool {
         self.passwords.is_empty()
     }
@@ -125,7 +128,7 @@ impl Users {
 
 /// Splits a users file into lines, which can end in LF, CRLF or CR.
 ///
-/// A CR is part of a password if the text after it could not be a line.
+/// A CR is treated as part of a password if splitting there would produce an invalid line.
 pub fn user_lines(text: &str) -> impl Iterator<Item = &str> {
     let is_line =
         |part: &str| part.trim().is_empty() || part.starts_with('#') || part.contains(':');
@@ -182,22 +185,23 @@ enum ServerState {
     Finished,
 }
 
-/// The server's side of one connection, which authenticates once.
+/// The server side of a single DIGEST-MD5 exchange.
 pub struct Server {
     service: Service<'static>,
-    /// In base64, as it was sent.
+    /// The base64-encoded nonce, as it appears in the challenge.
     nonce: String,
     state: ServerState,
 }
 
 impl Server {
-    /// For a client's connection. The nonce must be random.
+    /// Starts an exchange with a client. The nonce must be random.
     pub fn new(nonce: [u8; 30]) -> Server {
         Server::for_service(CLIENTS, nonce)
     }
 
-    /// For another server's connection: it has its own realm, and an authorization id other than
-    /// the user is refused (a client's is ignored).
+    /// Starts an exchange with another server, using the quorum realm.
+    ///
+    /// The peer's authorization ID must equal its user name, whereas a client's is ignored.
     pub fn quorum(nonce: [u8; 30]) -> Server {
         Server::for_service(QUORUM, nonce)
     }
@@ -207,7 +211,7 @@ impl Server {
         Server { service, nonce, state: ServerState::Start }
     }
 
-    /// Takes the client's next token.
+    /// Processes the client's next token.
     pub fn step(&mut self, users: &Users, token: &[u8]) -> Step {
         match std::mem::replace(&mut self.state, ServerState::Finished) {
             ServerState::Start => {
@@ -229,6 +233,7 @@ impl Server {
         }
     }
 
+    /// Verifies the client's response, and returns the `rspauth` token and the user name.
     fn verify(&self, users: &Users, token: &[u8]) -> Result<(String, String), DigestError> {
         let fields = Fields::parse(token)?;
         let uri = self.service.uri();
@@ -250,13 +255,12 @@ impl Server {
         let cnonce = fields.need("cnonce")?;
         let response = fields.need("response")?;
 
-        // An unknown user gets a password that is never accepted, so that its refusal takes as
-        // long.
+        // Hash a dummy password for an unknown user, so that the rejection takes just as long. The
+        // dummy password is never accepted.
         let stored_password = users.passwords.get(&*user);
         let password = stored_password.map_or("no such user", String::as_str);
-        // Java hashes names and passwords in ISO 8859-1 where they fit, as the RFC requires; other
-        // clients always hash in UTF-8. Both are tried for every user, which changes nothing for
-        // ASCII.
+        // Java hashes names and passwords as ISO 8859-1 where possible, as the RFC requires, but
+        // other clients always use UTF-8. Try both encodings, which are identical for ASCII.
         let mut answer = None;
         for encode in [java_bytes, utf8_bytes] {
             let secret = secret(&encode(&user), &encode(self.service.host), &encode(password));
@@ -287,12 +291,12 @@ impl Server {
 enum ClientState {
     Start,
     AwaitingChallenge,
-    /// The server must answer with this.
+    /// The response has been sent, and the server must reply with this `rspauth` value.
     AwaitingProof(String),
     Finished,
 }
 
-/// The client's side of one connection, which sends what Java's client sends.
+/// The client side of a single DIGEST-MD5 exchange. It sends the same tokens as Java's client.
 pub struct Client {
     service_name: String,
     service_host: String,
@@ -303,7 +307,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// `service` is [`CLIENTS`] or [`QUORUM`]; the cnonce must be random.
+    /// Starts an exchange for `service`, which is [`CLIENTS`] or [`QUORUM`]. The `cnonce` must be
+    /// random.
     pub fn new(user: &str, password: &str, cnonce: [u8; 30], service: Service) -> Client {
         Client {
             service_name: service.name.to_string(),
@@ -315,7 +320,7 @@ impl Client {
         }
     }
 
-    /// Takes the server's next token; the first call has an empty one.
+    /// Processes the server's next token. Pass an empty token on the first call.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
         match std::mem::replace(&mut self.state, ClientState::Finished) {
             ClientState::Start => {
@@ -349,7 +354,7 @@ impl Client {
         }
     }
 
-    /// The response to the server's challenge, and the `rspauth` that must follow.
+    /// Returns the response to the server's challenge, and the `rspauth` value to expect in reply.
     fn respond(&self, token: &[u8]) -> Result<(Vec<u8>, String), DigestError> {
         if token.is_empty() {
             return Err(DigestError::NoChallenge);
@@ -392,17 +397,19 @@ impl Client {
     }
 }
 
-/// The hash of name, realm and password, the only place where the password goes in.
+/// Hashes the user name, realm and password. No other step uses the password directly.
 fn secret(user: &[u8], realm: &[u8], password: &[u8]) -> [u8; 16] {
     hash(&[user, b":", realm, b":", password])
 }
 
+/// Computes the hash of the value that RFC 2831 calls `A1`.
 fn a1(secret: &[u8; 16], nonce: &[u8], cnonce: &[u8], authzid: Option<&[u8]>) -> String {
     let colon: &[u8] = if authzid.is_some() { b":" } else { b"" };
     hex(hash(&[secret, b":", nonce, b":", cnonce, colon, authzid.unwrap_or_default()]))
 }
 
-/// The client's `response` (method `AUTHENTICATE:`) or the server's `rspauth` (method `:`).
+/// Computes the client's `response` (method `AUTHENTICATE:`) or the server's `rspauth` (method
+/// `:`).
 fn answer_of(a1: &str, nonce: &str, cnonce: &[u8], method: &str, uri: &str) -> String {
     let a2 = hex(hash(&[method.as_bytes(), uri.as_bytes()]));
     let a1 = a1.as_bytes();
@@ -423,7 +430,7 @@ fn hex(bytes: [u8; 16]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Compares in constant time, so that the duration does not reveal how much was right.
+/// Compares in constant time, so that timing does not reveal how many bytes were correct.
 fn constant_time_eq(expected: String, actual: &[u8]) -> bool {
     let pairs = expected.bytes().zip(actual);
     let differences =
@@ -431,7 +438,7 @@ fn constant_time_eq(expected: String, actual: &[u8]) -> bool {
     expected.len() == actual.len() && differences == 0
 }
 
-/// Text as Java hashes it: in ISO 8859-1 if every character exists there, else in UTF-8.
+/// Encodes text for hashing as Java does, using ISO 8859-1 if possible and UTF-8 otherwise.
 fn java_bytes(text: &str) -> Cow<'_, [u8]> {
     if text.is_ascii() {
         return utf8_bytes(text);
@@ -444,8 +451,8 @@ fn utf8_bytes(text: &str) -> Cow<'_, [u8]> {
     Cow::Borrowed(text.as_bytes())
 }
 
-/// Text of a field: UTF-8 if the other side has announced it, else ISO 8859-1. `None` if it is not
-/// UTF-8.
+/// Decodes a field as UTF-8 if the peer declared that charset, and as ISO 8859-1 otherwise. Returns
+/// `None` for invalid UTF-8.
 fn decode(bytes: &[u8], utf8: bool) -> Option<Cow<'_, str>> {
     if utf8 || bytes.is_ascii() {
         return std::str::from_utf8(bytes).ok().map(Cow::Borrowed);

@@ -1,12 +1,13 @@
-//! The text of DIGEST-MD5 tokens: `key=value` or `key="value"`, separated by commas or blanks.
+//! Parses DIGEST-MD5 tokens, which consist of `key=value` or `key="value"` fields separated by
+//! commas or whitespace.
 //!
-//! Keys that the mechanism does not use are skipped, whatever their value. A key that it does use
-//! may appear only once. Values are borrowed from the token unless they contain a backslash.
+//! Unknown keys are skipped, and a known key may appear only once. Values are borrowed from the
+//! token unless they contain a backslash.
 
 use std::borrow::Cow;
 use std::fmt;
 
-/// All keys of challenge, response and answer that are read.
+/// The keys that are recognized in any token of the exchange.
 const KEYS: [&str; 12] = [
     "username",
     "realm",
@@ -48,13 +49,12 @@ impl fmt::Display for FieldError {
 
 impl std::error::Error for FieldError {}
 
-/// The fields of one token.
+/// The recognized fields of one token.
 pub struct Fields<'a> {
     values: [Option<Cow<'a, [u8]>>; KEYS.len()],
 }
 
 impl<'a> Fields<'a> {
-    /// The error names the field, never its value.
     pub fn parse(token: &'a [u8]) -> Result<Fields<'a>, FieldError> {
         let mut fields = Fields { values: Default::default() };
         let mut rest = token;
@@ -93,18 +93,18 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The value of a key, which must be one of [`KEYS`].
+    /// Returns the value of a key, which must be one of [`KEYS`].
     pub fn get(&self, key: &str) -> Option<&[u8]> {
         let index = KEYS.iter().position(|known| *known == key).expect("a key of the table");
         self.values[index].as_deref()
     }
 
-    /// The value of a key that must be there.
+    /// Returns the value of a required key.
     pub fn need(&self, key: &'static str) -> Result<&[u8], FieldError> {
         self.get(key).ok_or(FieldError::Missing(key))
     }
 
-    /// Refuses a key that is missing or has another value.
+    /// Checks that a key is present and has the given value.
     pub fn expect(&self, key: &'static str, value: &str) -> Result<(), FieldError> {
         if self.need(key)? == value.as_bytes() {
             return Ok(());
@@ -122,7 +122,7 @@ fn skip_while(bytes: &[u8], predicate: impl Fn(u8) -> bool) -> &[u8] {
     &bytes[end..]
 }
 
-/// Takes the bytes up to the first one for which `is_end` holds.
+/// Consumes and returns the bytes before the first one that satisfies `is_end`.
 fn take_until<'a>(rest: &mut &'a [u8], is_end: impl Fn(u8) -> bool) -> &'a [u8] {
     let end = rest.iter().position(|byte| is_end(*byte)).unwrap_or(rest.len());
     let (taken, after) = rest.split_at(end);
@@ -130,7 +130,8 @@ fn take_until<'a>(rest: &mut &'a [u8], is_end: impl Fn(u8) -> bool) -> &'a [u8] 
     taken
 }
 
-/// Takes a value and its closing quote; `None` if there is no such quote.
+/// Consumes a quoted value up to and including the closing quote. Returns `None` if it is
+/// unterminated.
 fn unquote<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, [u8]>> {
     let start = take_until(rest, |byte| byte == b'"' || byte == b'\\');
     if let Some(after) = rest.strip_prefix(b"\"") {
@@ -146,7 +147,7 @@ fn unquote<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, [u8]>> {
                 return Some(Cow::Owned(value));
             }
             [] | [b'\\'] => return None,
-            // A backslash makes any byte after it a part of the value.
+            // A backslash escapes the next byte.
             [b'\\', byte, after @ ..] | [byte, after @ ..] => (byte, after),
         };
         value.push(*byte);

@@ -1,33 +1,34 @@
-//! GSSAPI (RFC 4752), which is Kerberos: both sides, without a security layer.
+//! Implements the client and server sides of the Kerberos mechanism GSSAPI (RFC 4752), without a
+//! security layer.
 //!
 //! ```text
 //! client  a ticket for the service
 //! server  signed: 01 01 00 00, "no layer, messages of up to 64 KiB"
-//! client  signed: 01 00 00 00 and the name under which it wants to act
+//! client  signed: 01 00 00 00 and its authorization ID
 //! server  (null)
 //! ```
 //!
-//! The work is done by the system's library, which is loaded on first use. A step may read a keytab
-//! or ask a KDC: it belongs on a helper thread, and all types here may be sent there. The id is
-//! always the principal of the ticket. What the library reads from the environment (`KRB5_CONFIG`)
-//! must be set before the process has threads.
+//! The system's Kerberos library does the actual work and is loaded on first use. A step may read a
+//! keytab or contact a KDC, so it should run on a worker thread, and all types here are `Send`. The
+//! authenticated ID is always the ticket's principal. Environment variables for the library, such
+//! as `KRB5_CONFIG`, must be set before the process starts any threads.
 
 use super::{ClientStep, Step, shown};
 use crate::sys::gss::{self, Context, Credential, Name};
 
-/// The first byte of both last messages: no security layer.
+/// The flag for "no security layer" in the first byte of the two negotiation messages.
 const NO_LAYER: u8 = 1;
 const LAYER_OFFER: [u8; 4] = [NO_LAYER, 1, 0, 0];
 const LAYER_CHOICE: [u8; 4] = [NO_LAYER, 0, 0, 0];
 
-/// The system's Kerberos library.
+/// A handle to the system's Kerberos library.
 #[derive(Clone, Copy)]
 pub struct Library {
     gss: gss::Library,
 }
 
 impl Library {
-    /// Loads the library; the error names the package to install.
+    /// Loads the library. If it is missing, the error names the package to install.
     pub fn load() -> Result<Library, String> {
         let gss = gss::Library::load().map_err(|error| {
             let packages = "libgssapi-krb5-2 (Debian, Ubuntu) or krb5-libs (Fedora, Red Hat)";
@@ -36,7 +37,7 @@ impl Library {
         Ok(Library { gss })
     }
 
-    /// The realm of principals that are written without one, from `krb5.conf`.
+    /// Returns the realm that `krb5.conf` specifies for principals without an explicit realm.
     pub fn default_realm(self) -> Result<String, String> {
         let name = self.gss.principal("any")?.text()?;
         let (_, realm) = name.split_once('@').ok_or("krb5.conf has no default_realm")?;
@@ -44,7 +45,7 @@ impl Library {
     }
 }
 
-/// What a server needs to accept clients: a keytab, and its principal in that keytab.
+/// The keytab and principal that a server uses to authenticate its clients.
 #[derive(Clone)]
 pub struct Acceptor {
     library: Library,
@@ -54,8 +55,9 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// For clients. Without a realm the principal is of the default one. The keytab is read for
-    /// each connection, so that new keys need no restart.
+    /// Creates an acceptor for clients. A principal without a realm belongs to the default realm.
+    ///
+    /// The keytab is read for each connection, so keys can be rotated without a restart.
     pub fn new(library: Library, keytab: &str, principal: &str) -> Acceptor {
         Acceptor {
             library,
@@ -65,23 +67,23 @@ impl Acceptor {
         }
     }
 
-    /// The path of the keytab, and the server's principal.
+    /// Returns the keytab path and the server's principal.
     pub fn names(&self) -> (&str, &str) {
         (&self.keytab, &self.principal)
     }
 
-    /// For other servers, which may act under their own name only; the name that a client asks for
-    /// is ignored.
+    /// Creates an acceptor for other servers. Their authorization ID must match their principal,
+    /// whereas a client's is ignored.
     pub fn quorum(library: Library, keytab: &str, principal: &str) -> Acceptor {
         Acceptor { is_quorum: true, ..Acceptor::new(library, keytab, principal) }
     }
 
-    /// Tries the keytab at startup, so that its faults are known before the first client connects.
+    /// Checks that the keytab is usable, so that errors can be reported before any client connects.
     pub fn check(&self) -> Result<(), String> {
         self.credential().map(|_| ())
     }
 
-    /// The server's side of a new connection.
+    /// Starts the server side of an exchange.
     pub fn open(&self) -> Server {
         Server { acceptor: self.clone(), state: ServerState::Start }
     }
@@ -99,20 +101,20 @@ enum ServerState {
     Start,
     /// The handshake needs more tokens.
     Handshaking(Context, Credential),
-    /// The handshake has ended with a token for the client, which answers with an empty one.
+    /// The final handshake token has been sent, and the client will reply with an empty token.
     Accepted(Context),
     LayerOffered(Context),
     Finished,
 }
 
-/// The server's side of one connection, which authenticates once.
+/// The server side of a single GSSAPI exchange.
 pub struct Server {
     acceptor: Acceptor,
     state: ServerState,
 }
 
 impl Server {
-    /// Takes the client's next token. The id is the full principal of its ticket.
+    /// Processes the client's next token. On success, the ID is the full principal from its ticket.
     pub fn step(&mut self, token: &[u8]) -> Step {
         let state = std::mem::replace(&mut self.state, ServerState::Finished);
         let (state, step) = self
@@ -165,7 +167,8 @@ impl Server {
     }
 }
 
-/// The choice is a layer, the longest message, and the name under which the client wants to act.
+/// Validates the client's last message, which contains the chosen security layer, the maximum
+/// message size and the authorization ID.
 fn check_choice(choice: &[u8], id: &str, is_quorum: bool) -> Result<(), String> {
     let Some((&[layer, ..], name)) = choice.split_first_chunk::<4>() else {
         return Err(format!("{} chose no security layer: its token is too short", shown(id)));
@@ -184,7 +187,7 @@ fn offer(mut context: Context) -> Result<(ServerState, Step), String> {
     Ok((ServerState::LayerOffered(context), Step::Continue(offer)))
 }
 
-/// What a client needs to authenticate: the service, and where its own tickets come from.
+/// The target service and the source of credentials that a client uses to authenticate.
 #[derive(Clone)]
 pub struct Initiator {
     library: Library,
@@ -194,12 +197,13 @@ pub struct Initiator {
 }
 
 impl Initiator {
-    /// `service` is `zookeeper/host`. The host is first tried as written, in lowercase, and then in
-    /// the canonical form that `krb5.conf` specifies. With `@REALM`, only that principal is tried.
+    /// Creates an initiator for a `service` of the form `zookeeper/host`.
     ///
-    /// With a keytab the library gets tickets when it needs them;
-    /// without one they come from the user's ticket cache (`kinit`).
-    /// Without `principal` the client is the first one of its keytab or cache.
+    /// The host is first tried as written, in lowercase, and then in the canonical form that
+    /// `krb5.conf` specifies. If `service` ends in `@REALM`, only that exact principal is tried.
+    ///
+    /// With a keytab, the library obtains tickets on demand. Otherwise, they come from the ticket
+    /// cache that `kinit` fills. `principal` defaults to the first one in the keytab or cache.
     pub fn new(
         library: Library,
         service: &str,
@@ -219,7 +223,7 @@ impl Initiator {
         self.credential().map(|_| ())
     }
 
-    /// The client's side of a new connection.
+    /// Starts the client side of an exchange.
     pub fn open(&self) -> Client {
         Client { initiator: self.clone(), state: ClientState::Start }
     }
@@ -235,8 +239,8 @@ impl Initiator {
         gss.initiator(name.as_ref(), keytab, &cache).map_err(|error| match keytab {
             None => format!("no ticket in the ticket cache: {error}; run kinit or name a keytab"),
             Some(keytab) => {
-                // For a keytab that is missing or lacks the name, the library only reports that it
-                // could not fill the cache. Asking for the keys themselves gives the cause.
+                // If the keytab is missing or lacks the principal, the library only reports that it
+                // could not fill the cache. Requesting the keys directly reveals the real cause.
                 let error = gss.acceptor(name.as_ref(), keytab).err().unwrap_or(error);
                 format!("no ticket with keytab {keytab}: {error}")
             }
@@ -277,7 +281,7 @@ impl Initiator {
         Ok((state, ClientStep::Continue(handshake.token)))
     }
 
-    /// Returns `None` if the service is an exact principal.
+    /// Splits the target into service and host. Returns `None` if it is an exact principal.
     fn service_and_host(&self) -> Option<(&str, &str)> {
         self.service.split_once('/').filter(|(_, host)| !host.contains('@'))
     }
@@ -287,7 +291,7 @@ impl Initiator {
         let name = match self.service_and_host() {
             Some((service, host)) => {
                 let host = host.trim_end_matches('.').to_ascii_lowercase();
-                // With an empty realm the library asks the KDC of the client's own.
+                // If the realm is empty, the library asks the KDC of the client's realm.
                 gss.realm_of(&host)
                     .and_then(|realm| gss.principal(&format!("{service}/{host}@{realm}")))
             }
@@ -301,20 +305,20 @@ enum ClientState {
     Start,
     /// The handshake needs more tokens.
     Handshaking(Context, Credential, Name),
-    /// The server must offer its layers.
+    /// The handshake is complete, and the server will offer its security layers next.
     Accepted(Context),
     LayerChosen,
     Finished,
 }
 
-/// The client's side of one connection.
+/// The client side of a single GSSAPI exchange.
 pub struct Client {
     initiator: Initiator,
     state: ClientState,
 }
 
 impl Client {
-    /// Takes the server's next token; the first call has an empty one.
+    /// Processes the server's next token. Pass an empty token on the first call.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
         let state = std::mem::replace(&mut self.state, ClientState::Finished);
         let (state, step) = self
@@ -347,7 +351,8 @@ impl Client {
     }
 }
 
-/// Takes the server's offer and returns the choice, with the client's own name.
+/// Answers the server's offer by choosing no security layer, with the client's principal as the
+/// authorization ID.
 fn choose_layer(mut context: Context, token: &[u8]) -> Result<Vec<u8>, String> {
     if token.is_empty() {
         return Err("the server refused the ticket; its log has the reason".to_string());

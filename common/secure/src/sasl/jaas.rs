@@ -1,4 +1,4 @@
-//! The JAAS file, in which Java's programs look for users, passwords and Kerberos keys.
+//! Parses JAAS files, which configure users, passwords and Kerberos keytabs for Java programs.
 //!
 //! ```text
 //! Server {                                                        // a section
@@ -8,27 +8,26 @@
 //! };
 //! ```
 //!
-//! The grammar is that of Java 17. Where Java refuses something whose meaning is clear, it is
-//! accepted here with a warning, because the same file must often serve Java programs as well.
-//! Neither errors and warnings nor `Debug` show the value of an option: it may be a password.
+//! The grammar follows Java 17. Syntax that Java rejects is accepted if its meaning is clear, but
+//! causes a warning, because the file is often shared with Java programs. Option values may be
+//! passwords, so they never appear in errors, warnings or `Debug` output.
 
 use std::collections::HashMap;
 use std::fmt;
 
-/// Most warnings for one file.
+/// The maximum number of warnings per file. Further warnings are discarded.
 const WARNINGS_MAX: usize = 20;
 
 /// A parsed JAAS file.
 #[derive(Clone, Debug, Default)]
 pub struct File {
-    /// In the order of the file; no two have the same name.
+    /// The sections in file order. Their names are unique.
     pub sections: Vec<Section>,
-    /// Syntax that Java would refuse, each with line, column and remedy.
+    /// Warnings about syntax that Java would reject or misread, each with its position and a fix.
     pub warnings: Vec<String>,
 }
 
 impl File {
-    /// The section of this name.
     pub fn section(&self, name: &str) -> Option<&Section> {
         self.sections.iter().find(|section| section.name == name)
     }
@@ -41,7 +40,7 @@ pub struct Section {
     pub modules: Vec<Module>,
 }
 
-/// How a section authenticates.
+/// The SASL mechanism that a section configures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
     DigestMd5,
@@ -49,8 +48,10 @@ pub enum Mechanism {
 }
 
 impl Section {
-    /// The mechanism of the first module that has one. Apache's server does not look at the class, so any
-    /// other module with passwords, such as Kafka's PlainLoginModule, means DIGEST-MD5.
+    /// Returns the mechanism of the first recognized login module.
+    ///
+    /// ZooKeeper ignores the class name, so any other module with passwords, such as Kafka's
+    /// `PlainLoginModule`, implies DIGEST-MD5.
     pub fn mechanism(&self) -> Option<Mechanism> {
         let mut keys = self.modules.iter().flat_map(|module| &module.options).map(|(key, _)| key);
         let has_passwords = keys.any(|key| key.starts_with("user_") || key == "password");
@@ -61,12 +62,12 @@ impl Section {
         }
     }
 
-    /// The value of an option in the first module that has it.
+    /// Returns the value of an option from the first module that sets it.
     pub fn option(&self, key: &str) -> Option<&str> {
         self.modules.iter().find_map(|module| module.option(key))
     }
 
-    /// The `keyTab` option, with a `file:` URL converted to its path.
+    /// Returns the `keyTab` option, converting a `file:` URL to a path.
     pub fn keytab(&self) -> Option<&str> {
         self.option("keyTab").map(without_file_scheme)
     }
@@ -88,23 +89,22 @@ fn without_file_scheme(value: &str) -> &str {
     }
 }
 
-/// Whether a character looks like a space or like nothing, although Java treats it as a letter.
+/// Returns whether a character is blank or invisible even though Java treats it as a letter.
 fn is_invisible(char: char) -> bool {
     let has_no_width = matches!(char, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
     has_no_width || (char.is_whitespace() && !char.is_ascii())
 }
 
-/// One login module of a section. Its `Debug` leaves out the values of its options.
+/// A login module within a section. Its `Debug` output omits the option values.
 #[derive(Clone)]
 pub struct Module {
-    /// The Java class, with its package.
+    /// The fully qualified Java class name.
     pub class: String,
-    /// Key and value; no key appears twice.
+    /// The options as key-value pairs with unique keys.
     pub options: Vec<(String, String)>,
 }
 
 impl Module {
-    /// The value of an option.
     pub fn option(&self, key: &str) -> Option<&str> {
         self.options.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
@@ -125,14 +125,14 @@ impl fmt::Debug for Module {
     }
 }
 
-/// Why a file was refused. The caller adds the file's name.
+/// An error in a JAAS file. The caller adds the file name when reporting it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// From 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// From 1, in characters.
+    /// The column in characters, starting at 1.
     pub column: usize,
-    /// Cause and remedy.
+    /// A description of the problem and how to fix it.
     pub what: String,
 }
 
@@ -144,15 +144,17 @@ impl fmt::Display for Fault {
 
 impl std::error::Error for Fault {}
 
-/// Reads the text of a file. `property` gives the values of `${name}`, which in Java are system
+/// Parses a JAAS file. `property` resolves `${name}` references, which Java looks up in its system
 /// properties.
 pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<File, Fault> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     read(text, property, Reading::Java).or_else(|_| read(text, property, Reading::Intended))
 }
 
-/// Some slips have a meaning for Java that their author did not intend. It counts if the whole file can be
-/// read that way.
+/// The way in which the parser interprets typos.
+///
+/// Java accepts some typos, but gives them a meaning that the author did not intend. Java's
+/// interpretation takes precedence if the entire file can be parsed that way.
 #[derive(Clone, Copy, PartialEq)]
 enum Reading {
     Java,
@@ -208,12 +210,12 @@ enum Token {
     End,
 }
 
-/// What the next token is for.
+/// The kind of token that the parser expects next.
 #[derive(Clone, Copy, PartialEq)]
 enum Wanted {
     Any,
-    /// The value of an option. It begins with a slash in `keyTab=/etc/zookeeper.keytab`, which
-    /// elsewhere is the beginning of a comment.
+    /// An option value. A leading slash starts a path here, as in `keyTab=/etc/zookeeper.keytab`,
+    /// although it starts a comment everywhere else.
     Value,
 }
 
@@ -259,7 +261,7 @@ impl Parser<'_> {
         }
 
         let mut options: Vec<(String, String)> = Vec::new();
-        // The index of each key in `options`: a file may have thousands of users.
+        // Index the keys in `options`, because a file may define thousands of users.
         let mut indices = HashMap::new();
         loop {
             match &self.token {
@@ -343,7 +345,7 @@ impl Parser<'_> {
         Ok(expanded)
     }
 
-    /// Consumes a word.
+    /// Consumes a word. `expected` describes it in the error if a different token is found.
     fn word(&mut self, expected: &str) -> Result<String, Fault> {
         if !matches!(self.token, Token::Word(_)) {
             return Err(self.unexpected(expected));
@@ -363,8 +365,8 @@ impl Parser<'_> {
         self.next(Wanted::Any)
     }
 
-    /// Consumes a semicolon. It may be missing at the end of the file, and before a token that
-    /// `goes_on` accepts.
+    /// Consumes a semicolon. In lenient mode, it may be omitted at the end of the file or before a
+    /// token that `can_follow` accepts.
     fn semicolon(&mut self, place: &str, can_follow: fn(&Token) -> bool) -> Result<(), Fault> {
         if self.token == Token::Mark(';') {
             return self.next(Wanted::Any);
@@ -416,7 +418,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Skips blanks and comments.
+    /// Skips whitespace and comments.
     fn skip(&mut self, expected: Wanted) -> Result<(), Fault> {
         loop {
             let start = self.position;
@@ -435,7 +437,7 @@ impl Parser<'_> {
             } else if self.rest.starts_with('/') && expected != Wanted::Value {
                 self.warn(start, "a slash outside double quotes begins a comment, as in Java");
                 if self.mode == Reading::Java {
-                    // Java passes over the next character, even if that ends the line.
+                    // Java skips the next character, even if it is a line break.
                     self.advance();
                     self.advance();
                 }
@@ -473,7 +475,7 @@ impl Parser<'_> {
         self.advance_by(self.rest.find(['\n', '\r']).unwrap_or(self.rest.len()));
     }
 
-    /// A word without quotes. Java allows only letters, digits and `. _ - $ *` in it.
+    /// Reads an unquoted word. Java allows only letters, digits and `. _ - $ *` in such a word.
     fn bare(&mut self, expected: Wanted) -> Result<String, Fault> {
         let start = self.position;
         let is_path = expected == Wanted::Value && self.rest.starts_with('/');
@@ -500,7 +502,7 @@ impl Parser<'_> {
         Ok(word)
     }
 
-    /// A word in double quotes, with the escapes of Java's `StreamTokenizer`.
+    /// Reads a double-quoted word, decoding the same escapes as Java's `StreamTokenizer`.
     fn quoted(&mut self) -> Result<String, Fault> {
         let start = self.position;
         self.advance();
@@ -524,7 +526,8 @@ impl Parser<'_> {
         }
     }
 
-    /// The character of the escape `\` + `char`; consumes the rest of an octal number.
+    /// Decodes the escape sequence that starts with a backslash and `char`, consuming any further
+    /// octal digits.
     fn escaped(&mut self, char: char) -> char {
         match char {
             'a' => '\x07',

@@ -1,8 +1,8 @@
-//! SASL: the mechanisms, the JAAS file that configures them, and the names that their users get.
+//! SASL mechanisms, their JAAS configuration, and the mapping from principals to IDs.
 //!
-//! A mechanism is a state machine: the token of the other side goes in, the token to send comes
-//! out. How tokens are framed (ZooKeeper's `sasl` request, or the packets between servers) and what
-//! follows a refusal is up to the caller. No message in here contains a password.
+//! Each mechanism is a state machine that consumes the peer's token and produces the next token to
+//! send. The caller frames the tokens, as `sasl` requests or as quorum packets, and decides what to
+//! do after a failure. Error messages never contain passwords.
 
 pub mod jaas;
 mod fields;
@@ -10,32 +10,32 @@ pub mod digest;
 pub mod principal;
 pub mod gssapi;
 
-/// What a server does after a token of the client.
+/// The server's next action after it has processed a client token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The server sends this token and waits for the next one.
     Continue(Vec<u8>),
-    /// The client has proved that it is `id`; the server sends `token`, or a null token for `None`.
+    /// The client has authenticated as `id`. The server sends `token`, or a null token for `None`.
     Done { token: Option<Vec<u8>>, id: String },
-    /// The client is refused. The text is the reason for the log and holds no secret.
+    /// Authentication failed for the given reason, which is safe to log.
     Refused(String),
 }
 
-/// What a client does after a token of the server.
+/// The client's next action after it has processed a server token.
 ///
-/// Every mechanism is driven in the same way: the first call has an empty token, and a null token
-/// of the server counts as an empty one.
+/// All mechanisms are driven in the same way. The first step receives an empty token, and a null
+/// token from the server is treated as empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientStep {
-    /// The client sends this token, which may be empty, and waits for the server's.
+    /// The client sends this token, which may be empty, and waits for the server's reply.
     Continue(Vec<u8>),
     /// Authentication has succeeded, and there is nothing more to send.
     Done,
-    /// The exchange failed. The text is the reason for the log and holds no secret.
+    /// Authentication failed for the given reason, which is safe to log.
     Refused(String),
 }
 
-/// Prepares the other side's text for a message: shortened, and with control characters escaped.
+/// Makes untrusted text safe to log by truncating it and escaping control characters.
 fn shown(text: &str) -> String {
     const CHARS_MAX: usize = 80;
     let mut shown = String::new();

@@ -1,41 +1,44 @@
-//! The names of principals, and the ids that they get in ACLs.
+//! Maps Kerberos principals to the IDs that are used in ACLs.
 //!
-//! A Kerberos principal is `service/host@REALM`, and the host is optional. The id of a client is
-//! its short name, made by the rules of `security.auth_to_local`, followed by host and realm unless
-//! settings remove them:
+//! A principal has the form `service/host@REALM`, where the host is optional. The rules in
+//! `security.auth_to_local` turn it into a short name. The client's ID is that short name followed
+//! by the host and realm, unless the server is configured to remove them.
 //!
 //! ```text
 //! RULE:[2:$1-$2@$0](.*-web1@EXAMPLE\.COM)s/-web1@.*/X/g DEFAULT
 //!       │ │        │                     │
-//!       │ │        │                     └ replaces the first match, with g every match
-//!       │ │        └ the rule is for names that match this as a whole
-//!       │ └ the name to begin with: $0 is the realm, $1 the service, $2 the host
-//!       └ the rule is for principals with this number of parts before the realm
+//!       │ │        │                     └ replaces the first match, or all matches with g
+//!       │ │        └ the rule applies only if this pattern matches the entire name
+//!       │ └ the name template, where $0 is the realm, $1 the service and $2 the host
+//!       └ the rule applies only to principals with this many components before the realm
 //! ```
 //!
-//! The first rule that fits counts. `DEFAULT` takes the service of principals of the default realm.
-//! If no rule fits, or its result is not a plain name, the id is the full principal, which no other
-//! principal has.
+//! The first matching rule wins. `DEFAULT` maps a principal in the default realm to its first
+//! component. If no rule matches, or the result is not a simple name, the ID is the full principal,
+//! which cannot collide with the ID of another principal.
 
 use super::shown;
 use crate::pattern::{Pattern, is_one_line};
 
-/// Longer names keep their full text: rules cost time, and no realm has such names.
+/// The maximum length of a principal that the rules are applied to. This bounds the matching time,
+/// and real principals are much shorter.
 const PRINCIPAL_CHARS_MAX: usize = 256;
 
-/// The parts of a principal.
+/// The components of a Kerberos principal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Principal<'a> {
-    /// The user or the service.
+    /// The user or service name.
     pub name: &'a str,
     pub host: Option<&'a str>,
     pub realm: Option<&'a str>,
 }
 
 impl<'a> Principal<'a> {
-    /// Parses a principal. Text without `@` is a name as a whole. `None` for more than two parts
-    /// before the realm, an empty name, a line end, and escaped characters, which could be taken
-    /// for separators.
+    /// Parses a principal. Text without an `@` is treated as a bare name.
+    ///
+    /// Returns `None` if the name is empty, or if more than two components precede the realm. Line
+    /// terminators are rejected too, as are escaped characters, which could be mistaken for
+    /// separators.
     pub fn parse(text: &'a str) -> Option<Principal<'a>> {
         let Some((name, realm)) = text.split_once('@') else {
             return Some(Principal { name: text, host: None, realm: None });
@@ -57,7 +60,7 @@ impl<'a> Principal<'a> {
     }
 }
 
-/// Rules that make short names: the value of `security.auth_to_local`.
+/// The parsed rules of `security.auth_to_local`, which map principals to short names.
 #[derive(Clone, Debug)]
 pub struct Rules {
     rules: Vec<Rule>,
@@ -66,11 +69,11 @@ pub struct Rules {
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// The name alone, in the default realm.
+    /// Maps a principal in the default realm to its first component.
     Default,
     Custom {
         parts: usize,
-        /// Literal text and numbers of parts.
+        /// The name template, whose references are to the components of the principal.
         format: Vec<Piece>,
         condition: Option<Pattern>,
         replace: Option<Box<Replace>>,
@@ -80,7 +83,7 @@ enum Rule {
 #[derive(Clone, Debug)]
 struct Replace {
     from: Pattern,
-    /// Literal text and numbers of groups.
+    /// The replacement template, whose references are to capture groups.
     to: Vec<Piece>,
     is_global: bool,
 }
@@ -92,13 +95,15 @@ enum Piece {
 }
 
 impl Rules {
-    /// The default realm of Kerberos, or an empty string if none is known.
+    /// Returns the default Kerberos realm, or an empty string if it is unknown.
     pub fn default_realm(&self) -> &str {
         &self.default_realm
     }
 
-    /// Reads the rules; Java's default is `DEFAULT`. Without a default realm, `DEFAULT` fits no
-    /// principal of Kerberos. The error shows the rule and what is wrong with it.
+    /// Parses a list of rules. The error quotes the invalid rule and explains the problem.
+    ///
+    /// Java's default is the single rule `DEFAULT`, which matches no Kerberos principal unless
+    /// there is a default realm.
     pub fn parse(text: &str, default_realm: Option<&str>) -> Result<Rules, String> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
@@ -118,7 +123,8 @@ impl Rules {
         Ok(Rules { rules, default_realm: default_realm.unwrap_or_default().to_string() })
     }
 
-    /// The short name of a principal, or the full one if no rule makes a plain name of it.
+    /// Returns the short name of a principal, or the full principal if no rule yields a simple
+    /// name.
     pub fn short(&self, principal: &str) -> String {
         let parts = Principal::parse(principal);
         parts.and_then(|parts| self.apply(&parts)).unwrap_or_else(|| principal.to_string())
@@ -156,7 +162,7 @@ impl Rules {
 }
 
 impl Rule {
-    /// Takes a rule that is not `DEFAULT` from the text.
+    /// Parses and consumes one `RULE:` entry from the start of `rest`.
     fn parse(rest: &mut &str) -> Result<Rule, String> {
         let usage = "write DEFAULT or RULE:[parts:format](match)s/from/to/";
         let after = rest.strip_prefix("RULE:[").ok_or(usage)?;
@@ -194,7 +200,7 @@ impl Rule {
             *rest = after.strip_prefix('g').unwrap_or(after);
         }
 
-        // Rules need no blank between them: lines that a backslash joins have none.
+        // Whitespace between rules is optional, because lines joined by a backslash have none.
         let ends = rest.is_empty() || rest.starts_with(char::is_whitespace);
         if !ends && !rest.starts_with("RULE:[") && !rest.starts_with("DEFAULT") {
             return Err("what follows its last / or bracket is not understood".to_string());
@@ -215,8 +221,8 @@ impl Replace {
                 &fill(&self.to, |number| captures.get(number).map_or("", |group| group.as_str()));
             copied = whole.end();
             search_from = whole.end();
-            // After an empty match the search continues one character later, or it would not end.
-            // Unlike regex-lite's own iterator, Java takes an empty match right after another match.
+            // Advance by one character after an empty match to avoid looping forever. regex-lite's
+            // iterator is unsuitable, because Java allows an empty match right after another match.
             if whole.is_empty() {
                 search_from += text[search_from..].chars().next().map_or(1, char::len_utf8);
             }
@@ -239,9 +245,11 @@ fn fill<'a>(pieces: &[Piece], value: impl Fn(usize) -> &'a str) -> String {
     filled
 }
 
-/// Parses text with references such as `$1`. In the replacement for a pattern a backslash makes the
-/// next character plain, a number ends before the digit that would make it too large, and `${name}`
-/// is a named group.
+/// Parses a template that contains references such as `$1`.
+///
+/// If `pattern` is given, the template is its replacement string and follows Java's rules. A
+/// backslash escapes the next character, `${name}` refers to a named group, and a group number ends
+/// before any digit that would put it out of range.
 fn parse_template(
     text: &str,
     pattern: Option<&Pattern>,
@@ -286,18 +294,18 @@ fn parse_template(
     Ok(pieces)
 }
 
-/// How principals become ids.
+/// The settings that map principals to IDs.
 #[derive(Clone, Debug)]
 pub struct Naming {
     pub rules: Rules,
-    /// `kerberos.removeHostFromPrincipal`.
+    /// The value of `kerberos.removeHostFromPrincipal`.
     pub remove_host: bool,
-    /// `kerberos.removeRealmFromPrincipal`.
+    /// The value of `kerberos.removeRealmFromPrincipal`.
     pub remove_realm: bool,
 }
 
 impl Naming {
-    /// The id of a principal, or of a user of DIGEST-MD5, which has neither host nor realm.
+    /// Returns the ID for a Kerberos principal, or for a DIGEST-MD5 user, who has no host or realm.
     pub fn id(&self, principal: &str) -> String {
         let Some(parts) = Principal::parse(principal) else { return principal.to_string() };
         let Some(mut id) = self.rules.apply(&parts) else { return principal.to_string() };
@@ -336,7 +344,7 @@ mod tests {
             assert_eq!(id("alice@EXAMPLE.COM"), alice);
             assert_eq!(id("bob/host1@EXAMPLE.COM"), bob);
             assert_eq!(id("carol"), "carol");
-            // A user of another realm must not get the name of one of ours.
+            // A user from another realm must not be mapped to a local user's ID.
             assert_eq!(id("alice@OTHER"), "alice@OTHER");
             for odd in
                 ["a/b/c@EXAMPLE.COM", "a\\/b@EXAMPLE.COM", "a\\@b@EXAMPLE.COM", "@EXAMPLE.COM"]
@@ -374,7 +382,7 @@ mod tests {
             ("RULE:[1:$1]s/([a-z]*)+-/$1x/", "web-1@R", "x1"),
             ("RULE:[1:$1]s/(?<first>.).*/${first}/", "bob@R", "b"),
             ("RULE:[1:$1]", "bob\r@R", "bob\r@R"),
-            // The result is no plain name: with a slash or @, or empty.
+            // These results are not simple names, because they are empty or contain `/` or `@`.
             ("RULE:[1:$1@$0] RULE:[1:$1]", "bob@R", "bob@R"),
             ("RULE:[2:$1/$2]", "bob/h@R", "bob/h@R"),
             ("RULE:[1:$1]s/.*//", "bob@R", "bob@R"),

@@ -1,21 +1,22 @@
-//! Turns the looser encoding BER into DER, as far as key stores need it.
+//! Converts the subset of BER that occurs in key stores to DER.
 //!
-//! Bouncy Castle and NSS write PKCS#12 with indefinite lengths: an end mark follows the content.
-//! Octet strings may come in pieces. The DER reader supports only definite lengths.
+//! Bouncy Castle and NSS write PKCS#12 files with indefinite lengths, where an end marker follows
+//! the content. They may also split octet strings into chunks. The DER reader supports neither
+//! form.
 
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 
-/// Deepest nesting of elements. Key stores have fewer than ten levels.
+/// The maximum nesting depth of elements. Real key stores have fewer than ten levels.
 const DEPTH_MAX: usize = 24;
 
 const CONSTRUCTED: u8 = 0x20;
-/// The length of an element that an end mark closes.
+/// The length byte of an element that is terminated by an end-of-contents marker.
 const INDEFINITE_LENGTH: u8 = 0x80;
 const END_OF_CONTENTS: &[u8] = &[0, 0];
 const MALFORMED: Malformed = Malformed { field: "key store" };
 
-/// The first element of `bytes`, in DER.
+/// Converts the first element of `bytes` to DER.
 pub fn definite(mut bytes: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut out = Vec::with_capacity(bytes.len());
     convert_element(&mut bytes, DEPTH_MAX, &mut out)?;
@@ -32,7 +33,7 @@ pub fn joined(pieces: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(out)
 }
 
-/// Takes one element from `rest` and writes it.
+/// Consumes one BER element from `rest`, and appends its DER encoding to `out`.
 fn convert_element(
     rest: &mut &[u8],
     depth_left: usize,

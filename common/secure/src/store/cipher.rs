@@ -1,7 +1,7 @@
-//! The encryption of keys and stores: the schemes of PKCS#5 and PKCS#12, and OpenSSL's older one.
+//! Decrypts keys and key stores that use PKCS#5, PKCS#12 or OpenSSL's legacy PEM encryption.
 //!
-//! A password becomes a key by many rounds of hashing, and the file sets their number. So each
-//! store has one budget of rounds, whatever the number of its entries.
+//! Keys are derived from the password by repeated hashing, and the file dictates the number of
+//! rounds. To bound the CPU time, all entries of a store share one budget of rounds.
 
 use std::num::NonZeroU32;
 
@@ -16,32 +16,31 @@ use crate::certificate::der::{self, Reader};
 
 const FIELD: &str = "encryption's description";
 
-/// PKCS#5: 1.2.840.113549.1.5.
+/// The OID prefix of the PKCS#5 schemes (1.2.840.113549.1.5).
 const PBES1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5];
 const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
 const PBKDF2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 12];
 const PBMAC1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
-/// 1.3.6.1.4.1.11591.4.11.
+/// The OID of scrypt (1.3.6.1.4.1.11591.4.11).
 const SCRYPT: &[u8] = &[0x2b, 6, 1, 4, 1, 0xda, 0x47, 4, 11];
-/// The ciphers of PKCS#12: 1.2.840.113549.1.12.1, plus one arc.
+/// The OID prefix of the PKCS#12 ciphers (1.2.840.113549.1.12.1).
 const PKCS12: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
-/// Message digests with a key: 1.2.840.113549.2, plus one arc.
+/// The OID prefix of the HMAC algorithms (1.2.840.113549.2).
 const HMAC: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2];
 const DES_EDE3_CBC: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 3, 7];
-/// AES: 2.16.840.1.101.3.4.1, plus one arc.
+/// The OID prefix of the AES ciphers (2.16.840.1.101.3.4.1).
 const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
 const SHA1: &[u8] = &[0x2b, 0x0e, 3, 2, 0x1a];
-/// SHA-2: 2.16.840.1.101.3.4.2, plus one arc.
+/// The OID prefix of the SHA-2 hashes (2.16.840.1.101.3.4.2).
 const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
-/// The rounds that a store may still cost.
+/// The remaining number of password hashing rounds that may be spent on one store.
 #[derive(Debug)]
 pub struct Budget {
     rounds_left: u64,
 }
 
 impl Budget {
-    /// A budget for one store.
     pub fn new(rounds_max: u64) -> Budget {
         Budget { rounds_left: rounds_max }
     }
@@ -61,8 +60,10 @@ fn unsupported(oid: &[u8]) -> StoreError {
     KeyError::Encryption(name).into()
 }
 
-/// Decrypts `data` with the given AlgorithmIdentifier. The result is one SEQUENCE, as keys and
-/// contents of stores are; anything else means a wrong password.
+/// Decrypts `data` using the given AlgorithmIdentifier.
+///
+/// Keys and store contents are always encoded as a SEQUENCE, so any other result means that the
+/// password is wrong.
 pub fn decrypt(
     mut algorithm: Reader<'_>,
     data: &[u8],
@@ -115,8 +116,10 @@ fn is_sequence(plaintext: &[u8]) -> bool {
     plaintext.first() == Some(&der::SEQUENCE) && ber::definite(plaintext).is_ok()
 }
 
-/// RFC 8018, section 6.1. The schemes 3 and 6 hash with MD5, 10 and 11 with SHA-1; 3 and 10 encrypt
-/// with DES, 6 and 11 with RC2.
+/// Decrypts with PBES1 (RFC 8018, section 6.1). `scheme` is the last arc of the OID.
+///
+/// Schemes 3 and 6 hash with MD5, while 10 and 11 use SHA-1. Schemes 3 and 10 encrypt with DES,
+/// while 6 and 11 use RC2.
 fn pbes1(
     scheme: u8,
     mut parameters: Reader<'_>,
@@ -139,8 +142,11 @@ fn pbes1(
     })
 }
 
-/// Decrypts a PEM key by its header `DEK-Info`: the cipher, a comma, and the IV in hexadecimal. The key
-/// is a chain of MD5 sums, each of the one before, the password and the IV's first eight bytes.
+/// Decrypts a legacy PEM key. `info` is its `DEK-Info` header, which contains the cipher name, a
+/// comma and the hexadecimal IV.
+///
+/// Each block of the encryption key is the MD5 hash of the previous block, the password and the
+/// first eight bytes of the IV.
 pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     let (name, iv) = info.split_once(',').ok_or(Malformed { field: FIELD })?;
     let (family, key_bytes) = match &*name.to_ascii_uppercase() {
@@ -164,14 +170,14 @@ pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, S
     plaintext.filter(|plaintext| is_sequence(plaintext)).ok_or(StoreError::WrongPassword)
 }
 
-/// Ciphers that differ in the length of their keys.
+/// A group of related ciphers that are distinguished by their key length.
 #[derive(Clone, Copy)]
 enum Family {
     Des,
     Aes,
 }
 
-/// Decrypts with the cipher of the family that takes a key of this length.
+/// Decrypts `data` in CBC mode. The key length selects the cipher within the family.
 fn block_cipher(family: Family, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     match (family, key.len()) {
         (Family::Des, 8) => decrypt_cbc(&des::Des::new(key.into()), iv, data),
@@ -205,8 +211,8 @@ fn pbes2(
     Ok(block_cipher(family, &key, iv, data))
 }
 
-/// Derives a key from a password by PBKDF2; returns the key and the hash algorithm. Without
-/// `key_bytes` the length comes from the parameters.
+/// Derives a key with PBKDF2, and returns it together with the hash algorithm. If `key_bytes` is
+/// `None`, the key length is read from the parameters.
 fn pbkdf2_key(
     mut algorithm: Reader<'_>,
     key_bytes: Option<usize>,
@@ -239,14 +245,15 @@ fn pbkdf2_key(
         }
     };
 
-    // No hash that is known here takes a key of more than 64 bytes.
+    // None of the supported algorithms needs a key longer than 64 bytes.
     let length = key_bytes.or(declared_length).filter(|length| (1..=64).contains(length));
     let mut key = vec![0; length.ok_or(Malformed { field: FIELD })?];
     pbkdf2::derive(hash, rounds, salt, password.as_bytes(), &mut key);
     Ok((key, hash))
 }
 
-/// Decrypts cipher block chaining and takes the padding off. None when length or padding are wrong.
+/// Decrypts in CBC mode and removes the padding. Returns `None` if the length or padding is
+/// invalid.
 fn decrypt_cbc<C: BlockDecrypt>(cipher: &C, iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let size = C::block_size();
     if iv.len() != size || !data.len().is_multiple_of(size) {
@@ -271,15 +278,17 @@ fn decrypt_cbc<C: BlockDecrypt>(cipher: &C, iv: &[u8], data: &[u8]) -> Option<Ve
     Some(plaintext)
 }
 
-/// A password as PKCS#12 hashes it: UTF-16 with a zero at the end. For an empty one some programs
-/// write the zero and others nothing.
+/// Returns the possible PKCS#12 encodings of a password.
+///
+/// The standard encoding is null-terminated UTF-16, but some programs omit the terminator if the
+/// password is empty.
 fn password_forms(password: &str) -> Vec<Vec<u8>> {
     let form: Vec<u8> =
         password.encode_utf16().chain([0]).flat_map(|unit| unit.to_be_bytes()).collect();
     if password.is_empty() { vec![form, Vec::new()] } else { vec![form] }
 }
 
-/// The purpose of a derived key. The number is part of the hash.
+/// The purpose of a derived key. The discriminant is an input to the hash.
 #[derive(Clone, Copy)]
 enum KeyUse {
     Key = 1,
@@ -287,7 +296,7 @@ enum KeyUse {
     Mac = 3,
 }
 
-/// The key of RFC 7292, appendix B.2.
+/// Derives a key as specified in RFC 7292, appendix B.2.
 fn pkcs12_key(
     hash: &'static digest::Algorithm,
     purpose: KeyUse,
@@ -316,7 +325,8 @@ fn pkcs12_key(
             return key;
         }
 
-        // Add the hash, repeated to the length of a block, plus one to each block of the input.
+        // Treat each input block as a big-endian integer and add B + 1 to it, where B is the hash
+        // output repeated to fill a block.
         for part in input.chunks_exact_mut(block) {
             let mut carry = 1;
             for (index, byte) in part.iter_mut().enumerate().rev() {
@@ -328,7 +338,7 @@ fn pkcs12_key(
     }
 }
 
-/// Checks the MAC of a PKCS#12 store (its MacData) over the content.
+/// Verifies the content of a PKCS#12 store against its MacData.
 pub fn check_mac(
     mut mac: Reader<'_>,
     content: &[u8],

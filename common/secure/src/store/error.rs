@@ -1,57 +1,57 @@
-//! Why a store cannot be used. Each text is one line with the cause and the remedy; the caller puts
-//! the path of the file before it.
+//! Errors from loading a store. Each message is a single line that states the cause and a fix, and
+//! the caller prefixes it with the file path.
 
 use std::fmt;
 
 use crate::certificate::{Malformed, Problem, printable};
 
-/// Why a key store, a trust store or a list of revoked certificates is refused.
+/// An error from loading a key store, trust store or revocation list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreError {
-    /// More bytes than `BYTES_MAX`.
+    /// The file has this size, which exceeds `BYTES_MAX`.
     TooLarge(usize),
-    /// Neither JKS nor PKCS12 nor PEM.
+    /// The file is not in JKS, PKCS#12 or PEM format.
     UnknownFormat,
-    /// One certificate in DER, without a store around it.
+    /// The file is a single DER-encoded certificate rather than a store.
     BareCertificate,
-    /// A store of the type JCEKS.
+    /// The store uses the unsupported JCEKS format.
     Jceks,
-    /// A store of the type BCFKS.
+    /// The store uses the unsupported BCFKS format.
     Bcfks,
-    /// The password does not open the store, or bytes of the store have changed.
+    /// The password is wrong, or the store is corrupt. The two cases cannot be distinguished.
     WrongPassword,
-    /// A field with an invalid encoding.
+    /// A field has an invalid encoding.
     Damaged(Malformed),
-    /// A PEM block that does not end or does not hold base64, and the line in which it begins.
+    /// The PEM block that starts at `line` is unterminated or is not valid base64.
     DamagedBlock { kind: String, line: usize },
-    /// A key store without a private key.
+    /// The key store contains no private key.
     NoKey,
-    /// A key store without a certificate for its key.
+    /// The key store contains no certificate for its private key.
     NoCertificate,
-    /// A trust store without a certificate that is trusted.
+    /// The trust store contains no trusted certificate.
     NothingTrusted,
-    /// A file without a list of revoked certificates.
+    /// The file contains no revocation list.
     NothingRevoked,
-    /// The certificate of the key cannot be used.
+    /// The key's certificate uses an unsupported algorithm.
     Certificate { subject: String, problem: Problem },
     /// The private key cannot be read or used.
     Key(KeyError),
 }
 
-/// Why a private key, or another encrypted part of a store, cannot be read or used.
+/// An error from loading a private key or another encrypted part of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyError {
-    /// The key is encrypted, and there is no password.
+    /// The key is encrypted, but no password was given.
     NoPassword,
-    /// The password opens the store, but not the key in it.
+    /// The key has a different password than the store that contains it.
     PasswordOfItsOwn,
-    /// An encryption that is not supported, by its name or object identifier.
+    /// The encryption scheme with this name or object identifier is not supported.
     Encryption(String),
-    /// More rounds of password hashing than the limit.
+    /// This number of password hashing rounds would exceed the limit.
     Rounds(u64),
-    /// The key is not that of the certificate with this subject.
+    /// The key does not match the certificate with this subject.
     OfAnother { subject: String },
-    /// The key is of a kind or size that is not supported.
+    /// The key's type or size is not supported.
     Unsupported(String),
 }
 

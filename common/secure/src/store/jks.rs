@@ -1,4 +1,4 @@
-//! JKS, the key store of Java 8 and before.
+//! Reads JKS, the default key store format up to Java 8.
 //!
 //! ```text
 //! FEEDFEED, version, number of entries               4 bytes each, all numbers big-endian
@@ -16,27 +16,27 @@ use super::{KeyError, StoreError};
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 
-/// Bytes of the checksum at the end of a store.
+/// The size of the checksum at the end of a store.
 pub const SEAL_BYTES: usize = SHA1_OUTPUT_LEN;
-/// Hashed with the password, so that the sum differs from a plain one.
+/// The fixed string that Java includes in the checksum after the password.
 const CHECKSUM_SALT: &[u8] = b"Mighty Aphrodite";
-/// The protection of keys: 1.3.6.1.4.1.42.2.17.1.1.
+/// The OID of Java's proprietary key encryption scheme (1.3.6.1.4.1.42.2.17.1.1).
 const KEY_PROTECTOR: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
 
-/// A private key and its chain.
+/// An encrypted private key and its certificate chain.
 pub struct Key<'a> {
     pub alias: String,
     protected: &'a [u8],
     pub chain: Vec<&'a [u8]>,
 }
 
-/// What a store holds.
+/// The entries of a JKS store.
 pub struct Jks<'a> {
     pub keys: Vec<Key<'a>>,
     pub trusted: Vec<&'a [u8]>,
 }
 
-/// Reads a store, whose first bytes are known to be those of JKS.
+/// Verifies and parses a store. The caller has already checked the JKS magic number.
 pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> {
     let damaged = Malformed { field: "end of the key store" };
     let content_length = bytes.len().checked_sub(SEAL_BYTES).ok_or(damaged)?;
@@ -73,13 +73,13 @@ pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> 
     Ok(store)
 }
 
-/// The checksum of a store with this content.
+/// Computes the checksum that follows the given content in a store.
 pub fn seal(content: &[u8], password: &str) -> Vec<u8> {
     sha1_of(&[&utf16(password), CHECKSUM_SALT, content])
 }
 
 impl Key<'_> {
-    /// The key as PKCS#8. As in Apache's server, the key must have the store's password.
+    /// Decrypts the key to PKCS#8. As in ZooKeeper, the key must use the store's password.
     pub fn open(&self, password: &str) -> Result<Vec<u8>, StoreError> {
         let mut reader = Reader::new(self.protected).inside(der::SEQUENCE, "private key")?;
         let oid = reader.inside(der::SEQUENCE, "private key")?.body(der::OID, "private key")?;
@@ -94,7 +94,7 @@ impl Key<'_> {
         let (data, checksum) = data.split_at(length);
         let password = utf16(password);
 
-        // Each sum covers the password and the sum before it; together they are as long as the key.
+        // Each block of the keystream is the hash of the password and the previous block.
         let mut mask = salt.to_vec();
         let mut plaintext = Vec::with_capacity(data.len());
         for part in data.chunks(SHA1_OUTPUT_LEN) {
@@ -135,13 +135,13 @@ impl<'a> Fields<'a> {
         Ok(self.take(4, field)?.iter().fold(0, |sum, digit| sum << 8 | usize::from(*digit)))
     }
 
-    /// Bytes after their length in 2 bytes.
+    /// Reads a byte string with a two-byte length prefix.
     fn short(&mut self, field: &'static str) -> Result<&'a [u8], Malformed> {
         let length = self.take(2, field)?;
         self.take(usize::from(length[0]) << 8 | usize::from(length[1]), field)
     }
 
-    /// Bytes after their length in 4 bytes.
+    /// Reads a byte string with a four-byte length prefix.
     fn long(&mut self, field: &'static str) -> Result<&'a [u8], Malformed> {
         let length = self.number(field)?;
         self.take(length, field)

@@ -1,7 +1,7 @@
 //! Converts a private key to the form that ring accepts, and checks it against its certificate.
 //!
-//! Java writes keys on elliptic curves without their public half, and ring refuses those; openssl
-//! writes three forms. So each key is parsed and rewritten as the PKCS#8 that ring accepts.
+//! Java omits the public key from elliptic curve keys, but ring requires it. OpenSSL writes keys in
+//! three different formats. Every key is therefore parsed and re-encoded as PKCS#8.
 
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
@@ -12,8 +12,8 @@ use crate::crypto::signing_key;
 
 const FIELD: &str = "private key";
 
-/// Rewrites the key for ring. Fails if it is not the key of the certificate, or when either of them
-/// cannot be used.
+/// Re-encodes a key for ring. Fails if the key does not match the certificate, or if either one is
+/// unsupported.
 pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'static>, StoreError> {
     if let Some(problem) = leaf.problem {
         return Err(StoreError::Certificate { subject: leaf.subject.clone(), problem });
@@ -25,13 +25,13 @@ pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'sta
     let converted = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pkcs8));
     let signer = match signing_key(&converted) {
         Ok(signer) => signer,
-        // The private and public half of an EC key do not match. The public half may be the
-        // certificate's.
+        // ring rejects an EC key whose private and public parts do not match. The public part may
+        // have been copied from the certificate.
         Err(_) if kind == oid::EC => return Err(mismatch().into()),
         Err(_) => return Err(rsa_rejection(&converted).into()),
     };
 
-    // The encodings may differ in their parameters, the keys may not.
+    // Compare only the key type and bits, because the parameters may be encoded differently.
     let derived = signer.public_key().ok_or(Malformed { field: FIELD })?;
     let derived = PublicKey::read(&derived)?;
     if derived.kind != public.kind || derived.bits != public.bits {
@@ -40,7 +40,7 @@ pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'sta
     Ok(converted)
 }
 
-/// Why ring refuses a key that is not on an elliptic curve.
+/// Explains why ring rejected a non-EC key. ring exposes the reason only as a string.
 fn rsa_rejection(key: &PrivateKeyDer<'_>) -> KeyError {
     let reason = ring::signature::RsaKeyPair::from_pkcs8(key.secret_der()).err();
     KeyError::Unsupported(match reason.map(|reason| reason.to_string()).as_deref() {
@@ -53,7 +53,7 @@ fn rsa_rejection(key: &PrivateKeyDer<'_>) -> KeyError {
 
 struct PublicKey<'a> {
     kind: &'a [u8],
-    /// The body of the curve's object identifier, for a key on an elliptic curve.
+    /// The curve's object identifier, or an empty slice if this is not an EC key.
     curve: &'a [u8],
     bits: &'a [u8],
 }
@@ -70,13 +70,13 @@ impl<'a> PublicKey<'a> {
 
 /// A key in the form that ring accepts.
 struct Rewritten<'a> {
-    /// The body of the object identifier.
+    /// The object identifier of the key type.
     kind: &'a [u8],
     pkcs8: Vec<u8>,
 }
 
-/// Writes a key as PKCS#8. None when it is on another curve than `public`, and so cannot be its
-/// key.
+/// Re-encodes a key as PKCS#8. Returns `None` if it cannot match `public` because their curves
+/// differ.
 fn to_pkcs8<'a>(
     key: &'a PrivateKeyDer<'_>,
     public: &PublicKey<'_>,
@@ -116,7 +116,7 @@ fn unsupported(cause: &str) -> StoreError {
     KeyError::Unsupported(cause.to_owned()).into()
 }
 
-/// A key on an elliptic curve, with its public half: its own, or else the certificate's.
+/// Re-encodes an EC key as PKCS#8, taking the public key from the certificate if it is missing.
 fn ec_to_pkcs8(
     content: &[u8],
     curve: Option<&[u8]>,
@@ -145,7 +145,7 @@ fn ec_to_pkcs8(
         return Ok(None);
     }
 
-    // Some programs leave out leading zeros, others add one.
+    // Some programs omit leading zeros and others add one, so normalize the length.
     let secret = &secret[secret.iter().take_while(|byte| **byte == 0).count()..];
     let zeros = size.checked_sub(secret.len()).ok_or(Malformed { field: FIELD })?;
     let secret = der::write(der::OCTETS, &[&vec![0; zeros], secret]);

@@ -1,11 +1,11 @@
-//! Key stores, trust stores and revocation lists, as they are in use with ZooKeeper: JKS, PKCS#12
-//! and PEM.
+//! Loads key stores, trust stores and revocation lists in ZooKeeper's formats: JKS, PKCS#12 and
+//! PEM.
 //!
-//! The type is found from the content, never from a name. The caller reads the file and puts its
-//! path before an error. The result is ready for rustls: anything that rustls or ring would refuse
-//! later is an error or a warning here. Opening a store can take seconds (rounds of password
-//! hashing), so do not call it on a thread that serves clients. All files are input: damaged ones
-//! are errors and cost no more than their size.
+//! The format is detected from the content, never from the file name. The caller reads the file and
+//! adds its path to any error. Anything that rustls or ring would reject later is reported here as
+//! an error or warning. Files are untrusted input, so the work spent on a corrupt file is bounded.
+//!
+//! Password hashing can take seconds, so do not load a store on a thread that serves clients.
 
 mod error;
 mod ber;
@@ -29,26 +29,27 @@ use crate::trust::Trust;
 use cipher::Budget;
 pub use error::{KeyError, StoreError};
 
-/// The largest store that is read.
+/// The maximum size of a store file.
 pub const BYTES_MAX: usize = 4 << 20;
-/// The warning for a PKCS#12 trust store that openssl has written. `zkctl migrate` of every release
-/// looks for this text, so it must not change.
+/// The warning for a PKCS#12 trust store that was written by OpenSSL. Every release of
+/// `zkctl migrate` searches for this text, so it must not change.
 pub const UNMARKED: &str = "Java would trust none of its certificates, and they are trusted here; \
     add those that are meant by keytool -importcert, or use a PEM file";
 
-/// Most rounds of password hashing for one store: a few seconds of work.
+/// The maximum number of password hashing rounds per store, which amounts to a few seconds of CPU
+/// time.
 const ROUNDS_MAX: u64 = 10_000_000;
 
-/// The longest chain that is sent to the other side.
+/// The maximum length of the certificate chain that is sent to a peer.
 const CHAIN_MAX: usize = 10;
-/// The certificates that are tried for a key of a PKCS#12 store that does not name its own.
+/// The maximum number of certificates that are tried when matching a key in a PKCS#12 store.
 const CANDIDATES_MAX: usize = 64;
-/// The keys of a store that are tried.
+/// The maximum number of keys that are tried in one store.
 const KEYS_MAX: usize = 16;
 
 /// The certificate and key of a server or client.
 pub struct Identity {
-    /// The certificate of the key first, then its issuers as far as the store has them.
+    /// The leaf certificate, followed by as many of its issuers as the store contains.
     pub chain: Vec<CertificateDer<'static>>,
     /// The key, in a form that ring accepts.
     pub key: PrivateKeyDer<'static>,
@@ -61,14 +62,14 @@ impl Clone for Identity {
 }
 
 impl fmt::Debug for Identity {
-    /// Leaves the key out: the output may end in a log.
+    /// Omits the private key, because the output may be logged.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.chain.first().and_then(|leaf| certificate::subject(leaf).ok());
         out.debug_struct("Identity").field("subject", &subject).finish_non_exhaustive()
     }
 }
 
-/// The content of a store, and warnings of one line each.
+/// The contents of a store, together with any single-line warnings from loading it.
 #[derive(Clone, Debug)]
 pub struct Loaded<T> {
     pub value: T,
@@ -77,7 +78,6 @@ pub struct Loaded<T> {
     pub skipped: Vec<String>,
 }
 
-/// The types of stores that are read.
 enum Kind {
     Jks,
     Pkcs12,
@@ -89,7 +89,7 @@ fn detect_format(bytes: &[u8]) -> Result<Kind, StoreError> {
         return Err(StoreError::TooLarge(bytes.len()));
     }
 
-    // After the tag: the length, in one byte or in as many as its first byte announces.
+    // Skip the tag and length of the outer sequence. The length may be in short or long form.
     let content = match bytes {
         [der::SEQUENCE, long @ 0x80..=0x84, rest @ ..] => rest.get(usize::from(long & 0x7f)..),
         [der::SEQUENCE, _, rest @ ..] => Some(rest),
@@ -112,7 +112,7 @@ pub fn identity(bytes: &[u8], password: &str) -> Result<Loaded<Identity>, StoreE
     identity_within(bytes, password, ROUNDS_MAX)
 }
 
-/// Reads the certificates that a trust store trusts, each once.
+/// Reads the trusted certificates from a trust store, removing duplicates.
 pub fn trusted(
     bytes: &[u8],
     password: &str,
@@ -120,7 +120,7 @@ pub fn trusted(
     trusted_within(bytes, password, ROUNDS_MAX)
 }
 
-/// Reads revocation lists in PEM.
+/// Reads the revocation lists from a PEM file.
 pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, StoreError> {
     if bytes.len() > BYTES_MAX {
         return Err(StoreError::TooLarge(bytes.len()));
@@ -131,9 +131,10 @@ pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>
     if lists.is_empty() { Err(StoreError::NothingRevoked) } else { Ok(lists) }
 }
 
-/// Passes bytes to every reader, for the fuzz targets. Few rounds of password hashing are allowed,
-/// so that a run is always short. A JKS store gets a new checksum, or else no changed byte would
-/// pass that check.
+/// Runs every store parser on the input. This is the entry point for fuzzing.
+///
+/// Password hashing is limited to keep each run short. The checksum of a JKS store is recomputed,
+/// because mutated input would otherwise never reach the parser.
 pub fn read_any(bytes: &[u8], password: &str) {
     const FEW_ROUNDS: u64 = 5000;
     let content = &bytes[..bytes.len().saturating_sub(jks::SEAL_BYTES)];
@@ -144,7 +145,7 @@ pub fn read_any(bytes: &[u8], password: &str) {
 
     let identity = identity_within(&input, password, FEW_ROUNDS);
     let trusted = trusted_within(&input, password, FEW_ROUNDS);
-    // Errors are printed for operators, so printing is tried too.
+    // Operators see these errors, so exercise their formatting too.
     let errors = [identity.err(), trusted.err(), revoked(bytes).err()];
     for error in errors.iter().flatten() {
         assert!(!error.to_string().contains('\n'));
@@ -179,7 +180,8 @@ fn identity_within(
                     id.is_some() && attributes.key_id.as_ref() == id
                 };
 
-                // The order of certificates means nothing here: Java may put an authority first.
+                // Java may store a CA certificate first, so the order does not identify the leaf.
+                // Start with the certificates that carry the key's ID.
                 let mut entries: Vec<_> = store.certificates.iter().collect();
                 entries.sort_by_key(|(_, attributes)| !has_key_id(attributes));
                 let mut certificates: Vec<&[u8]> =
@@ -202,7 +204,7 @@ fn identity_within(
     }
 }
 
-/// How suitable a key of a key store is, from best to worst.
+/// The preference order for the keys in a key store, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum KeyRank {
     Valid,
@@ -249,7 +251,7 @@ fn multiple_keys_warning(keys: usize, name: &str) -> Vec<String> {
     vec![format!("the key store holds {keys} private keys; {} is used", printable(name))]
 }
 
-/// The first key of a PEM file, and warnings.
+/// Returns the first private key in a PEM file, together with any warnings.
 fn pem_key(
     blocks: &[pem::Block<'_>],
     password: &str,
@@ -289,7 +291,7 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
     for block in blocks {
         match block.kind {
             "CERTIFICATE" | "X509 CERTIFICATE" => certificates.push(block.decode()?),
-            // openssl's trust settings follow the certificate.
+            // OpenSSL appends its trust settings to the certificate, so strip them.
             "TRUSTED CERTIFICATE" => {
                 let der = block.decode()?;
                 let certificate = der::Reader::new(&der).element(der::SEQUENCE, "certificate")?;
@@ -301,7 +303,7 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
     Ok(certificates)
 }
 
-/// Puts the certificate of the key first, if one fits.
+/// Moves the certificate that matches the key to the front, if there is one.
 fn move_leaf_first(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
     let matches_key =
         |der: &&[u8]| certificate::read(der).is_ok_and(|info| key::fitted(key, &info).is_ok());
@@ -310,7 +312,7 @@ fn move_leaf_first(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
     }
 }
 
-/// Makes an identity of a key and certificates, of which the first must be the key's.
+/// Builds an identity from a key and its certificates. The first certificate must match the key.
 fn build_identity(
     key: &PrivateKeyDer<'_>,
     certificates: &[&[u8]],
@@ -323,7 +325,7 @@ fn build_identity(
     let mut others: Vec<(&[u8], Info)> =
         others.iter().filter_map(|der| Some((*der, certificate::read(der).ok()?))).collect();
     let mut chain = vec![CertificateDer::from(leaf.to_vec())];
-    // TLS requires each certificate to be followed by that of its issuer.
+    // TLS requires each certificate to be followed by its issuer's certificate.
     while last.issuer_der != last.subject_der && chain.len() < CHAIN_MAX {
         let issuer = others.iter().position(|(_, info)| info.subject_der == last.issuer_der);
         let Some(issuer) = issuer else { break };
@@ -337,8 +339,8 @@ fn build_identity(
     Ok(Loaded { value: Identity { chain, key }, warnings, skipped: Vec::new() })
 }
 
-/// Why no chain through this authority is accepted. The signature of a root does not
-/// matter: it is trusted for its key.
+/// Returns the problem, if any, that invalidates every chain through this CA. A root's signature
+/// algorithm is irrelevant, because its key is trusted directly.
 fn authority_problem(authority: &Info) -> Option<Problem> {
     let is_root = authority.issuer_der == authority.subject_der;
     authority.problem.filter(|problem| problem.is_of_key() || !is_root)
@@ -394,15 +396,17 @@ fn trusted_within(
     Ok(Loaded { value, warnings, skipped })
 }
 
-/// The certificates with Java's mark of trust. A store that has none was written by openssl: there,
-/// those that belong to no key are trusted.
+/// Returns the certificates that have Java's trust attribute.
+///
+/// Stores written by OpenSSL lack that attribute. In that case, all certificates that do not belong
+/// to a private key are trusted.
 fn pkcs12_trusted(store: pkcs12::Pkcs12, is_marked: bool) -> Vec<Vec<u8>> {
     let ids: HashSet<_> = store.keys.iter().map(|key| key.attributes.key_id.clone()).collect();
     let is_trusted = |(der, attributes): &(Vec<u8>, pkcs12::Attributes)| {
         if is_marked {
             return attributes.is_trusted;
         }
-        // A key without an id may belong to any certificate, but not to an authority's.
+        // A key without an ID is assumed to belong to any certificate that is not a CA.
         let belongs_to_key = attributes.key_id.is_some() && ids.contains(&attributes.key_id);
         let is_authority = || certificate::read(der).is_ok_and(|info| info.is_authority);
         !belongs_to_key && (!ids.contains(&None) || is_authority())

@@ -1,4 +1,5 @@
-//! PEM: blocks of base64 between a begin line and an end line, with any other text around them.
+//! Parses PEM files, which contain base64 blocks between BEGIN and END lines. Other text is
+//! ignored.
 //!
 //! Any line ending and indentation is accepted. A block may begin on the line on which another
 //! ends, as happens when files without a final line break are concatenated.
@@ -12,7 +13,7 @@ use super::StoreError;
 const BEGIN: &[u8] = b"-----BEGIN ";
 const DASHES: &[u8] = b"-----";
 const ENCRYPTION_HEADER: &[u8] = b"DEK-Info:";
-/// Longest label of a block; a begin line with a longer one is ignored.
+/// The maximum length of a block's label. A BEGIN line with a longer label is ignored.
 const LABEL_BYTES_MAX: usize = 64;
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -23,17 +24,17 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 pub struct Block<'a> {
-    /// What the begin line names: `CERTIFICATE`.
+    /// The label from the BEGIN line, such as `CERTIFICATE`.
     pub kind: &'a str,
     body: &'a [u8],
-    /// The line in which it begins, from 1.
+    /// The number of the BEGIN line, starting at 1.
     line: usize,
     is_terminated: bool,
 }
 
 impl Block<'_> {
-    /// The value of the header `DEK-Info`, which a key has that is encrypted in OpenSSL's older form,
-    /// and what follows that line.
+    /// Returns the value of the `DEK-Info` header and the data after it. Only keys that use
+    /// OpenSSL's legacy encryption have this header.
     fn encryption(&self) -> Option<(&str, &[u8])> {
         let rest = self.body[find(self.body, ENCRYPTION_HEADER)? + ENCRYPTION_HEADER.len()..]
             .trim_ascii_start();
@@ -41,12 +42,12 @@ impl Block<'_> {
         Some((std::str::from_utf8(value).ok()?, rest))
     }
 
-    /// How the bytes are encrypted, if a header has that.
+    /// Returns the cipher and IV from the `DEK-Info` header, if there is one.
     pub fn cipher(&self) -> Option<&str> {
         self.encryption().map(|(value, _)| value)
     }
 
-    /// The bytes that the block holds.
+    /// Decodes the block's base64 content.
     pub fn decode(&self) -> Result<Vec<u8>, StoreError> {
         let damaged = || StoreError::DamagedBlock { kind: self.kind.to_owned(), line: self.line };
         let body = self.encryption().map_or(self.body, |(_, rest)| rest);
@@ -59,12 +60,12 @@ impl Block<'_> {
     }
 }
 
-/// True when the bytes hold the beginning of a block.
+/// Returns whether the input contains a BEGIN line.
 pub fn is_pem(bytes: &[u8]) -> bool {
     find(bytes, BEGIN).is_some()
 }
 
-/// The blocks of a file, in their order.
+/// Returns all blocks in file order.
 pub fn blocks(bytes: &[u8]) -> Vec<Block<'_>> {
     let mut blocks = Vec::new();
     let mut rest = bytes;
@@ -73,7 +74,7 @@ pub fn blocks(bytes: &[u8]) -> Vec<Block<'_>> {
         line += count_lines(&rest[..start]);
         rest = &rest[start + BEGIN.len()..];
         let Some((kind, after)) = split_label(rest) else { continue };
-        // Base64 holds no dashes, so the next ones belong to the end line.
+        // Base64 contains no dashes, so the next run of dashes should start the END line.
         let length = find(after, DASHES).unwrap_or(after.len());
         let (body, end) = after.split_at(length);
         let is_terminated = end
@@ -87,7 +88,7 @@ pub fn blocks(bytes: &[u8]) -> Vec<Block<'_>> {
     blocks
 }
 
-/// The kind that a begin line names, and what follows the line.
+/// Splits the text after `BEGIN` into the label and everything after the closing dashes.
 fn split_label(rest: &[u8]) -> Option<(&str, &[u8])> {
     let start = &rest[..rest.len().min(LABEL_BYTES_MAX + DASHES.len())];
     let length = find(start, DASHES)?;

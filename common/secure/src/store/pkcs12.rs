@@ -1,10 +1,10 @@
-//! PKCS#12, the key store of openssl and of Java since version 9.
+//! Reads PKCS#12, the key store format of OpenSSL and the default since Java 9.
 //!
 //! ```text
-//! PFX: 3, content (data), MAC over the content made with the password (may be absent)
-//! content: a list of parts, each plain or encrypted
-//! part: a list of bags
-//! bag: kind, value, attributes (name, id shared by key and certificate, Java's mark of trust)
+//! PFX      version 3, content, optional password-based MAC over the content
+//! content  a list of parts, each either unencrypted or encrypted
+//! part     a list of bags
+//! bag      type, value, attributes (name, key ID, Java's trust attribute)
 //! ```
 
 use super::cipher::{self, Budget};
@@ -12,45 +12,46 @@ use super::{KeyError, StoreError, ber};
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 
-/// Bags may hold lists of bags. No known program writes such a list.
+/// The maximum nesting depth of bags. The format allows nesting, but no known program uses it.
 const DEPTH_MAX: usize = 4;
 
-/// PKCS#7: 1.2.840.113549.1.7, plus one arc: 1 plain data, 6 encrypted data.
+/// The OID prefix of the PKCS#7 content types (1.2.840.113549.1.7). The next arc is 1 for
+/// unencrypted data and 6 for encrypted data.
 const PKCS7: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7];
-/// Kinds of bags: 1.2.840.113549.1.12.10.1, plus one arc.
+/// The OID prefix of the bag types (1.2.840.113549.1.12.10.1).
 const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 10, 1];
 const X509: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 22, 1];
 const FRIENDLY_NAME: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 20];
 const LOCAL_KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 21];
-/// Java's mark of a certificate that is trusted: 2.16.840.1.113894.746875.1.1.
+/// The attribute that Java uses to mark a trusted certificate (2.16.840.1.113894.746875.1.1).
 const TRUSTED: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b, 1, 1];
 
-/// The attributes of a bag.
 #[derive(Clone, Debug, Default)]
 pub struct Attributes {
     pub name: String,
-    /// The id that a key shares with its certificate.
+    /// The ID that links a key to its certificate.
     pub key_id: Option<Vec<u8>>,
     pub is_trusted: bool,
 }
 
-/// A private key.
+/// A private key entry, which may still be encrypted.
 pub struct Key {
     der: Vec<u8>,
     is_encrypted: bool,
     pub attributes: Attributes,
 }
 
-/// What a store holds.
+/// The entries of a PKCS#12 store.
 #[derive(Default)]
 pub struct Pkcs12 {
-    /// True once the password has passed the MAC or decrypted a part.
+    /// Whether the password is known to be correct, because it verified the MAC or decrypted a
+    /// part.
     is_password_verified: bool,
     pub keys: Vec<Key>,
     pub certificates: Vec<(Vec<u8>, Attributes)>,
 }
 
-/// Reads a store. Keys stay encrypted until `Pkcs12::open`.
+/// Parses a store. Its keys remain encrypted until they are passed to `Pkcs12Store::private_key`.
 pub fn read(bytes: &[u8], password: &str, budget: &mut Budget) -> Result<Pkcs12, StoreError> {
     let bytes = ber::definite(bytes)?;
     let mut reader = Reader::new(&bytes).inside(der::SEQUENCE, "key store")?;
@@ -88,7 +89,7 @@ pub fn read(bytes: &[u8], password: &str, budget: &mut Budget) -> Result<Pkcs12,
     Ok(store)
 }
 
-/// The bytes in an OCTET STRING within `[0]`.
+/// Reads an OCTET STRING that is wrapped in a `[0]` tag.
 fn octets<'a>(reader: &mut Reader<'a>, field: &'static str) -> Result<&'a [u8], Malformed> {
     reader.inside(der::context(0), field)?.body(der::OCTETS, field)
 }
@@ -111,7 +112,7 @@ fn decrypt_part(
 }
 
 impl Pkcs12 {
-    /// A key of this store as PKCS#8.
+    /// Returns one of this store's keys as PKCS#8, decrypting it if necessary.
     pub fn open(
         &self,
         key: &Key,
@@ -163,7 +164,7 @@ impl Pkcs12 {
     }
 }
 
-/// Decrypts an EncryptedPrivateKeyInfo, which PEM files hold too.
+/// Decrypts an EncryptedPrivateKeyInfo. This structure also occurs in PEM files.
 pub fn decrypt_key(der: &[u8], password: &str, budget: &mut Budget) -> Result<Vec<u8>, StoreError> {
     let mut reader = Reader::new(der).inside(der::SEQUENCE, "private key")?;
     let algorithm = reader.inside(der::SEQUENCE, "private key")?;

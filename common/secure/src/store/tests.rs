@@ -22,7 +22,7 @@ fn parameters(name: &str) -> CertificateParams {
     parameters
 }
 
-/// The PEM of an authority, of another below it, and of a certificate and key below that.
+/// A root CA, an intermediate CA, and a leaf certificate with its key, all PEM-encoded.
 struct Pems {
     root: String,
     middle: String,
@@ -63,7 +63,7 @@ fn stores_of_java_are_read() {
 
 #[test]
 fn a_store_whose_lengths_are_not_announced_is_read() {
-    /// Writes elements without lengths, and octet strings in two pieces.
+    /// Re-encodes elements with indefinite lengths, and splits each octet string into two chunks.
     fn write_ber(mut rest: der::Reader<'_>, out: &mut Vec<u8>) {
         while !rest.is_empty() {
             let element = rest.any("element").unwrap();
@@ -167,11 +167,11 @@ fn a_store_that_repeats_itself_costs_no_more_than_its_size() {
 #[test]
 fn rounds_of_hashing_are_bounded() {
     let store = bytes(samples::PKCS12);
-    // The seal, the certificates and the key cost 50 each.
+    // The MAC, the certificates and the key take 50 rounds each.
     assert!(identity_within(&store, PASSWORD, 150).is_ok());
     let error = identity_within(&store, PASSWORD, 149).unwrap_err();
     assert_eq!(error, KeyError::Rounds(50).into());
-    // The last number of the file is that of the seal.
+    // The last integer in the file is the MAC's round count.
     let mut reader = der::Reader::new(&store).inside(der::SEQUENCE, "store").unwrap();
     let [version, content, mac] = [(); 3].map(|()| reader.any("part").unwrap());
     let mac = mac.body.strip_suffix(&[der::INTEGER, 1, 50]).unwrap();
@@ -180,8 +180,8 @@ fn rounds_of_hashing_are_bounded() {
     assert_eq!(identity(&costly, PASSWORD).unwrap_err(), KeyError::Rounds(0x7fff_ffff).into());
 }
 
-/// Goal: no damage to a store, however made, ends in a panic. Method: bytes of good stores are
-/// changed, left out and repeated at random from a seed.
+/// Goal: a corrupt store never causes a panic. Method: randomly change, remove and repeat bytes in
+/// valid stores, using a fixed seed.
 #[test]
 fn damaged_stores_are_errors() {
     let Pems { root, leaf, key, .. } = pems();

@@ -1,10 +1,9 @@
-//! The GSSAPI of MIT Kerberos, in functions that are safe to call.
+//! Safe wrappers around the GSSAPI functions of MIT Kerberos.
 //!
-//! The library is opened at run time, so that a program needs it only if it is configured to use
-//! Kerberos. It stays open for as long as the process lives: it keeps data of each thread. Its
-//! objects belong to no thread, but each is used by one at a time, which `&mut` and ownership
-//! ensure. Calls may read files and ask a KDC, so they can take seconds. Errors are the library's
-//! own texts.
+//! The library is loaded at run time, so it is required only if Kerberos is configured. It is never
+//! unloaded, because it keeps thread-local data. Its objects can move between threads but must not
+//! be used concurrently, which ownership and `&mut` enforce. Calls may read files or contact a KDC,
+//! so they can block for seconds. Errors contain the library's own messages.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
@@ -14,24 +13,25 @@ use super::realms::Realms;
 
 const LIBRARY: &CStr = c"libgssapi_krb5.so.2";
 
-/// Kerberos 5, the only mechanism that is used: 1.2.840.113554.1.2.2.
+/// The OID of Kerberos 5, the only mechanism in use (1.2.840.113554.1.2.2).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
-/// A name `service/host@REALM`: 1.2.840.113554.1.2.2.1.
+/// The OID of the name type `service/host@REALM` (1.2.840.113554.1.2.2.1).
 const PRINCIPAL: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
-/// A name `service@host`: 1.2.840.113554.1.2.1.4.
+/// The OID of the name type `service@host` (1.2.840.113554.1.2.1.4).
 const HOST_BASED: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04";
 
 const INITIATE: c_int = 1;
 const ACCEPT: c_int = 2;
-/// Detect replays and reordering, sign, encrypt: what Java asks for.
+/// The context flags that Java requests: replay detection, sequencing, confidentiality and
+/// integrity.
 const FLAGS: u32 = 4 | 8 | 16 | 32;
 const CONTINUE_NEEDED: u32 = 1;
-/// The bits of a status that mean errors; the others are informational.
+/// The bits of a major status that indicate an error. The remaining bits are informational.
 const ERROR_MASK: u32 = 0xffff_0000;
-/// The kinds of status: the interface's own, and the mechanism's.
+/// The status type of generic GSSAPI codes, as opposed to mechanism-specific codes.
 const GENERAL_STATUS: c_int = 1;
 const MECHANISM_STATUS: c_int = 2;
-/// A status has one line of text, or few.
+/// The maximum number of message lines that are read for one status. Most have only one.
 const STATUS_LINES_MAX: usize = 8;
 
 type Handle = *mut c_void;
@@ -66,8 +66,8 @@ struct Pairs {
     elements: *const Pair,
 }
 
-/// The functions of the library, with the types of its header. The first parameter is always where
-/// it writes the mechanism's own status.
+/// The library's functions, with the signatures from its C header. Each one writes the minor
+/// (mechanism-specific) status to its first parameter.
 struct Functions {
     accept: unsafe extern "C" fn(
         *mut u32,
@@ -147,14 +147,14 @@ struct Functions {
     realms: Realms,
 }
 
-/// The open library.
+/// A handle to the loaded GSSAPI library.
 #[derive(Clone, Copy)]
 pub struct Library {
     functions: &'static Functions,
 }
 
 impl Library {
-    /// Opens the library, or returns the one that is open. The error is the loader's.
+    /// Loads the library unless it is already loaded. Errors come from the dynamic loader.
     pub fn load() -> Result<Library, String> {
         static FUNCTIONS: OnceLock<Functions> = OnceLock::new();
         if let Some(functions) = FUNCTIONS.get() {
@@ -164,12 +164,13 @@ impl Library {
         Ok(Library { functions: FUNCTIONS.get_or_init(|| functions) })
     }
 
-    /// A name of the form `service/host@REALM`, or without a realm for the default one.
+    /// Imports a name of the form `service/host@REALM`. If the realm is omitted, the default
+    /// applies.
     pub fn principal(self, text: &str) -> Result<Name, String> {
         self.import_name(text, PRINCIPAL)
     }
 
-    /// The name of a service on a host. The library canonicalizes the host as `krb5.conf`
+    /// Imports the name of a service on a host. The library canonicalizes the host as `krb5.conf`
     /// specifies, which may involve DNS lookups.
     pub fn host_based_service(self, service: &str, host: &str) -> Result<Name, String> {
         self.import_name(&format!("{service}@{host}"), HOST_BASED)
@@ -178,22 +179,25 @@ impl Library {
     fn import_name(self, text: &str, kind: &[u8]) -> Result<Name, String> {
         let mut name = Name { library: self, raw: null_mut() };
         let mut minor = 0;
-        // SAFETY: the text and the kind are only read during the call, and the name is ours to
-        // release.
+        // SAFETY: `text` and `kind` outlive the call, which only reads them. `name` takes ownership
+        // of the result.
         let major = unsafe {
             (self.functions.import)(&mut minor, &input(text.as_bytes()), &oid(kind), &mut name.raw)
         };
         self.check(major, minor).map(|()| name)
     }
 
-    /// The realm that `[domain_realm]` of `krb5.conf` gives to a host; empty if it gives none.
+    /// Looks up a host in the `[domain_realm]` section of `krb5.conf`. Returns an empty string if
+    /// there is no mapping.
     pub fn realm_of(self, host: &str) -> Result<String, String> {
         self.functions.realms.of(host)
     }
 
-    /// A credential that accepts clients with the keys of this name in a keytab, or with all of
-    /// them. Replays are detected in memory. MIT's library can do that from version 1.18 on; an
-    /// older one writes its own file.
+    /// Acquires a credential for accepting clients. It uses the keytab's entries for `name`, or all
+    /// entries if `name` is `None`.
+    ///
+    /// The replay cache is kept in memory, which requires MIT Kerberos 1.18 or later. Older
+    /// versions use their default cache file.
     pub fn acceptor(self, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
         let keytab = (c"keytab", keytab);
         if let Some(cache) = super::replays::cache()
@@ -204,8 +208,8 @@ impl Library {
         self.credential(name, ACCEPT, &[keytab])
     }
 
-    /// A credential from the user's ticket cache, or from a keytab. Tickets from a keytab are kept
-    /// in memory, under `cache`.
+    /// Acquires a client credential from the user's ticket cache or from a keytab. Tickets obtained
+    /// with a keytab are stored in the in-memory cache named `cache`.
     pub fn initiator(
         self,
         name: Option<&Name>,
@@ -242,8 +246,9 @@ impl Library {
         let name = name.map_or(null_mut(), |name| name.raw);
         let mut credential = Credential { library: self, raw: null_mut() };
         let mut minor = 0;
-        // SAFETY: name, mechanisms and store live for the whole call, which only reads them; the
-        // last two results are not asked for; the credential is ours to release.
+        // SAFETY: `name`, `mechanisms` and `store` outlive the call, which only reads them. The
+        // last two outputs are optional and may be null. `credential` takes ownership of the
+        // result.
         let major = unsafe {
             (self.functions.acquire)(
                 &mut minor,
@@ -260,18 +265,19 @@ impl Library {
         self.check(major, minor).map(|()| credential)
     }
 
-    /// Runs a call that fills a buffer, copies what it has written, and releases it.
+    /// Runs a call that allocates an output buffer, and returns its status and a copy of the
+    /// output. The buffer is then released.
     fn output(self, call: impl FnOnce(&mut Buffer) -> u32) -> (u32, Vec<u8>) {
         let mut buffer = Buffer { length: 0, value: null_mut() };
         let major = call(&mut buffer);
         let mut bytes = Vec::new();
         if !buffer.value.is_null() {
-            // SAFETY: the library has set both fields: `length` bytes are valid until they are
-            // released.
+            // SAFETY: the library set both fields, so `value` points to `length` valid bytes until
+            // the buffer is released.
             let written = unsafe { std::slice::from_raw_parts(buffer.value.cast(), buffer.length) };
             bytes.extend_from_slice(written);
         }
-        // SAFETY: the buffer is as the library has left it, or empty, which it allows.
+        // SAFETY: the buffer was either filled by the library or is still empty, which is allowed.
         unsafe { (self.functions.release_buffer)(&mut 0, &mut buffer) };
         (major, bytes)
     }
@@ -280,7 +286,8 @@ impl Library {
         if major & ERROR_MASK == 0 {
             return Ok(());
         }
-        // The mechanism's own text is the precise one; 0 means that the fault is not its own.
+        // Prefer the mechanism's message, which is more specific. A minor status of 0 means that
+        // the error did not come from the mechanism.
         let text = if minor == 0 { String::new() } else { self.status(minor, MECHANISM_STATUS) };
         Err(if text.is_empty() { self.status(major, GENERAL_STATUS) } else { text })
     }
@@ -291,7 +298,7 @@ impl Library {
         let mut message_context = 0;
         while lines.len() < STATUS_LINES_MAX {
             let (major, line) = self.output(|buffer| {
-                // SAFETY: every pointer is to a value that lives for the whole call.
+                // SAFETY: every pointer refers to a value that outlives the call.
                 unsafe {
                     let status_of = self.functions.status;
                     status_of(&mut 0, status, kind, &kerberos, &mut message_context, buffer)
@@ -300,7 +307,8 @@ impl Library {
             if major & ERROR_MASK != 0 {
                 break;
             }
-            // It may contain names from the other side's token, and goes to the log.
+            // Sanitize the message, because it is logged and may contain names from the peer's
+            // token.
             lines.push(String::from_utf8_lossy(&line).replace(char::is_control, "?"));
             if message_context == 0 {
                 break;
@@ -312,20 +320,20 @@ impl Library {
 
 impl Functions {
     fn load() -> Result<Functions, String> {
-        // SAFETY: the name ends with a zero byte. Opening runs the library's initialization, which
-        // has no conditions.
+        // SAFETY: the name is null-terminated, and the library's initializers have no
+        // preconditions.
         let library = unsafe { libc::dlopen(LIBRARY.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) };
         if library.is_null() {
-            // SAFETY: after a failure this is a text of the loader, which belongs to this thread.
+            // SAFETY: `dlerror` has no preconditions, and its message is thread-local.
             let text = unsafe { libc::dlerror() };
             if text.is_null() {
                 return Err(format!("{} cannot be opened", LIBRARY.to_string_lossy()));
             }
-            // SAFETY: it is not null, ends with a zero byte, and is copied at once.
+            // SAFETY: `text` is a non-null, null-terminated string, and is copied immediately.
             return Err(unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned());
         }
 
-        // SAFETY: the fields have the types that the library's header gives to these names.
+        // SAFETY: each field's type matches the function's declaration in the library's header.
         unsafe {
             Ok(Functions {
                 accept: symbol(library, c"gss_accept_sec_context")?,
@@ -353,22 +361,22 @@ impl Functions {
     }
 }
 
-/// A function of the library.
+/// Looks up a function in the loaded library.
 ///
 /// # Safety
-/// `F` must be the type of a function pointer, with the parameters that the function has.
+/// `F` must be a function pointer type that matches the function's actual signature.
 unsafe fn symbol<F: Copy>(library: Handle, name: &CStr) -> Result<F, String> {
     const { assert!(size_of::<F>() == size_of::<Handle>()) };
-    // SAFETY: the library is open, and the name ends with a zero byte.
+    // SAFETY: the library is loaded, and the name is null-terminated.
     let address = unsafe { libc::dlsym(library, name.as_ptr()) };
     if address.is_null() {
         return Err(format!("{} has no {}", LIBRARY.to_string_lossy(), name.to_string_lossy()));
     }
-    // SAFETY: the caller promises the type; the sizes are the same, and it is not null.
+    // SAFETY: the caller guarantees the type. The size and the null case are checked above.
     Ok(unsafe { std::mem::transmute_copy(&address) })
 }
 
-/// Bytes for a call that only reads them.
+/// Wraps a slice in a buffer descriptor. The library must only read from it.
 fn input(bytes: &[u8]) -> Buffer {
     Buffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
 }
@@ -383,23 +391,23 @@ pub struct Name {
     raw: Handle,
 }
 
-// SAFETY: the library's objects belong to no thread.
+// SAFETY: GSSAPI objects are not tied to the thread that created them.
 unsafe impl Send for Name {}
 
 impl Name {
-    /// The full principal, with the realm.
+    /// Returns the full principal, including the realm.
     pub fn text(&self) -> Result<String, String> {
         let functions = self.library.functions;
         let mut full = Name { library: self.library, raw: null_mut() };
         let mut minor = 0;
-        // SAFETY: both names and the mechanism live for the whole call; the new name is ours to
-        // release.
+        // SAFETY: both names and the mechanism outlive the call. `full` takes ownership of the
+        // result.
         let major = unsafe {
             (functions.canonicalize)(&mut minor, self.raw, &oid(KERBEROS), &mut full.raw)
         };
         self.library.check(major, minor)?;
 
-        // SAFETY: as above; the kind of the name is not asked for.
+        // SAFETY: `full` is a valid name that outlives the call. The name type output may be null.
         let call = |text: &mut Buffer| unsafe {
             (functions.display)(&mut minor, full.raw, text, null_mut())
         };
@@ -411,56 +419,56 @@ impl Name {
 
 impl Drop for Name {
     fn drop(&mut self) {
-        // SAFETY: the name is ours, or null, which the library allows.
+        // SAFETY: the handle is either owned by this value or null, which the library allows.
         unsafe { (self.library.functions.release_name)(&mut 0, &mut self.raw) };
     }
 }
 
-/// Keys or tickets.
+/// A handle to a server's keys or a client's tickets.
 pub struct Credential {
     library: Library,
     raw: Handle,
 }
 
-// SAFETY: the library's objects belong to no thread.
+// SAFETY: GSSAPI objects are not tied to the thread that created them.
 unsafe impl Send for Credential {}
 
 impl Drop for Credential {
     fn drop(&mut self) {
-        // SAFETY: the credential is ours, or null, which the library allows.
+        // SAFETY: the handle is either owned by this value or null, which the library allows.
         unsafe { (self.library.functions.release_credential)(&mut 0, &mut self.raw) };
     }
 }
 
-/// One side of a connection.
+/// The GSSAPI security context for one side of a connection.
 pub struct Context {
     library: Library,
     raw: Handle,
 }
 
-// SAFETY: the library's objects belong to no thread, and all calls that change this one need
-// `&mut`.
+// SAFETY: GSSAPI objects are not tied to the thread that created them, and every call that modifies
+// the context requires `&mut`.
 unsafe impl Send for Context {}
 
-/// The result of a step of the handshake.
+/// The result of one handshake step.
 pub struct Handshake {
-    /// For the other side; may be empty.
+    /// The token to send to the peer, which may be empty.
     pub token: Vec<u8>,
-    /// False if another token of the other side is needed.
+    /// Whether the handshake is complete, so that no further token is needed from the peer.
     pub is_complete: bool,
 }
 
 impl Context {
-    /// A context before its handshake.
+    /// Creates an empty context, which the first handshake step initializes.
     pub fn new(library: Library) -> Context {
         Context { library, raw: null_mut() }
     }
 
-    /// Takes a token of a client.
+    /// Processes a handshake token from a client.
     pub fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<Handshake, String> {
         let mut minor = 0;
-        // SAFETY: the token is only read; the context is ours, and null before the first call; the
-        // results that are null are not asked for, which the library allows.
+        // SAFETY: the call only reads the token. The context handle is owned by `self`, and is null
+        // before the first call. All other null arguments are optional.
         let call = |output: &mut Buffer| unsafe {
             (self.library.functions.accept)(
                 &mut minor,
@@ -481,7 +489,7 @@ impl Context {
         Ok(Handshake { token, is_complete: major & CONTINUE_NEEDED == 0 })
     }
 
-    /// Begins a handshake with a service, or takes its token.
+    /// Starts a handshake with a service, or continues it with the service's token.
     pub fn initiate(
         &mut self,
         credential: &Credential,
@@ -489,7 +497,8 @@ impl Context {
         token: &[u8],
     ) -> Result<Handshake, String> {
         let mut minor = 0;
-        // SAFETY: as in `accept`.
+        // SAFETY: the call only reads the token and the service name. The context handle is owned
+        // by `self`, and is null before the first call. All other null arguments are optional.
         let call = |output: &mut Buffer| unsafe {
             (self.library.functions.initiate)(
                 &mut minor,
@@ -512,12 +521,13 @@ impl Context {
         Ok(Handshake { token, is_complete: major & CONTINUE_NEEDED == 0 })
     }
 
-    /// The principal of the side that began, after the handshake.
+    /// Returns the client's principal once the handshake is complete.
     pub fn initiator(&self) -> Result<String, String> {
         let mut name = Name { library: self.library, raw: null_mut() };
         let mut minor = 0;
         self.check_open()?;
-        // SAFETY: the context is open; the name is ours to release; the rest is not asked for.
+        // SAFETY: the context is initialized, and `name` takes ownership of the result. The other
+        // outputs are optional and may be null.
         let major = unsafe {
             (self.library.functions.inquire)(
                 &mut minor,
@@ -535,7 +545,7 @@ impl Context {
         name.text()
     }
 
-    /// Signs a message, which stays readable.
+    /// Signs a message without encrypting it.
     pub fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
         self.check_open()?;
         let mut minor = 0;
@@ -556,11 +566,12 @@ impl Context {
         self.library.check(major, minor).map(|()| token)
     }
 
-    /// Checks the signature of a message, and that it is the next one.
+    /// Verifies a token's signature and sequence number, and returns the message inside it.
     pub fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
         self.check_open()?;
         let mut minor = 0;
-        // SAFETY: as in `wrap`.
+        // SAFETY: the context is open, the token is only read, and the result is released by
+        // `output`.
         let call = |output: &mut Buffer| unsafe {
             (self.library.functions.unwrap)(
                 &mut minor,
@@ -573,7 +584,7 @@ impl Context {
         };
         let (major, message) = self.library.output(call);
         self.library.check(major, minor)?;
-        // The lower bits mean a message that came twice or out of order.
+        // The informational bits indicate a duplicate or out-of-order message.
         if major != 0 {
             return Err("the message is a repetition or out of order".to_string());
         }
@@ -588,7 +599,7 @@ impl Context {
 impl Drop for Context {
     fn drop(&mut self) {
         if !self.raw.is_null() {
-            // SAFETY: the context is ours, and no last token is asked for.
+            // SAFETY: this value owns the context, and the output token may be null.
             unsafe { (self.library.functions.delete_context)(&mut 0, &mut self.raw, null_mut()) };
         }
     }

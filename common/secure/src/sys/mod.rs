@@ -1,4 +1,5 @@
-//! The system's GSSAPI library, loaded on first use: the only module of this crate with `unsafe`.
+//! Bindings to the system's GSSAPI library. This is the only module in the crate that uses
+//! `unsafe`.
 
 mod realms;
 mod replays;

@@ -1,15 +1,16 @@
-//! The realm of a host, by the Kerberos library below GSSAPI.
+//! Looks up a host's realm by calling the Kerberos library directly.
 //!
-//! GSSAPI finds the realm only for a name that it first sends through DNS, forward and reverse.
+//! GSSAPI can find the realm too, but only after forward and reverse DNS lookups of the host name.
 
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::ptr::null_mut;
 
 type Context = *mut c_void;
-/// Texts, with a null after the last.
+/// A null-terminated array of C strings.
 type List = *mut *mut c_char;
 
-/// The functions of the library, with the types of its header. They return 0 for success.
+/// The library's realm lookup functions, with the signatures from its C header. A return value of 0
+/// means success.
 pub struct Realms {
     pub open: unsafe extern "C" fn(*mut Context) -> i32,
     pub close: unsafe extern "C" fn(Context),
@@ -18,14 +19,15 @@ pub struct Realms {
 }
 
 impl Realms {
-    /// Empty if `krb5.conf` gives the host no realm.
+    /// Returns the realm that `krb5.conf` maps the host to, or an empty string if there is none.
     pub fn of(&self, host: &str) -> Result<String, String> {
         let host = CString::new(host).map_err(|_| "the host contains a zero byte")?;
         let mut context = null_mut();
         let mut list = null_mut();
         let mut realm = String::new();
-        // SAFETY: the context is used only if it was opened, and the list only if it was filled. Its
-        // first entry is null or a text, which is copied before the list is released.
+        // SAFETY: the context and the list are used only after they were created successfully. The
+        // list's first entry is either null or a C string, which is copied before the list is
+        // freed.
         unsafe {
             if (self.open)(&mut context) != 0 {
                 return Err("krb5.conf cannot be read; kinit shows the reason".to_string());

@@ -1,17 +1,19 @@
-//! Where the Kerberos library notes the tickets that it has accepted, so that none is accepted twice.
+//! Provides the replay cache, which prevents the Kerberos library from accepting a token twice.
 //!
-//! It knows only files, and by default one in `/var/tmp`, which a read-only root lacks. So it gets a
-//! file in memory. As with Java's cache, its content ends with the process.
+//! The library supports only file-based caches. Its default location, `/var/tmp`, is not writable
+//! on a read-only root file system, so we give it an in-memory file instead. As in Java, the cache
+//! is lost when the process exits.
 
 use std::fs::File;
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::sync::OnceLock;
 
-/// The library's name for the cache. `None` if the system has no such files, or no `/proc`.
+/// Returns the cache name to pass to the library, or `None` if `memfd_create` or `/proc` is
+/// unavailable.
 pub fn cache() -> Option<&'static str> {
     static CACHE: OnceLock<(File, String)> = OnceLock::new();
     if CACHE.get().is_none() {
-        // SAFETY: the name ends with a zero byte.
+        // SAFETY: the name is null-terminated.
         let descriptor = unsafe { libc::memfd_create(c"replays".as_ptr(), libc::MFD_CLOEXEC) };
         if descriptor < 0 {
             return None;

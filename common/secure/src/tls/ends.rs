@@ -1,4 +1,4 @@
-//! The two ends of TLS. Each is built from the settings once, and opens connections.
+//! TLS server and client endpoints. Each is built once from the settings and then creates streams.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -25,30 +25,30 @@ use super::stats::{Handshake, Stats};
 use super::stream::TlsStream;
 use super::verify::Verifier;
 
-/// Servers whose sessions a client remembers.
+/// The capacity of a client's session resumption cache.
 const SESSIONS_MAX: usize = 64;
-/// The server sends clients the trusted subjects, or none if they take more than these bytes. Java refuses a
-/// message above 32 KiB.
+/// The maximum total size of the trusted subject names that a server sends to clients. If they are
+/// larger, none are sent, because Java rejects handshake messages over 32 KiB.
 const HINT_BYTES_MAX: usize = 30_000;
 
-/// Why settings cannot be used, or a name cannot be dialled.
+/// An error caused by unusable TLS settings or an invalid server name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// A server has no certificate or no private key.
     NoCertificate,
-    /// Nothing is trusted, though the other side's certificates are to be checked.
+    /// Peer certificates must be verified, but no certificate is trusted.
     NothingTrusted,
     /// Our own certificate, or its key, cannot be used.
     Certificate { subject: String, cause: String },
-    /// A certificate of the trust store cannot be read.
+    /// A certificate in the trust store cannot be parsed.
     Trusted { subject: String, cause: String },
-    /// A list of revoked certificates cannot be read.
+    /// A revocation list is malformed or unsupported.
     Revoked { cause: String },
-    /// TLS 1.2 is enabled, and no cipher suite that was named for it is supported.
+    /// TLS 1.2 is enabled, but none of its configured cipher suites is supported.
     NoCiphers,
-    /// This is neither a host name nor an address.
+    /// The server name is neither a valid host name nor an IP address.
     Name(String),
-    /// The system has no random numbers, or rustls rejects the settings.
+    /// The system's random number generator failed, or rustls rejected the settings.
     Other(String),
 }
 
@@ -88,10 +88,10 @@ impl fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
-/// The server's end. Clones are cheap and share everything.
+/// A TLS server endpoint. Clones are cheap and share all state.
 ///
-/// Sessions are resumed by tickets whose keys live and end with this object: after new settings no
-/// client can resume a session that only the old certificate or trust store allowed.
+/// Each endpoint has its own session ticket keys. After a reload, clients therefore cannot resume
+/// sessions that only the old certificate or trust store allowed.
 #[derive(Clone, Debug)]
 pub struct Server {
     config: Arc<ServerConfig>,
@@ -100,7 +100,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Checks the settings and prepares connections.
+    /// Validates the settings and builds a server endpoint from them.
     pub fn new(settings: &Settings) -> Result<Server, Refusal> {
         let key = match &settings.key {
             Some(key) if !settings.chain.is_empty() => key,
@@ -124,7 +124,7 @@ impl Server {
         let mut config = builder.with_cert_resolver(certified_key(&settings.chain, key)?);
         config.ticketer = Ticketer::new().map_err(setup_failure)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
-        // Each costs the server an encryption and 1 KB on the wire, and clients use one.
+        // Clients need only one ticket, and each extra one costs an encryption and 1 KB of traffic.
         config.send_tls13_tickets = 1;
 
         let stats = Stats::default();
@@ -138,7 +138,7 @@ impl Server {
         Ok(Server { config: Arc::new(config), verifier, stats: Arc::new(stats) })
     }
 
-    /// A connection that a client has opened.
+    /// Creates the stream for an accepted connection.
     pub fn open(&self) -> TlsStream {
         TlsStream::new(
             Engine::server(self.config.clone()),
@@ -147,15 +147,15 @@ impl Server {
         )
     }
 
-    /// As [`Server::open`], for a caller that checks the client further: a complete handshake is
-    /// counted only by [`TlsStream::count_as`].
+    /// Creates a stream like [`Self::open`], for callers that run further checks on the client. A
+    /// completed handshake is not counted until they call [`TlsStream::count_as`].
     pub fn open_on_probation(&self) -> TlsStream {
         let mut handshake = Handshake::new(&self.stats, false);
         handshake.is_on_probation = true;
         TlsStream::new(Engine::server(self.config.clone()), self.verifier.clone(), handshake)
     }
 
-    /// Where its handshakes are counted.
+    /// Returns the statistics in which this endpoint counts its handshakes.
     pub fn stats(&self) -> &Arc<Stats> {
         &self.stats
     }
@@ -166,7 +166,7 @@ impl Server {
     }
 }
 
-/// The client's end. Clones are cheap and share everything, the remembered sessions too.
+/// A TLS client endpoint. Clones are cheap and share all state, including the session cache.
 #[derive(Clone, Debug)]
 pub struct Client {
     config: Arc<ClientConfig>,
@@ -175,7 +175,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Checks the settings and prepares connections.
+    /// Validates the settings and builds a client endpoint from them.
     pub fn new(settings: &Settings) -> Result<Client, Refusal> {
         let provider = provider(settings, true);
         let verifier = verifier(settings, &provider)?;
@@ -194,12 +194,12 @@ impl Client {
         Ok(Client { config: Arc::new(config), verifier, stats: Arc::default() })
     }
 
-    /// A connection to a server, by its host name or its address as text. Its first bytes wait for
-    /// [`TlsStream::flush`].
+    /// Creates a stream to the server with the given host name or IP address. The ClientHello is
+    /// queued until [`TlsStream::flush`] is called.
     pub fn open(&self, name: &str) -> Result<TlsStream, Refusal> {
         let server = match ServerName::try_from(name) {
             Ok(server) => server.to_owned(),
-            // Nothing is compared with this address, and no name is sent for an address.
+            // Use a placeholder address. It is never verified, and addresses are not sent in SNI.
             Err(_) if self.verifier.names == Names::Unchecked => {
                 ServerName::from(std::net::IpAddr::from([0, 0, 0, 0]))
             }
@@ -215,15 +215,15 @@ impl Client {
     }
 }
 
-/// ring, with the suites that are set. It is passed to every builder, since the process's default
-/// could have been set by another crate.
+/// Returns a ring-based provider with the configured cipher suites. It is passed explicitly to
+/// every builder, because another crate may have changed the process-wide default.
 #[allow(deprecated, reason = "a key exchange against quantum computers would need another library")]
 fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     provider.signature_verification_algorithms = signature_algorithms();
     provider.cipher_suites = settings.ciphers.suites.clone();
-    // A server that knows secp384r1 prefers it, and asks clients to retry with it, which costs each
-    // handshake a round trip and a millisecond.
+    // Servers omit secp384r1. If it were enabled, they would ask clients to retry with it, adding a
+    // round trip and a millisecond to each handshake.
     provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     if is_client {
         // In TLS 1.2, Java and OpenSSL use a certificate only if the client lists its curve here.
@@ -280,7 +280,8 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
     }))
 }
 
-/// Our own certificate with its key. rustls's own check of the two takes only version 3.
+/// Pairs our certificate chain with its private key, after checking that they match. The equivalent
+/// check in rustls supports only version 3 certificates.
 fn certified_key(
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
@@ -314,7 +315,7 @@ fn checksum(certificates: &[CertificateDer<'_>]) -> u64 {
     u64::from_be_bytes(std::array::from_fn(|index| hash[index]))
 }
 
-/// The subject for a message. A damaged certificate has none.
+/// Returns the quoted subject for an error message. It is empty if the certificate is malformed.
 fn subject(certificate: &CertificateDer<'_>) -> String {
     quoted(&certificate::subject(certificate).unwrap_or_default())
 }
@@ -341,7 +342,8 @@ mod tests {
         }
     }
 
-    /// Goal: settings that cannot work are refused when they are made, with the remedy.
+    /// Goal: unusable settings are rejected when the endpoint is built, and the error suggests a
+    /// fix.
     #[test]
     fn settings_that_cannot_work_are_refused() {
         assert!(Server::new(&good()).is_ok() && Client::new(&good()).is_ok());

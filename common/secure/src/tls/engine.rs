@@ -1,4 +1,4 @@
-//! Drives rustls: records in, plaintext and records out. No socket, no waiting.
+//! Drives rustls's unbuffered API to decrypt and encrypt records. This module performs no I/O.
 
 use std::sync::Arc;
 
@@ -13,13 +13,14 @@ use rustls::{ClientConfig, CommonState, Error as RustlsError, ServerConfig};
 
 use super::queue::Queue;
 
-/// One rustls connection; server and client have different types.
+/// A rustls connection, which has different types for servers and clients.
 pub(super) enum Engine {
     Server(Box<UnbufferedServerConnection>),
     Client(Box<UnbufferedClientConnection>),
 }
 
-/// Where plaintext goes: into the caller's buffer, and the overflow into the connection's queue.
+/// The destination for decrypted data. Whatever does not fit in the caller's buffer goes into the
+/// connection's queue.
 pub(super) struct Plain<'a> {
     pub to: &'a mut [u8],
     pub filled: usize,
@@ -41,27 +42,28 @@ impl Plain<'_> {
     }
 }
 
-/// Why the engine stopped.
+/// The reason why the engine stopped processing records.
 pub(super) enum Halt {
-    /// It has used all whole records.
+    /// All complete records have been processed.
     Settled,
     /// The caller's buffer is full.
     Full,
-    /// The other side has sent close_notify.
+    /// The peer sent `close_notify`.
     Ended,
-    /// The connection is over. An alert for the other side may be among the records to send.
+    /// The connection failed. The output queue may contain an alert for the peer.
     Failed(RustlsError),
 }
 
-/// What is to be encrypted.
+/// The content to encrypt.
 pub(super) enum Outgoing<'a> {
     Data(&'a [u8]),
-    /// Whole frames, of which no two share a record.
+    /// Complete length-prefixed frames, which must not share a record with each other.
     Frames(&'a [u8]),
     CloseNotify,
 }
 
-/// The size of the frame at the front, with the four bytes of its length; all bytes if they hold no whole frame.
+/// Returns the size of the first frame, including its four-byte length prefix. If the frame is
+/// incomplete, returns the length of `bytes`.
 pub(super) fn frame_bytes(bytes: &[u8]) -> usize {
     let length = bytes.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
     (length as usize).saturating_add(4).min(bytes.len())
@@ -70,7 +72,7 @@ pub(super) fn frame_bytes(bytes: &[u8]) -> usize {
 impl Engine {
     pub fn server(config: Arc<ServerConfig>) -> Engine {
         let connection = UnbufferedServerConnection::new(config);
-        // rustls refuses a limit on the size of records that is out of range. We set none.
+        // This fails only for an invalid maximum record size, and we never set one.
         Engine::Server(Box::new(connection.expect("the settings were checked when they were made")))
     }
 
@@ -102,8 +104,11 @@ impl Engine {
         }
     }
 
-    /// Encrypts into `to`, which grows if it must, and returns the length. `settled` is what
-    /// [`Engine::run`] left over when it had settled.
+    /// Encrypts into `ciphertext`, growing it if necessary, and returns the number of bytes
+    /// written.
+    ///
+    /// `leftover` is the incomplete input that [`Self::run`] left unconsumed when it last ran out
+    /// of records.
     pub fn seal(
         &mut self,
         outgoing: &Outgoing<'_>,
@@ -176,7 +181,7 @@ fn run<C: Connection>(
             Ok(ConnectionState::EncodeTlsData(data)) => encode(data, out),
             Ok(ConnectionState::TransmitTlsData(sent)) => sent.done(),
             Ok(ConnectionState::PeerClosed | ConnectionState::Closed) => halt = Some(Halt::Ended),
-            // Early data does not occur: the settings allow none.
+            // Early data cannot occur, because it is disabled.
             Ok(_) => halt = Some(Halt::Settled),
             Err(cause) => halt = Some(Halt::Failed(cause)),
         }
@@ -190,8 +195,8 @@ fn run<C: Connection>(
     }
 }
 
-/// After an error rustls has an alert ready. The records that caused it must not be passed to it
-/// again.
+/// Queues the alerts that rustls generated for an error. The records that caused the error must not
+/// be passed to rustls again.
 fn take_alerts<C: Connection>(connection: &mut C, out: &mut Queue) {
     while connection.has_records() {
         match connection.step(&mut []).state {
@@ -202,7 +207,7 @@ fn take_alerts<C: Connection>(connection: &mut C, out: &mut Queue) {
 }
 
 fn encode<Data>(mut data: EncodeTlsData<'_, Data>, out: &mut Queue) {
-    // An empty buffer is too small for any record; the answer is the size that it needs.
+    // Encoding into an empty buffer always fails, and the error reports the required size.
     let Err(EncodeError::InsufficientSize(size)) = data.encode(&mut []) else { return };
     out.push_with(size.required_size, |buffer| data.encode(buffer).unwrap_or(0));
 }
@@ -230,7 +235,8 @@ fn seal<C: Connection>(
     }
 }
 
-/// Returns the length of the records in `to`; none when the keys are used up.
+/// Encrypts into `ciphertext` and returns the number of bytes written, or `None` if the keys have
+/// reached their usage limit.
 fn encrypt<Data>(
     traffic: &mut WriteTraffic<'_, Data>,
     outgoing: &Outgoing<'_>,

@@ -1,4 +1,4 @@
-//! Why a connection failed, worded for the side that logs it: cause and remedy.
+//! Translates TLS failures into messages that tell the local operator the cause and a fix.
 
 use std::{fmt, io};
 
@@ -13,7 +13,7 @@ use super::outcome::Outcome;
 const KEYS_EXHAUSTED: &str = "the keys of this connection have encrypted as many records as TLSv1.2 \
     allows; connect again, or enable TLSv1.3, which renews them";
 
-/// Why a connection failed. `Display` is one line with the cause and the remedy.
+/// A TLS connection failure. Its `Display` output is one line that gives the cause and a fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     text: String,
@@ -22,13 +22,13 @@ pub struct Error {
 }
 
 impl Error {
-    /// Whether the other side sent plain text, which means that one of the two has TLS switched
-    /// off.
+    /// Returns whether the peer sent plaintext, which means that it is not using TLS.
     pub fn is_plain_text(&self) -> bool {
         self.outcome == Outcome::PlainText
     }
 
-    /// Whether this side has ended a healthy connection, because it may encrypt no more.
+    /// Returns whether this side closed a healthy connection because its keys reached their usage
+    /// limit.
     pub fn has_used_up_keys(&self) -> bool {
         self.keys_exhausted
     }
@@ -47,18 +47,20 @@ impl Error {
         Error::with_outcome(text.to_owned(), Outcome::PlainText)
     }
 
-    /// Whether the ClientHello has no signature algorithms, which came with TLS 1.2.
+    /// Returns whether the ClientHello lacked the signature algorithms extension, which was
+    /// introduced in TLS 1.2.
     pub(super) fn is_old_greeting(error: &rustls::Error) -> bool {
         let reason = PeerIncompatible::SignatureAlgorithmsExtensionRequired;
         matches!(error, rustls::Error::PeerIncompatible(actual) if *actual == reason)
     }
 
-    /// What an error of rustls means.
+    /// Converts a rustls error, adding advice for the operator.
     pub(super) fn of(error: &rustls::Error) -> Error {
         use rustls::Error as RustlsError;
         let text = match error {
             RustlsError::InvalidCertificate(CertificateError::Other(inner)) => {
-                // Our own verifier has already written the text, while it had the certificate.
+                // Our verifier already built a detailed error while it had access to the
+                // certificate.
                 match inner.0.downcast_ref::<Error>() {
                     Some(error) => return error.clone(),
                     None => format!("the other side's certificate is refused: {inner}"),
@@ -90,7 +92,7 @@ impl Error {
         Error { text, outcome: Outcome::of(error), keys_exhausted }
     }
 
-    /// A server's certificate lacks the name that was dialled.
+    /// Creates the error for a server certificate that does not match the requested name.
     pub(super) fn of_name(info: &Info, server_name: &str) -> Error {
         let subject = quoted(&info.subject);
         let server_name = quoted(server_name);
@@ -100,7 +102,7 @@ impl Error {
     }
 }
 
-/// A name out of a certificate, for a log line.
+/// Escapes and quotes a name from a certificate for logging.
 pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", printable(name))
 }
@@ -109,7 +111,7 @@ pub(super) fn seconds(time: UnixTime) -> i64 {
     i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// The names in a server's certificate, and the remedy.
+/// Describes the names in a server's certificate, and suggests how to fix the mismatch.
 fn names_text(info: &Info) -> String {
     const NAMES_MAX: usize = 8;
     let addresses = info.addresses.iter().map(ToString::to_string);
@@ -142,7 +144,7 @@ fn incompatible_text(reason: &PeerIncompatible) -> String {
     format!("the two sides have no {text}")
 }
 
-/// The meaning of the other side's alert, with a remedy for this side where there is one.
+/// Explains an alert from the peer, and suggests a fix where possible.
 fn alert_text(alert: AlertDescription) -> String {
     use AlertDescription as Alert;
     let text = match alert {
@@ -160,7 +162,7 @@ fn alert_text(alert: AlertDescription) -> String {
         Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
             "it refuses this side's certificate (issuer, dates or usage); its log has the reason"
         }
-        // zk-agent also sends this on its plain-text port.
+        // zk-agent also sends this alert when a TLS client connects to its plaintext port.
         Alert::ProtocolVersion => {
             "no protocol in common; connect to its port for TLS, or enable TLSv1.3 or TLSv1.2 there"
         }

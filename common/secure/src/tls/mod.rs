@@ -1,12 +1,12 @@
-//! TLS over rustls, between the caller's nonblocking socket and the caller's plaintext.
+//! Provides TLS over the caller's nonblocking sockets, using rustls.
 //!
-//! Nothing in here opens a socket, starts a thread or reads a file. Clocks are read only to check
-//! certificates and to time handshakes. [`Settings`] hold the certificates and the choices of the
-//! operator; a [`Server`] or a [`Client`] is built from them once and opens a [`TlsStream`] for each
+//! This module never opens a socket, starts a thread or reads a file. It reads clocks only to check
+//! certificates and to time handshakes. `TlsConfig` contains the certificates and options. A
+//! `TlsServer` or `TlsClient` is built from it once, and then creates a [`TlsStream`] for each
 //! connection.
 //!
-//! An idle connection keeps no buffer. What the other side sends costs bounded memory: 64 KB for a
-//! handshake, then one record. There is no renegotiation and no early data (0-RTT).
+//! An idle connection holds no buffers. Memory for incoming data is limited to 64 KB during the
+//! handshake and to one record afterward. Renegotiation and early data (0-RTT) are not supported.
 
 mod queue;
 mod outcome;

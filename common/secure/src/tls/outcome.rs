@@ -1,32 +1,33 @@
-//! How a handshake has ended, in the few classes that metrics have. The log has the exact reason.
+//! Classifies handshake results into a few categories for metrics. The exact reason is only logged.
 
 use rustls::{AlertDescription as Alert, Error as RustlsError};
 
-/// How a handshake has ended, whichever side refused the other.
+/// The result of a handshake. Failures are classified in the same way regardless of which side
+/// rejected the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It has succeeded.
+    /// The handshake succeeded.
     Ok,
-    /// The client showed no certificate, and one is required.
+    /// A client certificate is required, but none was presented.
     NoCertificate,
-    /// A certificate is not trusted: an unknown issuer, revoked, or refused without a reason.
+    /// A certificate has an unknown issuer, was revoked, or was rejected without a specific reason.
     UnknownCa,
     /// A certificate has expired, or is not valid yet.
     Expired,
-    /// A certificate does not name the host.
+    /// A certificate does not match the host name.
     Name,
     /// A certificate was issued for another purpose.
     Usage,
-    /// Nothing in common, damaged records, or the other side ended the connection.
+    /// Negotiation failed, a record was corrupt, or the peer closed the connection.
     Protocol,
-    /// This side stopped waiting.
+    /// This side abandoned the handshake before it completed.
     Timeout,
-    /// The other side does not speak TLS.
+    /// The peer is not using TLS.
     PlainText,
 }
 
 impl Outcome {
-    /// All of them, each with its label in metrics.
+    /// Every outcome, paired with its metric label.
     pub const ALL: [(Outcome, &str); 9] = [
         (Outcome::Ok, "ok"),
         (Outcome::NoCertificate, "no_certificate"),
@@ -39,7 +40,7 @@ impl Outcome {
         (Outcome::PlainText, "plain_text"),
     ];
 
-    /// The class of an error of rustls.
+    /// Classifies a rustls error.
     pub(super) fn of(error: &RustlsError) -> Outcome {
         match error {
             RustlsError::NoCertificatesPresented => Outcome::NoCertificate,

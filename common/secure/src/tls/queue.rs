@@ -1,6 +1,6 @@
 //! A byte queue that holds no memory while it is empty.
 
-/// A vector whose front is taken in steps, without moving the rest each time.
+/// A byte buffer that can be consumed from the front without moving the remaining bytes.
 #[derive(Default)]
 pub(super) struct Queue {
     bytes: Vec<u8>,
@@ -28,7 +28,7 @@ impl Queue {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Appends up to `length` bytes, which `fill` writes; `fill` returns how many it wrote.
+    /// Lets `fill` append up to `length` bytes. It must return the number of bytes that it wrote.
     pub fn push_with(&mut self, length: usize, fill: impl FnOnce(&mut [u8]) -> usize) {
         let end = self.bytes.len();
         self.bytes.resize(end + length, 0);
@@ -36,7 +36,7 @@ impl Queue {
         self.bytes.truncate(end + written);
     }
 
-    /// Replaces the content, without spare capacity.
+    /// Replaces the content without allocating more memory than it needs.
     pub fn replace(&mut self, bytes: &[u8]) {
         self.consumed = 0;
         if bytes.is_empty() {
@@ -57,7 +57,7 @@ impl Queue {
         }
     }
 
-    /// Moves as much as fits to `to` and returns how much that was.
+    /// Moves as many bytes as fit into `buffer`, and returns their number.
     pub fn take(&mut self, buffer: &mut [u8]) -> usize {
         let count = self.len().min(buffer.len());
         buffer[..count].copy_from_slice(&self.rest()[..count]);

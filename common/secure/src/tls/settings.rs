@@ -1,57 +1,57 @@
-//! The TLS settings: certificates, protocols, cipher suites, and the checks of the other side.
+//! Defines the TLS settings, which cover certificates, protocols, cipher suites and peer
+//! verification.
 
 use rustls::crypto::ring::cipher_suite as suites;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-/// Everything that a [`Server`](super::Server) or a [`Client`](super::Client) is built from.
+/// The configuration of a TLS server or client endpoint.
 #[derive(Debug, Default)]
 pub struct Settings {
-    /// Our own certificate, then those of its issuers. A client may have none.
+    /// Our own certificate, followed by its issuers. The chain may be empty for a client.
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key of the first certificate.
     pub key: Option<PrivateKeyDer<'static>>,
-    /// The certificates that the other side's chain may end in, and single certificates that are
-    /// trusted.
+    /// The trust anchors, which may be CAs or individually trusted peer certificates.
     pub trusted: Vec<CertificateDer<'static>>,
-    /// Lists of revoked certificates. One that has expired is still used.
+    /// The certificate revocation lists. Expired lists still apply.
     pub revoked: Vec<CertificateRevocationListDer<'static>>,
-    /// The enabled versions of TLS.
     pub protocols: Protocols,
     /// The cipher suites that are offered and accepted.
     pub ciphers: Ciphers,
     /// Whether a server asks its clients for certificates.
     pub clients: ClientCertificates,
-    /// Whether a server takes host names from its clients' certificates, as it does for members.
+    /// Whether a server treats its clients' certificates as host identities, as it does for
+    /// ensemble members.
     pub clients_are_hosts: bool,
-    /// Whether a client compares the server's certificate with the name that it dialled.
+    /// Whether a client verifies the server's host name.
     pub names: Names,
 }
 
-/// Whether a server asks its clients for certificates.
+/// A server's policy for requesting client certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientCertificates {
-    /// It does not ask.
+    /// The server does not request a certificate.
     None,
-    /// It asks, but also accepts clients without one. A certificate that is presented must be
-    /// valid.
+    /// The server requests a certificate but does not require one. If the client presents one, it
+    /// must be valid.
     Want,
     /// Clients without a valid certificate are refused.
     #[default]
     Need,
 }
 
-/// Whether a client compares the server's certificate with the name that it dialled.
+/// A client's policy for checking that the server's certificate matches the name it connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Names {
-    /// An alternative name of the certificate must fit.
+    /// The certificate must match the server's host name or address.
     #[default]
     Checked,
-    /// Any certificate of a trusted issuer is accepted.
+    /// Any certificate from a trusted issuer is accepted.
     Unchecked,
 }
 
-/// The enabled versions of TLS. By default 1.2 and 1.3.
+/// The enabled TLS versions. Both 1.2 and 1.3 are enabled by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Protocols {
     pub(super) tls12: bool,
@@ -65,9 +65,9 @@ impl Default for Protocols {
 }
 
 impl Protocols {
-    /// Parses a comma-separated list, such as `TLSv1.3,TLSv1.2`, and returns warnings with it.
+    /// Parses a comma-separated list such as `TLSv1.3,TLSv1.2`, and also returns any warnings.
     ///
-    /// Older protocols are left out with a warning. It is an error if none is left.
+    /// Unsupported protocols are ignored with a warning. Fails if no supported protocol remains.
     pub fn parse(text: &str) -> Result<(Protocols, Vec<String>), String> {
         let mut protocols = Protocols { tls12: false, tls13: false };
         let mut warnings = Vec::new();
@@ -88,11 +88,11 @@ impl Protocols {
     }
 }
 
-/// The cipher suites that are offered and accepted. By default all that are supported.
+/// The cipher suites that are offered and accepted. All supported suites are enabled by default.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ciphers {
     pub(super) suites: Vec<SupportedCipherSuite>,
-    /// The list named suites of TLS 1.2, and none of them is supported.
+    /// Whether TLS 1.2 suites were configured, but all of them are unsupported.
     pub(super) lost_tls12: bool,
 }
 
@@ -104,11 +104,10 @@ impl Default for Ciphers {
 }
 
 impl Ciphers {
-    /// Parses a comma-separated list of Java's names, and returns warnings with it.
+    /// Parses a comma-separated list of Java cipher suite names, and also returns any warnings.
     ///
-    /// Suites that are not supported (CBC, static RSA, DHE) are left out with a warning. A list
-    /// without a suite of TLS 1.3 keeps the default ones of that protocol, because such lists are
-    /// older than it.
+    /// Unsupported suites (CBC, static RSA and DHE) are ignored with a warning. A list without any
+    /// TLS 1.3 suite probably predates that version, so the default TLS 1.3 suites are added.
     pub fn parse(text: &str) -> Result<(Ciphers, Vec<String>), String> {
         let mut ciphers = Ciphers { suites: Vec::new(), lost_tls12: false };
         let mut warnings = Vec::new();
@@ -116,7 +115,8 @@ impl Ciphers {
             match SUITES.iter().find(|(known, _)| *known == name) {
                 Some((_, suite)) if ciphers.suites.contains(suite) => {}
                 Some((_, suite)) => ciphers.suites.push(*suite),
-                // A signalling value that Java writes into its lists; it is no suite.
+                // Java includes this signaling value in its lists, but it is not a real cipher
+                // suite.
                 None if name == "TLS_EMPTY_RENEGOTIATION_INFO_SCSV" => {}
                 None => {
                     ciphers.lost_tls12 = true;
@@ -161,7 +161,7 @@ impl Ciphers {
     }
 }
 
-/// The name that Java and IANA have for a suite.
+/// Returns the IANA name of a cipher suite, which Java also uses.
 pub(super) fn suite_name(suite: CipherSuite) -> &'static str {
     SUITES.iter().find(|(_, known)| known.suite() == suite).map_or("", |(name, _)| name)
 }
@@ -174,7 +174,7 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// All supported suites, the preferred ones first.
+/// All supported cipher suites, in order of preference.
 const SUITES: &[(&str, SupportedCipherSuite)] = &[
     ("TLS_AES_128_GCM_SHA256", suites::TLS13_AES_128_GCM_SHA256),
     ("TLS_AES_256_GCM_SHA384", suites::TLS13_AES_256_GCM_SHA384),
@@ -208,8 +208,8 @@ mod tests {
         assert!(Protocols::parse("").is_err());
     }
 
-    /// Goal: a list that is older than TLS 1.3 does not switch it off, and a list that loses all
-    /// its suites of TLS 1.2 is noted.
+    /// Goal: a list that predates TLS 1.3 does not disable that version, and a list whose TLS 1.2
+    /// suites are all unsupported is detected.
     #[test]
     fn lists_of_cipher_suites_keep_what_they_can() {
         let parse = |text: &str| Ciphers::parse(text).unwrap();

@@ -1,7 +1,6 @@
-//! Statistics of one end of TLS: its handshakes, its reloads, and when certificates expire.
+//! Tracks the handshakes, reloads and certificate expiry times of a TLS endpoint.
 //!
-//! Counting takes no lock and allocates nothing. Only the list of other servers' certificates has a
-//! lock.
+//! Updating a counter neither locks nor allocates. Only the list of peer certificates uses a mutex.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,20 +10,22 @@ use rustls::ProtocolVersion;
 
 use super::outcome::Outcome;
 
-/// No date is known.
+/// The sentinel for a timestamp that has not been set.
 const UNKNOWN_TIME: i64 = i64::MAX;
-/// `none` means that the handshake ended before a version was agreed.
+/// The metric labels for TLS versions. `none` is for handshakes that ended before a version was
+/// negotiated.
 const VERSIONS: [&str; 3] = ["TLSv1.3", "TLSv1.2", "none"];
-/// The upper bounds of the buckets of durations, in ms.
+/// The upper bounds of the buckets in the handshake duration histogram.
 const BOUNDS_MS: [u64; 12] = [1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 10_000];
-/// Certificates of other servers that are remembered. The oldest makes room.
+/// The maximum number of peer certificates to track. When it is reached, the oldest is evicted.
 const PEERS_MAX: usize = 256;
 
-/// Counts the handshakes of one or more ends since it was made.
+/// Cumulative statistics for one or more TLS endpoints. Timestamps are in seconds since the Unix
+/// epoch.
 #[derive(Debug, Default)]
 pub struct Stats {
     handshakes: [[AtomicU64; VERSIONS.len()]; Outcome::ALL.len()],
-    /// Successful handshakes by duration. The last bucket has no bound.
+    /// A histogram of the durations of successful handshakes. The last bucket is unbounded.
     durations: [AtomicU64; BOUNDS_MS.len() + 1],
     durations_us: AtomicU64,
     expires_s: Date,
@@ -38,30 +39,30 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// Successful handshakes.
+    /// Returns the number of successful handshakes.
     pub fn done(&self) -> u64 {
         self.handshakes(Outcome::Ok).map(|(_, count)| count).sum()
     }
 
-    /// Handshakes that began and failed, whichever side refused the other.
+    /// Returns the number of failed handshakes, regardless of which side rejected the other.
     pub fn failed(&self) -> u64 {
         let failures = Outcome::ALL.into_iter().filter(|(outcome, _)| *outcome != Outcome::Ok);
         failures.flat_map(|(outcome, _)| self.handshakes(outcome)).map(|(_, count)| count).sum()
     }
 
-    /// The handshakes with this outcome, for each version of TLS.
+    /// Returns the number of handshakes with this outcome for each TLS version.
     pub fn handshakes(&self, outcome: Outcome) -> impl Iterator<Item = (&'static str, u64)> {
         let counts = self.handshakes[outcome as usize].iter().map(|count| count.load(Relaxed));
         VERSIONS.into_iter().zip(counts)
     }
 
-    /// Counts a connection that the caller has refused by its first byte.
+    /// Counts a connection that the caller rejected because its first byte was not TLS.
     pub fn count_plain_text(&self) {
         self.count(Outcome::PlainText, None);
     }
 
-    /// The durations of successful handshakes: each bound in seconds with the count up to it, the
-    /// count of all, and their sum in seconds.
+    /// Returns the duration histogram of successful handshakes as `(buckets, count, sum)`. Each
+    /// bucket has an upper bound and a cumulative count. Times are in seconds.
     pub fn durations(&self) -> (Vec<(f64, u64)>, u64, f64) {
         let mut buckets = Vec::new();
         let mut count = 0;
@@ -74,7 +75,7 @@ impl Stats {
         (buckets, count, self.durations_us.load(Relaxed) as f64 / 1e6)
     }
 
-    /// When the current certificate expires, in seconds since 1970, if that is known.
+    /// Returns the expiry time of the current certificate, if it is known.
     pub fn expires_s(&self) -> Option<i64> {
         self.expires_s.get()
     }
@@ -84,29 +85,31 @@ impl Stats {
         self.expires_s.set(expires_s);
     }
 
-    /// When the first issuer in the key store expires, and the first certificate in the trust store.
+    /// Returns the earliest expiry time among the key store's issuers, followed by the earliest in
+    /// the trust store.
     pub fn authorities_expire_s(&self) -> [Option<i64>; 2] {
         self.authorities_expire_s.each_ref().map(Date::get)
     }
 
-    /// Records these two dates of newly loaded stores.
+    /// Records the earliest CA expiry times of a newly loaded key store and trust store.
     pub fn set_authorities_expire_s(&self, expire_s: [Option<i64>; 2]) {
         for (date, unix_s) in self.authorities_expire_s.iter().zip(expire_s) {
             date.set(unix_s);
         }
     }
 
-    /// When the first list of revoked certificates is out of date, in seconds since 1970, if one names a time.
+    /// Returns the earliest `nextUpdate` time of the revocation lists, if any list has one.
     pub fn revoked_until_s(&self) -> Option<i64> {
         self.revoked_until_s.get()
     }
 
-    /// Records the date of newly loaded revocation lists.
+    /// Records the earliest `nextUpdate` time of newly loaded revocation lists.
     pub fn set_revoked_until_s(&self, until_s: Option<i64>) {
         self.revoked_until_s.set(until_s);
     }
 
-    /// A checksum of the set of trusted certificates, for comparing servers.
+    /// Returns a checksum of the trusted certificates, for comparing the trust stores of different
+    /// servers.
     pub fn trust_checksum(&self) -> u64 {
         self.trust_checksum.load(Relaxed)
     }
@@ -116,7 +119,8 @@ impl Stats {
         self.trust_checksum.store(checksum, Relaxed);
     }
 
-    /// Whether the files were refused when they last changed, so that older certificates are in use.
+    /// Returns whether the last reload was refused, which means that older certificates are still
+    /// in use.
     pub fn files_refused(&self) -> bool {
         self.files_refused.load(Relaxed)
     }
@@ -126,7 +130,7 @@ impl Stats {
         self.files_refused.store(refused, Relaxed);
     }
 
-    /// The reloads that were taken, and those that were refused.
+    /// Returns the numbers of accepted and refused reloads, in that order.
     pub fn reloads(&self) -> [u64; 2] {
         [self.reloads_accepted.load(Relaxed), self.reloads_refused.load(Relaxed)]
     }
@@ -138,12 +142,13 @@ impl Stats {
         self.set_files_refused(!is_accepted);
     }
 
-    /// The hosts and the expiry of the certificates that other servers have shown, the latest last.
+    /// Returns the hosts and expiry time of each certificate that another server has presented,
+    /// from oldest to newest.
     pub fn peers(&self) -> Vec<(Vec<String>, i64)> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Remembers a certificate of another server, in the place of one for the same hosts.
+    /// Records another server's certificate, replacing any entry for the same hosts.
     pub fn note_peer(&self, hosts: Vec<String>, expires_s: i64) {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         peers.retain(|(known, _)| *known != hosts);
@@ -169,7 +174,7 @@ impl Stats {
     }
 }
 
-/// Seconds since 1970, or [`NEVER`].
+/// An optional Unix timestamp that can be updated atomically.
 #[derive(Debug)]
 struct Date(AtomicI64);
 
@@ -192,22 +197,22 @@ impl Date {
     }
 }
 
-/// One handshake. It is counted once: when it ends, or as failed when it is dropped before.
+/// A guard that counts a handshake exactly once. Dropping it early records a failure.
 pub(super) struct Handshake {
     stats: Option<Arc<Stats>>,
     started: Instant,
-    /// Bytes that the other side has sent for it.
+    /// The number of handshake bytes received from the peer.
     pub bytes: usize,
     pub version: Option<ProtocolVersion>,
-    /// The other side has ended the connection.
+    /// Whether the peer closed the connection.
     pub is_cut: bool,
-    /// The caller decides whether it has succeeded.
+    /// Whether the caller reports the outcome itself, after running further checks.
     pub is_on_probation: bool,
     is_client: bool,
 }
 
 impl Handshake {
-    /// `is_client`: this side begins it.
+    /// Starts timing a handshake. `is_client` is true if this side initiates it.
     pub fn new(stats: &Arc<Stats>, is_client: bool) -> Handshake {
         Handshake {
             stats: Some(Arc::clone(stats)),
@@ -220,7 +225,7 @@ impl Handshake {
         }
     }
 
-    /// Counts the handshake, unless it is counted already.
+    /// Records the outcome, unless one has already been recorded.
     pub fn end(&mut self, outcome: Outcome) {
         let Some(stats) = self.stats.take() else { return };
         stats.count(outcome, self.version);

@@ -1,10 +1,8 @@
-//! One connection: the caller's nonblocking socket on one side, the caller's plain bytes on the
-//! other.
+//! Encrypts and decrypts the traffic of one connection over the caller's nonblocking socket.
 //!
-//! Ciphertext is read into a buffer that all connections of a thread share, decrypted there in
-//! place and copied once. A connection keeps only what cannot be used yet: the beginning of a
-//! record, plaintext that did not fit the caller's buffer, and ciphertext that the socket did not
-//! take.
+//! Ciphertext is read into a thread-local buffer, decrypted in place and then copied once. A
+//! connection buffers only data that cannot be delivered yet: an incomplete record, plaintext that
+//! did not fit in the caller's buffer, and ciphertext that the socket did not accept.
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
@@ -23,35 +21,38 @@ use super::stats::Handshake;
 use super::verify::Verifier;
 use crate::trust::Role;
 
-/// Alert 70, protocol_version, as a record. rustls answers 40 to a ClientHello of TLS 1.1 and older
-/// when it lacks an extension that came with 1.2, and clients would report a failed handshake
-/// without a reason.
+/// A record that contains alert 70 (`protocol_version`), for clients that use TLS 1.1 or older.
+/// rustls would send alert 40 because their ClientHello lacks a TLS 1.2 extension, and they would
+/// report only a generic handshake failure.
 const PROTOCOL_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 70];
 
-/// Most bytes that the other side may send before the handshake is over.
+/// The maximum number of bytes that the peer may send before the handshake completes.
 const HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 
-/// The largest record with its header, by the standard of TLS 1.2, which allows more than 1.3.
+/// The maximum size of a record, including its header. This is the TLS 1.2 limit, which is higher
+/// than the limit in TLS 1.3.
 const RECORD_BYTES_MAX: usize = (16 << 10) + 2048 + 5;
 
-/// Most bytes that are kept of an incomplete record or message. After the handshake only tickets
-/// span records.
+/// The maximum number of bytes buffered for an incomplete record or message. After the handshake,
+/// only session tickets span several records.
 const BUFFERED_BYTES_MAX: usize = 128 << 10;
 
-/// Most bytes that one call reads without getting plaintext: TLS's own records, or empty ones.
+/// The maximum number of bytes in control records or empty records that one call reads before it
+/// fails the connection.
 const NO_DATA_BYTES_MAX: usize = 256 << 10;
 
-/// Plain bytes that one call encrypts: four full records.
+/// The maximum amount of plaintext that one call encrypts, which equals four full records.
 const WRITE_BYTES_MAX: usize = 64 << 10;
 
-/// Ciphertext that one call reads from the socket.
+/// The maximum amount of ciphertext in one socket read.
 const READ_BYTES_MAX: usize = 64 << 10;
 
-/// The size of a shared buffer. It grows for a long message of TLS's own.
+/// The initial size of the shared buffer. It grows if a long handshake message requires it.
 const SHARED_BYTES: usize = READ_BYTES_MAX + RECORD_BYTES_MAX;
 
 thread_local! {
-    /// A buffer for ciphertext. While a connection uses it, an empty one replaces it.
+    /// The ciphertext buffer that all connections on this thread share. The cell is empty while a
+    /// connection is using the buffer.
     static SHARED: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
@@ -59,31 +60,33 @@ thread_local! {
 enum ReadState {
     /// More bytes may arrive.
     Open,
-    /// The other side has ended its half.
+    /// The peer has closed its sending half.
     Ended,
     /// The connection has failed.
     Failed(Error),
 }
 
-/// One connection with TLS. It may move between threads.
+/// The TLS state of one connection. It can be moved between threads.
 ///
-/// Any call that reads may produce records that TLS itself has to send (the handshake, alerts).
-/// After each, [`TlsStream::owed`] shows whether [`TlsStream::flush`] has work.
+/// Any call that reads may generate handshake messages or alerts for the peer. After such a call,
+/// check [`TlsStream::owed`] to see whether you need to call [`TlsStream::flush`].
 pub struct TlsStream {
     engine: Engine,
-    /// `None` on a server that asks for no certificates.
+    /// The peer verifier, or `None` on a server that does not request client certificates.
     verifier: Option<Arc<Verifier>>,
-    /// Received ciphertext that is not consumed yet.
+    /// Ciphertext that has been received but not yet consumed.
     received: Queue,
-    /// Nothing in `kept` can be used before more comes.
+    /// Whether more data must arrive before anything in `received` can be processed.
     needs_input: bool,
+    /// Decrypted data that the caller has not read yet.
     plaintext: Queue,
+    /// Ciphertext that the socket has not accepted yet.
     unsent: Queue,
-    /// Bytes that are still to be written of a frame which is too long for one call.
+    /// The number of unwritten bytes in a frame that was too long for a single call.
     frame_bytes_left: usize,
     handshake: Handshake,
     read_state: ReadState,
-    /// The connection has ended or failed, and no call has reported that yet.
+    /// Whether the connection has ended or failed without the caller having been told yet.
     has_unreported_end: bool,
     is_drained: bool,
     has_closed: bool,
@@ -109,16 +112,20 @@ impl TlsStream {
             is_drained: false,
             has_closed: false,
         };
-        // A client speaks first.
+        // On a client, this queues the ClientHello.
         stream.process_received(&mut []);
         stream
     }
 
-    /// Reads plain bytes and returns how many; 0 means that the other side has ended the
-    /// connection, with or without close_notify. Continues the handshake while it is not over.
+    /// Reads plaintext into `buffer`, first continuing the handshake if it is incomplete.
     ///
-    /// Errors: `WouldBlock` when the socket has nothing more; the socket's own; and `InvalidData`
-    /// with an [`Error`] inside when TLS fails, after which an alert may wait for
+    /// Returns the number of bytes read, or 0 if the peer has closed the connection, with or
+    /// without `close_notify`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `WouldBlock` if no data is available, and passes on any socket error. If TLS fails,
+    /// returns `InvalidData` wrapping an [`Error`], and an alert may be queued for
     /// [`TlsStream::flush`].
     pub fn read(&mut self, socket: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
         // Bytes may have arrived since the last call, and this one may return without reading them.
@@ -160,21 +167,26 @@ impl TlsStream {
         }
     }
 
-    /// Encrypts bytes and hands them to the socket. Returns how many plain bytes were taken, 64 KB
-    /// at most. Ciphertext that the socket does not take is kept and goes first next time.
+    /// Encrypts up to 64 KB of `data`, writes it to the socket, and returns the number of plaintext
+    /// bytes consumed. Ciphertext that the socket does not accept is buffered and sent first next
+    /// time.
     ///
-    /// Errors: `WouldBlock` while earlier ciphertext waits, and before the handshake is over;
-    /// `BrokenPipe` after [`TlsStream::end`]; the socket's own.
+    /// # Errors
+    ///
+    /// Returns `WouldBlock` during the handshake or while earlier ciphertext is still buffered, and
+    /// `BrokenPipe` after [`TlsStream::end`]. Socket errors are passed on.
     pub fn write(&mut self, socket: &mut impl Write, data: &[u8]) -> io::Result<usize> {
         let data = &data[..data.len().min(WRITE_BYTES_MAX)];
         self.send(socket, &Outgoing::Data(data)).map(|()| data.len())
     }
 
-    /// As [`TlsStream::write`], for frames that begin with four bytes of length: each frame ends its
-    /// record. `from` continues where the last call stopped, and ends with a frame.
+    /// Writes like [`TlsStream::write`], but ends a TLS record after each frame.
     ///
-    /// kazoo and Apache's C client read one frame and then wait for the socket. They would not see a second frame
-    /// that their TLS library has decrypted already.
+    /// Each frame starts with a four-byte length. `data` must continue where the previous call
+    /// stopped, and must end at a frame boundary.
+    ///
+    /// kazoo and ZooKeeper's C client read one frame and then poll the socket, so they would miss a
+    /// second frame that their TLS library has already decrypted.
     pub fn write_frames(&mut self, socket: &mut impl Write, data: &[u8]) -> io::Result<usize> {
         let first =
             if self.frame_bytes_left > 0 { self.frame_bytes_left } else { frame_bytes(data) };
@@ -209,7 +221,7 @@ impl TlsStream {
         let mut shared = borrow_shared(SHARED_BYTES);
         let result = self.seal(outgoing, &mut shared).and_then(|length| {
             if !self.unsent.is_empty() {
-                // TLS has produced a record of its own, which must go before the data.
+                // rustls has queued a control record, which must be sent before the data.
                 self.unsent.push(&shared[..length]);
                 return self.flush(socket).or_else(ignore_would_block);
             }
@@ -221,7 +233,7 @@ impl TlsStream {
         result
     }
 
-    /// Hands kept ciphertext to the socket. `WouldBlock` while some is left.
+    /// Writes buffered ciphertext to the socket. Returns `WouldBlock` if some of it remains.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
         let written = write_some(socket, self.unsent.rest());
         let written = written.inspect_err(|_| self.handshake.is_cut = true)?;
@@ -229,16 +241,21 @@ impl TlsStream {
         if self.unsent.is_empty() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
 
-    /// Bytes of ciphertext that wait for the socket.
+    /// Returns the number of ciphertext bytes that are waiting to be written to the socket.
     pub fn owed(&self) -> usize {
         self.unsent.len()
     }
 
-    /// Reads ciphertext of a handshake without any cryptography, for [`TlsStream::shake`]. Returns how
-    /// many bytes; 0 means that the other side has ended the connection. `WouldBlock` when there is
-    /// nothing, when 64 KB wait already, and after the handshake, when [`TlsStream::read`] takes over.
+    /// Reads handshake data from the socket and buffers it for [`TlsStream::shake`], without doing
+    /// any cryptography. Returns the number of bytes read, or 0 if the peer has closed the
+    /// connection.
+    ///
+    /// # Errors
+    ///
+    /// Returns `WouldBlock` if no data is available, if 64 KB are already buffered, or if the
+    /// handshake is complete. In the last case, use [`TlsStream::read`] instead.
     pub fn fetch(&mut self, socket: &mut impl Read) -> io::Result<usize> {
-        // After the handshake, [`TlsStream::seal`] requires that new records are processed at once.
+        // After the handshake, encryption relies on new records being processed immediately.
         if self.is_open() || self.received.len() >= HANDSHAKE_BYTES_MAX {
             self.is_drained = false;
             return Err(ErrorKind::WouldBlock.into());
@@ -254,12 +271,13 @@ impl TlsStream {
         result
     }
 
-    /// Does the cryptography for what was fetched, without input or output, so that another thread
-    /// can do it. True when the handshake is over. TLS's replies wait for [`TlsStream::flush`], also
-    /// after an error.
+    /// Processes the data from [`TlsStream::fetch`], and returns whether the handshake is complete.
     ///
-    /// In TLS 1.3 a client learns only by its first read after the handshake that the server
-    /// refuses its certificate.
+    /// This performs no I/O, so the cryptography can run on another thread. Replies are queued for
+    /// [`TlsStream::flush`], even after an error.
+    ///
+    /// In TLS 1.3, a client does not learn that its certificate was rejected until its first read
+    /// after the handshake.
     pub fn shake(&mut self) -> Result<bool, Error> {
         if !self.is_open() && !self.needs_input && !matches!(self.read_state, ReadState::Failed(_))
         {
@@ -272,10 +290,11 @@ impl TlsStream {
         Ok(self.is_open())
     }
 
-    /// Continues the handshake as far as the socket has bytes: [`TlsStream::fetch`], [`TlsStream::shake`]
-    /// and [`TlsStream::flush`] in turn, for callers without another thread. True when the handshake
-    /// is over, false when the socket has nothing more for now. `UnexpectedEof` when the other side
-    /// ends the connection.
+    /// Advances the handshake on the current thread by calling [`TlsStream::fetch`],
+    /// [`TlsStream::shake`] and [`TlsStream::flush`] in a loop.
+    ///
+    /// Returns `true` once the handshake is complete, or `false` if more data is needed. Fails with
+    /// `UnexpectedEof` if the peer closes the connection.
     pub fn shake_hands(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
         loop {
             self.flush(socket).or_else(ignore_would_block)?;
@@ -289,20 +308,20 @@ impl TlsStream {
                 Err(error) => return Err(error),
             }
             if let Err(error) = self.shake() {
-                // The alert tells the other side why. If it cannot be sent, the error still counts.
+                // Try to send the alert to the peer, but report the TLS error even if that fails.
                 let _ = self.flush(socket);
                 return Err(error.into());
             }
         }
     }
 
-    /// Whether the handshake is over, so that data can go both ways.
+    /// Returns whether the handshake is complete, so that data can be sent and received.
     pub fn is_open(&self) -> bool {
         !self.engine.state().is_handshaking()
     }
 
-    /// Whether the next read returns without the socket: with plaintext, whole records, or the end.
-    /// The socket raises no event for these.
+    /// Returns whether plaintext, a complete record or the end of the stream is waiting to be read.
+    /// The socket produces no readiness event for these.
     pub fn has_more(&self) -> bool {
         let has_record = || match self.received.rest() {
             [_, _, _, high, low, body @ ..] => {
@@ -313,14 +332,16 @@ impl TlsStream {
         !self.plaintext.is_empty() || self.has_unreported_end || (!self.needs_input && has_record())
     }
 
-    /// Whether the last call read the socket and got less than it asked for. The socket is empty
-    /// then, except perhaps for the end of stream.
+    /// Returns whether the last call ended with a short read from the socket. If so, the socket has
+    /// no more data, although the end of the stream may still be pending.
     pub fn is_drained(&self) -> bool {
         self.is_drained
     }
 
-    /// Ends the connection: close_notify waits for [`TlsStream::flush`]. All unread and later input is
-    /// discarded, so read first. Does nothing before the handshake is over.
+    /// Closes the connection by queuing `close_notify` for [`TlsStream::flush`].
+    ///
+    /// All unread and future input is discarded, so read it first. Has no effect during the
+    /// handshake.
     pub fn end(&mut self) {
         if self.has_closed || !self.is_open() || matches!(self.read_state, ReadState::Failed(_)) {
             return;
@@ -331,19 +352,19 @@ impl TlsStream {
         if let Ok(length) = self.seal(&Outgoing::CloseNotify, &mut record) {
             self.unsent.push(&record[..length]);
         }
-        // rustls asserts in debug builds that no alert follows close_notify, and a damaged record
-        // would cause one. So it sees no further record.
+        // Stop passing records to rustls. A corrupt record would trigger an alert, and rustls
+        // asserts in debug builds that no alert follows close_notify.
         self.has_closed = true;
         self.received = Queue::default();
         self.plaintext = Queue::default();
     }
 
-    /// The certificates that the other side presented, its own first. None if there are none.
+    /// Returns the peer's certificate chain, leaf first, or `None` if it presented no certificate.
     pub fn certificates(&self) -> Option<&[CertificateDer<'static>]> {
         self.engine.state().peer_certificates()
     }
 
-    /// The protocol, such as `TLSv1.3`; empty before it is agreed.
+    /// Returns the protocol version, such as `TLSv1.3`, or an empty string before it is negotiated.
     pub fn protocol(&self) -> &'static str {
         match self.engine.state().protocol_version() {
             Some(ProtocolVersion::TLSv1_3) => "TLSv1.3",
@@ -352,30 +373,31 @@ impl TlsStream {
         }
     }
 
-    /// The cipher suite by the name that Java and IANA have for it; empty before it is agreed.
+    /// Returns the IANA name of the cipher suite, or an empty string before it is negotiated.
     pub fn cipher(&self) -> &'static str {
         self.engine.state().negotiated_cipher_suite().map_or("", |suite| suite_name(suite.suite()))
     }
 
-    /// Whether an earlier session was resumed, which saves most of the cryptography.
+    /// Returns whether the handshake resumed an earlier session, which avoids most of the
+    /// cryptography.
     pub fn was_resumed(&self) -> bool {
         self.engine.state().handshake_kind() == Some(HandshakeKind::Resumed)
     }
 
-    /// Counts the handshake with this outcome, unless it is counted already.
+    /// Records the handshake's outcome in the statistics, unless one has already been recorded.
     pub fn count_as(&mut self, outcome: Outcome) {
         self.handshake.end(outcome);
     }
 
-    /// Reads records into the shared buffer and processes them. Returns the bytes read and the
-    /// plain bytes that `to` received.
+    /// Reads records into the shared buffer and processes them. Returns the number of bytes read
+    /// from the socket and the number of plaintext bytes written to `buffer`.
     fn read_records(
         &mut self,
         socket: &mut impl Read,
         buffer: &mut [u8],
     ) -> io::Result<(usize, usize)> {
         let buffered = self.received.len();
-        // Read no more than fits into `to`, so that nothing is left over, but at least one record.
+        // Limit the read to the size of `buffer` to avoid leftovers, but allow at least one record.
         let wanted = buffer.len().saturating_sub(buffered).clamp(RECORD_BYTES_MAX, READ_BYTES_MAX);
         let mut shared = borrow_shared(SHARED_BYTES.max(buffered + wanted));
         let result = self.read_some(socket, &mut shared[buffered..buffered + wanted]).map(|read| {
@@ -393,7 +415,7 @@ impl TlsStream {
         result
     }
 
-    /// Reads the socket once, and records the end of stream.
+    /// Reads from the socket once, and records whether the stream has ended.
     fn read_some(&mut self, socket: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
         let read = loop {
             match socket.read(buffer) {
@@ -414,7 +436,7 @@ impl TlsStream {
         Ok(read)
     }
 
-    /// Processes the kept records in place. Returns the plain bytes that `to` received.
+    /// Processes the buffered records in place. Returns the number of bytes written to `buffer`.
     fn process_received(&mut self, buffer: &mut [u8]) -> usize {
         let mut received = mem::take(&mut self.received);
         let (consumed, filled) = self.process(received.rest_mut(), buffer);
@@ -424,11 +446,11 @@ impl TlsStream {
         filled
     }
 
-    /// Processes records. Returns how many bytes of them are consumed, and the plain bytes that
-    /// `to` received.
+    /// Processes records. Returns the number of ciphertext bytes consumed and the number of
+    /// plaintext bytes written to `buffer`.
     fn process(&mut self, records: &mut [u8], buffer: &mut [u8]) -> (usize, usize) {
-        // Record types are 20 to 23. A first byte from 128 is an SSL 2 hello, which is meant as
-        // TLS.
+        // TLS records start with a type from 20 to 23. A first byte of 128 or more indicates an SSL
+        // 2 hello, which is not plaintext either.
         let is_first = self.engine.state().protocol_version().is_none();
         if is_first && matches!(records.first(), Some(0..20 | 24..128)) {
             self.fail(Error::plain_text());
@@ -471,8 +493,10 @@ impl TlsStream {
         }
     }
 
-    /// Ends a resumed connection when a certificate of the other side has expired meanwhile, and
-    /// discards its data. `settled` is what the engine left over, if it had settled.
+    /// Closes a resumed connection and discards its data if the peer's chain has expired since the
+    /// original handshake. Returns whether it did so.
+    ///
+    /// `leftover` is any incomplete input that the engine has not consumed.
     fn close_if_expired(&mut self, leftover: &mut [u8]) -> bool {
         if !self.was_resumed() {
             return false;
@@ -515,9 +539,9 @@ impl TlsStream {
     }
 
     fn seal(&mut self, outgoing: &Outgoing<'_>, buffer: &mut Vec<u8>) -> io::Result<usize> {
-        // rustls must get the partial message that it left over again, or it panics. Whole records
-        // that wait must not be processed now. No partial message precedes them, because they wait
-        // only after a record with data.
+        // rustls panics unless it is given its unconsumed partial message again. Complete records
+        // that are still buffered must not be processed here. They are only left behind after a
+        // data record, so no partial message can precede them.
         let leftover = if self.needs_input { self.received.rest_mut() } else { &mut [] };
         self.engine.seal(outgoing, leftover, buffer, &mut self.unsent).map_err(|cause| {
             let error = Error::of(&cause);
@@ -538,7 +562,8 @@ impl fmt::Debug for TlsStream {
     }
 }
 
-/// The thread's buffer, of at least `length` bytes. Return it by setting [`SHARED`].
+/// Takes this thread's buffer, with at least `length` bytes. The caller must put it back in
+/// [`SHARED`].
 fn borrow_shared(length: usize) -> Vec<u8> {
     let mut shared = SHARED.take();
     if shared.len() < length {

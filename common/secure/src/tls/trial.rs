@@ -1,17 +1,20 @@
-//! A handshake in memory, which shows before any connection whether certificates would be accepted.
+//! Runs an in-memory handshake to check certificates before any real connection depends on them.
 
 use super::ends::{Client, Server};
 use super::settings::Settings;
 use super::stream::TlsStream;
 
-/// Flights of each side in the longest handshake, that of TLS 1.2.
+/// The number of message flights per side that is enough for any handshake, including TLS 1.2.
 const FLIGHTS: usize = 3;
 
-/// Connects a client and a server that both have these settings, as two members of an ensemble do. That checks the key,
-/// the chain, the dates, the usages and the revoked certificates, but no host name: `names` has to be `Unchecked`.
+/// Connects a client and a server that both use these settings, like two members of an ensemble.
+///
+/// This checks the key, the chain, validity periods, key usages and revocation. It cannot check a
+/// host name, so host name verification must be disabled in the settings.
 ///
 /// # Errors
-/// The cause and the remedy, as the side that refuses would log them.
+///
+/// Returns the message that the rejecting side would log.
 pub fn trial(settings: &Settings) -> Result<(), String> {
     connect(settings).map(drop)
 }
@@ -27,7 +30,7 @@ fn connect(settings: &Settings) -> Result<(TlsStream, TlsStream), String> {
     Ok((client, server))
 }
 
-/// Gives one side all that the other has to send.
+/// Delivers all pending output from one stream to the other.
 fn transfer(from: &mut TlsStream, to: &mut TlsStream) -> Result<(), String> {
     let mut records = Vec::new();
     from.flush(&mut records).expect("a vector takes all bytes");
@@ -54,7 +57,8 @@ mod tests {
         issued(&params)
     }
 
-    /// By a CA of its own: the usages of a certificate that is itself trusted do not count.
+    /// Returns settings with a certificate from a new CA. A self-signed one would not do, because
+    /// key usages are not checked for a directly trusted certificate.
     fn issued(params: &rcgen::CertificateParams) -> Settings {
         let [key, ca_key] = [(); 2].map(|()| rcgen::KeyPair::generate().unwrap());
         let mut ca = rcgen::CertificateParams::default();
@@ -79,10 +83,11 @@ mod tests {
         assert!(trial(&Settings { trusted: settings(&[]).trusted, ..settings(&[]) }).is_err());
     }
 
-    /// Goal: a record ends where a frame ends, also after frames that take several calls.
+    /// Goal: every frame boundary is a record boundary, even after frames that take several calls
+    /// to write.
     #[test]
     fn no_two_frames_share_a_record() {
-        /// What TLS 1.3 adds inside a record: the type of its content, and the tag.
+        /// The size of the content type and authentication tag that TLS 1.3 adds to a record.
         const RECORD_OVERHEAD: usize = 17;
         let (_, mut server) = connect(&settings(&[])).unwrap();
         let mut frames = Vec::new();
@@ -111,7 +116,7 @@ mod tests {
         assert!(record_ends.len() < ends.len() + 30, "large frames fill their records");
     }
 
-    /// The handshakes that are counted, as `result version`.
+    /// Returns a `result version` string for each counted handshake.
     fn counted(stats: &Stats) -> Vec<String> {
         let mut labels = Vec::new();
         for (outcome, name) in Outcome::ALL {
@@ -122,8 +127,8 @@ mod tests {
         labels
     }
 
-    /// What a server and a client count for one handshake. The server trusts the client's
-    /// CA if `is_trusted`.
+    /// Runs one handshake, and returns the outcomes that the server and the client recorded. The
+    /// server trusts the client's CA if `is_trusted` is set.
     fn outcomes(mut client: Settings, is_trusted: bool) -> [Vec<String>; 2] {
         let mut server = settings(&[]);
         if is_trusted {
@@ -184,8 +189,8 @@ mod tests {
         }
     }
 
-    /// Goal: neither side resumes a session after an issuer of the other has expired. An expired certificate that
-    /// is sent beside the path does no harm.
+    /// Goal: neither side resumes a session after one of the peer's issuers has expired. An expired
+    /// certificate that is sent but is not part of the path has no effect.
     #[test]
     fn an_expired_issuer_ends_resumption() {
         use std::time::{Duration, Instant, UNIX_EPOCH};

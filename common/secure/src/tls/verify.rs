@@ -1,6 +1,6 @@
-//! Has rustls check certificates by [`Trust`], and the handshake's signature by the certificate's key.
+//! Connects rustls to our own chain validation, and verifies handshake signatures.
 //!
-//! The other side gets alert 46 (certificate_unknown) for every refusal, as from Java's servers.
+//! Like Java, we send alert 46 (`certificate_unknown`) for every rejected certificate.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::settings::{ClientCertificates, Names};
 use crate::certificate::{self, Info};
 use crate::trust::{Role, Trust, is_signed};
 
-/// Verifies the other side, whether that is a client or a server.
+/// A verifier for both client and server certificates.
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub trust: Trust,
@@ -40,14 +40,15 @@ fn public_key(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, RustlsError> {
 }
 
 impl Verifier {
-    /// Checks the chain of a resumed session, for which rustls checks nothing. Each resumption brings a new
-    /// ticket, so a session could otherwise outlive its certificates for ever.
+    /// Revalidates the chain of a resumed session, which rustls does not do. Each resumption issues
+    /// a new ticket, so a session could otherwise outlive its certificates indefinitely.
     pub fn check_again(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<(), Error> {
         let now_s = seconds(UnixTime::now());
         let has_expired = |der: &CertificateDer<'_>| {
             certificate::read(der).is_ok_and(|info| info.not_after < now_s)
         };
-        // Signatures take time, and only the date has changed. An expired certificate may be off the path.
+        // Full validation is expensive, so run it only if a certificate has expired. It can still
+        // succeed if that certificate is not part of the path.
         if chain.iter().any(has_expired) {
             self.trust.check(&chain[0], &chain[1..], role, now_s)?;
         }
@@ -66,7 +67,8 @@ impl Verifier {
             .map_err(|fault| refuse(fault.into()))
     }
 
-    /// rustls's own function takes only certificates of version 3.
+    /// Verifies a TLS 1.2 handshake signature. The equivalent function in rustls supports only
+    /// version 3 certificates.
     fn check_tls12_signature(
         &self,
         message: &[u8],
@@ -151,7 +153,7 @@ impl ServerCertVerifier for Verifier {
         let mut info = self.check(leaf, intermediates, Role::Server, now)?;
         let name = name.to_str();
         if info.dns_names.is_empty() && info.addresses.is_empty() {
-            // As for Java's client, the common name counts then.
+            // Fall back to the common name, as the Java client does.
             for common_name in certificate::hosts_named(&info) {
                 match common_name.parse::<std::net::IpAddr>() {
                     Ok(address) => info.addresses.push(address),

@@ -1,24 +1,24 @@
-//! Why a chain is refused.
+//! Defines the error for a rejected certificate chain.
 
 use std::fmt;
 
 use crate::certificate::{Info, Malformed, printable};
 
-/// The class of a refusal, for metrics.
+/// The category of a validation error, which is used in metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// No valid path leads to the trust store, or a certificate is revoked.
     Untrusted,
     /// A certificate has expired, or is not valid yet.
     Dates,
-    /// It was issued for another purpose.
+    /// The certificate was issued for a different purpose.
     Usage,
 }
 
-/// A refusal. `Display` is one line with the certificate, the cause and the remedy.
+/// A chain validation error. Its `Display` output is one line that names the certificate, the cause
+/// and a fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// Its class.
     pub kind: Kind,
     text: String,
 }

@@ -1,8 +1,8 @@
-//! Decides whether a chain of certificates is trusted, for every port and every client.
+//! Validates certificate chains for all TLS servers and clients.
 //!
-//! The rules are those of Apache's server on Java 17; the crate's README lists where they are stricter.
-//! webpki has other rules, so only signatures are left to it. A chain is input: its length and the
-//! signatures that are checked for it are bounded.
+//! The rules follow ZooKeeper on Java 17, and `docs/AUTHENTICATION.md` lists where they are
+//! stricter. webpki has different rules, so it is used only to verify signatures. A chain is
+//! untrusted input, so both its length and the number of signature checks are bounded.
 
 mod fault;
 mod signature;
@@ -22,19 +22,19 @@ use path::Search;
 pub use revoked::List;
 pub use signature::{Algorithms, is_signed};
 
-/// Certificates of a chain at most, as in Java.
+/// The maximum number of certificates in a chain. Java has the same limit.
 const CHAIN_MAX: usize = 10;
 
-/// What the other side's certificate is used for.
+/// The role of the peer whose certificate is being validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It has connected.
+    /// The peer initiated the connection.
     Client,
-    /// It has accepted.
+    /// The peer accepted the connection.
     Server,
 }
 
-/// A trust store with its lists of revoked certificates.
+/// A set of trusted certificates and revocation lists.
 #[derive(Debug, Default)]
 pub struct Trust {
     by_subject: HashMap<names::Name, Vec<Parsed>>,
@@ -43,10 +43,12 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Trusts a certificate itself, and as an issuer if it is a CA's. Returns its content.
+    /// Adds a trusted certificate and returns its contents. A CA certificate is also trusted as an
+    /// issuer.
     ///
     /// # Errors
-    /// When it cannot be read.
+    ///
+    /// Fails if the certificate is malformed.
     pub fn add(&mut self, certificate: &[u8]) -> Result<&Info, Malformed> {
         let parsed = Parsed::read(certificate)?;
         let same_subject = self.by_subject.entry(parsed.subject.clone()).or_default();
@@ -54,7 +56,7 @@ impl Trust {
         Ok(&same_subject[same_subject.len() - 1].info)
     }
 
-    /// Refuses the certificates of a list from now on.
+    /// Adds a revocation list, which applies to all later checks.
     pub fn revoke(&mut self, list: List) {
         self.lists.push(list);
     }
@@ -64,11 +66,12 @@ impl Trust {
         self.clients_are_hosts = true;
     }
 
-    /// Checks the other side's certificate and those that it has sent with it, at a time in seconds since
-    /// 1970. Returns the content of the first.
+    /// Validates a peer's certificate chain at the Unix time `now_s`, and returns the contents of
+    /// the leaf certificate.
     ///
     /// # Errors
-    /// With the reason and the remedy.
+    ///
+    /// Fails if the chain is not trusted. The error explains why and suggests a fix.
     pub fn check(
         &self,
         leaf: &[u8],

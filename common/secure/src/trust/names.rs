@@ -1,4 +1,4 @@
-//! Compares names as Java does, and holds them against a CA's name constraints (RFC 5280, 4.2.1.10).
+//! Compares names as Java does, and checks them against name constraints (RFC 5280, 4.2.1.10).
 
 use std::net::IpAddr;
 
@@ -12,17 +12,17 @@ const URI: u8 = 0x86;
 const ADDRESS: u8 = 0x87;
 const COMMON_NAME: &[u8] = &[85, 4, 3];
 const EMAIL_ADDRESS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1];
-/// UTF8String and PrintableString.
+/// The tags of UTF8String and PrintableString, whose values are compared case-insensitively.
 const CASE_FOLDED_TAGS: [u8; 2] = [0x0c, 0x13];
 
 /// The object identifier of an attribute, and its value.
 type Attribute = (Vec<u8>, Vec<u8>);
 
-/// A distinguished name, in a form in which equal ones are the same.
+/// A distinguished name that is normalized so that equivalent names compare equal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Name(Vec<Vec<Attribute>>);
 
-/// The attributes of one part of a name, as they are encoded.
+/// The undecoded attributes of one component of a distinguished name.
 type Part<'a> = Vec<(&'a [u8], der::Element<'a>)>;
 
 fn parts(name: &[u8]) -> Result<Vec<Part<'_>>, Malformed> {
@@ -37,7 +37,8 @@ fn parts(name: &[u8]) -> Result<Vec<Part<'_>>, Malformed> {
 }
 
 impl Name {
-    /// Case, repeated blanks and the type of the string do not count in the usual attributes.
+    /// Parses and normalizes a name. For well-known attributes, this removes differences in case,
+    /// spacing and string type.
     pub fn read(name: &[u8]) -> Result<Name, Malformed> {
         let fold = |(oid, value): (&[u8], der::Element<'_>)| match std::str::from_utf8(value.body) {
             Ok(text) if has_keyword(oid) && CASE_FOLDED_TAGS.contains(&value.tag) => {
@@ -67,7 +68,7 @@ pub enum SingleLabel {
     Unconstrained,
 }
 
-/// A GeneralName: its tag and its body.
+/// An X.509 GeneralName, such as a DNS name or an IP address.
 #[derive(Clone, Debug)]
 pub struct General {
     tag: u8,
@@ -83,8 +84,9 @@ impl General {
         General::new(element.tag, element.body)
     }
 
-    /// All names of a certificate that constraints apply to. The subject's common name and e-mail address
-    /// count where alternative names are missing.
+    /// Returns all names in a certificate that are subject to name constraints. The subject's
+    /// common name and email address are included if the corresponding alternative names are
+    /// missing.
     pub fn all(
         subject: &[u8],
         alternatives: &[General],
@@ -126,7 +128,8 @@ impl General {
         }
     }
 
-    /// Whether it lies in a subtree of its own kind; `None` if that cannot be decided.
+    /// Returns whether this name is within a subtree of the same type, or `None` if that cannot be
+    /// determined.
     fn is_within(&self, subtree: &General) -> Option<bool> {
         let General { tag, body: name } = self;
         let base = &subtree.body;
@@ -161,7 +164,7 @@ impl General {
     }
 }
 
-/// The names that a CA may and may not issue.
+/// The names for which a CA may or may not issue certificates.
 #[derive(Debug, Default)]
 pub struct Constraints {
     permitted: Vec<General>,
@@ -174,7 +177,7 @@ impl Constraints {
         let mut fields = value.inside(der::SEQUENCE, FIELD)?;
         let mut subtrees = |number| -> Result<Vec<General>, Malformed> {
             let list = fields.optional(der::context(number), FIELD)?.unwrap_or(&[]);
-            // A subtree may also have a least and a largest depth, which RFC 5280 forbids.
+            // Reject subtrees with a minimum or maximum depth, which RFC 5280 forbids.
             let base = |subtree: &der::Element<'_>| match Reader::new(subtree.body).all(FIELD)?[..]
             {
                 [base] => Ok(General::of(base)),
@@ -185,7 +188,7 @@ impl Constraints {
         Ok(Constraints { permitted: subtrees(0)?, excluded: subtrees(1)? })
     }
 
-    /// What cannot be decided is not allowed.
+    /// Returns whether the constraints permit a name. A name that cannot be evaluated is rejected.
     pub fn allow(&self, name: &General) -> bool {
         let has_same_type = |base: &&General| base.tag == name.tag;
         let mut permitted = self.permitted.iter().filter(has_same_type).peekable();

@@ -1,4 +1,4 @@
-//! A certificate with the extensions that decide what it may be used for.
+//! Parses the certificate fields and extensions that chain validation depends on.
 
 use super::Role;
 use super::names::{Constraints, General, Name};
@@ -32,7 +32,7 @@ const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 pub const ANY_POLICY: &[u8] = &[85, 29, 32, 0];
 
-/// How a certificate or a list names the certificate of its issuer, beside the subject.
+/// The authority key identifier, which distinguishes issuer certificates that share a subject.
 #[derive(Debug, Default)]
 pub struct AuthorityId {
     pub key: Option<Vec<u8>>,
@@ -49,7 +49,7 @@ impl AuthorityId {
     }
 }
 
-/// A certificate.
+/// A certificate that has been parsed for chain validation.
 #[derive(Debug)]
 pub struct Parsed {
     pub info: Info,
@@ -60,7 +60,7 @@ pub struct Parsed {
     pub extensions: Extensions,
 }
 
-/// What its extensions state.
+/// The decoded values of a certificate's extensions.
 #[derive(Debug, Default)]
 pub struct Extensions {
     key_id: Option<Vec<u8>>,
@@ -68,14 +68,14 @@ pub struct Extensions {
     usage: Option<u8>,
     purposes: Option<Vec<Vec<u8>>>,
     netscape_type: Option<u8>,
-    /// How many CAs may follow this one.
+    /// The maximum number of intermediate CAs below this CA.
     pub path_length: Option<u64>,
     pub alternatives: Vec<General>,
     pub constraints: Option<Constraints>,
     pub policies: Vec<Vec<u8>>,
     pub maps_policies: bool,
     pub requires_policy: bool,
-    /// The object identifier of one that must not be passed over, and is not understood.
+    /// The object identifier of an unsupported critical extension, if there is one.
     pub unknown: Option<String>,
 }
 
@@ -123,8 +123,8 @@ impl Parsed {
         self.subject == self.issuer
     }
 
-    /// Whether it may sign certificates. Version 1 cannot state that, and counts for a root in the trust
-    /// store.
+    /// Returns whether this certificate may sign others. Certificates before version 3 cannot
+    /// declare that, so they qualify only if they are trusted roots.
     pub fn is_authority(&self, is_trusted: bool) -> bool {
         match self.info.version {
             3 => self.info.is_authority && allows(self.extensions.usage, KEY_CERT_SIGN),
@@ -132,7 +132,7 @@ impl Parsed {
         }
     }
 
-    /// Whether it is the certificate that another one names as its issuer's.
+    /// Returns whether this certificate matches an authority key identifier.
     pub fn is_named_by(&self, AuthorityId { key, serial }: &AuthorityId) -> bool {
         if let (Some(expected), Some(actual)) = (key, &self.extensions.key_id)
             && expected != actual
@@ -142,6 +142,7 @@ impl Parsed {
         self.info.version < 3 || serial.as_ref().is_none_or(|serial| *serial == self.serial)
     }
 
+    /// Returns whether the usage extensions allow this certificate to be used in the given role.
     pub fn may_be(&self, role: Role) -> bool {
         let (purpose, netscape) = match role {
             Role::Client => (CLIENT_AUTH, SSL_CLIENT),
@@ -156,7 +157,7 @@ impl Parsed {
     }
 }
 
-/// Without the extension everything is allowed.
+/// Returns whether a usage flag is set. A missing extension allows every usage.
 fn allows(bits: Option<u8>, wanted: u8) -> bool {
     bits.is_none_or(|bits| bits & wanted != 0)
 }
@@ -204,7 +205,7 @@ impl Extensions {
             EXTENDED_KEY_USAGE => {
                 self.purposes = Some(list()?.iter().map(|oid| oid.body.into()).collect());
             }
-            // inhibitAnyPolicy: where a policy is required, anyPolicy never counts here.
+            // This needs no handling, because we never let anyPolicy satisfy a required policy.
             INHIBIT_ANY_POLICY => {}
             NETSCAPE_TYPE => {
                 self.netscape_type = first_bits()?;
@@ -229,7 +230,7 @@ fn read_policies(mut value: Reader<'_>) -> Result<(Vec<Vec<u8>>, bool), Malforme
         let mut parts = Reader::new(policy.body);
         let oid = parts.body(der::OID, FIELD)?;
         policies.push(oid.into());
-        // Qualifiers are notices, which nobody reads here.
+        // Policy qualifiers are notices for humans, which we do not process.
         is_understood &= parts.is_empty() || oid == ANY_POLICY;
     }
     Ok((policies, is_understood))

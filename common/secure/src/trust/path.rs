@@ -1,6 +1,6 @@
 //! Finds a path from a certificate to the trust store, and checks it (RFC 5280, section 6).
 //!
-//! As in Java, a chain that was sent in order is the only path that is tried.
+//! As in Java, if the peer sent its chain in order, no other path is tried.
 
 use std::fmt::Display;
 
@@ -10,16 +10,18 @@ use super::parsed::{ANY_POLICY, Parsed};
 use super::{Role, Trust};
 use crate::certificate::{Problem, day, printable};
 
-/// Signatures that are checked in the search for one path.
+/// The maximum number of signatures that are verified while searching for a path.
 const SIGNATURES_MAX: u32 = 32;
-/// CAs between a certificate and the trust store, if they were not sent in order; as in Java.
+/// The maximum number of intermediate CAs in a chain that was sent out of order. Java has the same
+/// limit.
 const UNORDERED_INTERMEDIATES_MAX: usize = 5;
-/// Names of a certificate below a CA with name constraints.
+/// The maximum number of names in a certificate that is subject to name constraints.
 const NAMES_MAX: usize = 1000;
 
 type CheckResult = Result<(), Fault>;
 
-/// The search for one chain. A path begins with the other side's certificate, and leaves out the trusted one.
+/// The state of the search for a valid path. A path starts with the peer's certificate and excludes
+/// the trust anchor.
 pub struct Search<'a> {
     trust: &'a Trust,
     intermediates: &'a [Parsed],
@@ -62,7 +64,7 @@ impl<'a> Search<'a> {
         if leaf.may_be(self.role) { Ok(()) } else { Err(fault(&[leaf], Kind::Usage, usage)) }
     }
 
-    /// The chain up to the trust store, if each certificate is followed by its issuer's.
+    /// Returns the path to a trust anchor if the peer sent its chain in order.
     fn ordered_path(&self, leaf: &'a Parsed) -> Option<Vec<&'a Parsed>> {
         let mut path = vec![leaf];
         for next in self.intermediates {
@@ -78,7 +80,8 @@ impl<'a> Search<'a> {
         (!self.trust.named(&last(&path).issuer).is_empty()).then_some(path)
     }
 
-    /// Tries the trust store, and then each other certificate, as the issuer of the path's last one.
+    /// Searches for an issuer of the last certificate in `path`, first in the trust store and then
+    /// among the intermediates.
     fn extend(&mut self, path: &mut Vec<&'a Parsed>) -> CheckResult {
         self.check_ambiguous_issuers(path)?;
         let top = last(path);
@@ -95,7 +98,8 @@ impl<'a> Search<'a> {
                 && path.len() <= UNORDERED_INTERMEDIATES_MAX
             {
                 let link = self.check_intermediate(path, next);
-                // The best reason is about the issuer that has signed, and a trusted one's comes first.
+                // Prefer the error about the issuer that actually signed the certificate,
+                // especially if that issuer is trusted.
                 let is_better =
                     link.is_ok() && anchors.iter().all(|anchor| anchor.info.key != next.info.key);
                 let extended = link.and_then(|()| {
@@ -111,8 +115,8 @@ impl<'a> Search<'a> {
         result
     }
 
-    /// Java's search gives up at two certificates in a row that have their issuer's name, even if the trusted
-    /// issuer would have been its next candidate.
+    /// Rejects a self-issued certificate if the peer also sent another with the same name. Java
+    /// abandons its search in this case, even if the trusted issuer would be its next candidate.
     fn check_ambiguous_issuers(&self, path: &[&Parsed]) -> CheckResult {
         let top = last(path);
         let is_rival = |cert: &Parsed| {
@@ -135,8 +139,10 @@ impl<'a> Search<'a> {
             .any(|anchor| anchor.signed == certificate.signed)
     }
 
-    /// Tries each trusted certificate as the issuer of the path's last one. Java compares key identifiers
-    /// only for a chain in order, and looks at the dates of a root only above CAs that were out of order.
+    /// Tries each trust anchor as the issuer of the last certificate in `path`.
+    ///
+    /// Like Java, this compares key identifiers only if the chain is in order, and checks the
+    /// anchor's validity period only if intermediates were sent out of order.
     fn check_anchors(&mut self, path: &[&Parsed], is_in_order: bool) -> CheckResult {
         let top = last(path);
         let mut best_error = None;
@@ -150,7 +156,8 @@ impl<'a> Search<'a> {
                     self.check_dates(&full_path)?;
                 }
                 self.check_revocation(&full_path)?;
-                // Only now, because the constraints of an untrusted certificate could take long.
+                // Check name constraints only once the path is trusted, because they can be
+                // expensive.
                 for index in 1..path.len() {
                     check_names(&path[..index], path[index], SingleLabel::HostName)?;
                 }
@@ -158,7 +165,7 @@ impl<'a> Search<'a> {
                 check_policies(path)
             });
             let Err(fault) = result else { return Ok(()) };
-            // Of two CAs with one name, the reason should be about the one that has signed.
+            // If two CAs share a name, report the error for the one that signed the certificate.
             if best_error.is_none()
                 || (self.signatures_left > 0 && top.signed.is_by(&root.info.key))
             {
@@ -198,7 +205,7 @@ impl<'a> Search<'a> {
         fault(&path[..1], Kind::Untrusted, text)
     }
 
-    /// Checks a certificate that was sent, as the issuer of the path's last one.
+    /// Validates an intermediate as the issuer of the last certificate in `path`.
     fn check_intermediate(&mut self, path: &[&Parsed], issuer: &Parsed) -> CheckResult {
         self.check_issuer(path, issuer, false)?;
         let extended = [path, &[issuer]].concat();
@@ -210,7 +217,7 @@ impl<'a> Search<'a> {
         self.check_dates(&extended)
     }
 
-    /// The checks that also apply to a trusted issuer.
+    /// Runs the issuer checks that apply to both intermediates and trust anchors.
     fn check_issuer(&mut self, path: &[&Parsed], issuer: &Parsed, is_trusted: bool) -> CheckResult {
         let top = last(path);
         let extended = [path, &[issuer]].concat();
@@ -252,7 +259,7 @@ impl<'a> Search<'a> {
         self.check_revocation(path)
     }
 
-    /// Checks the path's last certificate.
+    /// Checks the validity period of the last certificate in `path`.
     fn check_dates(&self, path: &[&Parsed]) -> CheckResult {
         let info = &last(path).info;
         let text = match self.now_s {
@@ -267,7 +274,7 @@ impl<'a> Search<'a> {
         Err(fault(path, Kind::Dates, text))
     }
 
-    /// Checks the path's last certificate.
+    /// Checks that the last certificate in `path` has not been revoked.
     fn check_revocation(&self, path: &[&Parsed]) -> CheckResult {
         let top = last(path);
         let anchors = self.trust.named(&top.issuer);
@@ -282,7 +289,7 @@ fn last<'a>(path: &[&'a Parsed]) -> &'a Parsed {
     path.last().expect("a path begins with the other side's certificate")
 }
 
-/// `what` is said of the path's last certificate.
+/// Builds an error in which `problem` describes the last certificate in `path`.
 fn fault(path: &[&Parsed], kind: Kind, problem: impl Display) -> Fault {
     let name = printable(&last(path).info.subject);
     match path {
@@ -312,8 +319,8 @@ fn check_names(path: &[&Parsed], issuer: &Parsed, single_label: SingleLabel) -> 
     Ok(())
 }
 
-/// Where a policy is required, all certificates must name one and the same. That is stricter than RFC 5280,
-/// and needs no tree of policies.
+/// Checks that all certificates share a policy if any of them requires one. This is stricter than
+/// RFC 5280, but avoids building a policy tree.
 fn check_policies(path: &[&Parsed]) -> CheckResult {
     let is_common = |policy: &Vec<u8>| {
         policy != ANY_POLICY

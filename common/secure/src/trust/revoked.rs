@@ -1,8 +1,8 @@
-//! A list of revoked certificates, of version 1 or 2.
+//! Parses and applies certificate revocation lists (CRLs) of version 1 or 2.
 //!
-//! The operator has supplied it, so it is believed: also when it is out of date, and whatever
-//! distribution point it names. It covers all keys of the CA that it names (RFC 5280, 6.3.3). Its
-//! signature only serves to distinguish two root CAs with the same name.
+//! Lists are supplied by the operator, so they apply even when they are out of date, and regardless
+//! of their distribution point. A list covers all keys of the CA that it names (RFC 5280, 6.3.3).
+//! Its signature is used only to distinguish two root CAs with the same name.
 
 use std::collections::HashSet;
 use std::sync::Once;
@@ -18,7 +18,7 @@ const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
 /// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
 const COUNTER_BYTES_MAX: usize = 3;
 
-/// A list of one CA.
+/// The revocation list of one CA.
 #[derive(Debug)]
 pub struct List {
     signed: Signed,
@@ -29,10 +29,12 @@ pub struct List {
 }
 
 impl List {
-    /// Reads one from DER.
+    /// Parses a DER-encoded revocation list.
     ///
     /// # Errors
-    /// With the cause: it is damaged, or has only changes, or entries of other CAs.
+    ///
+    /// Fails if the list is malformed or has an unsupported critical extension, as delta and
+    /// indirect CRLs do.
     pub fn read(bytes: &[u8]) -> Result<List, String> {
         match List::parse(bytes) {
             Ok((list, true)) => Ok(list),
@@ -41,7 +43,7 @@ impl List {
         }
     }
 
-    /// Also returns whether all that is critical is understood.
+    /// Parses a list, and also returns whether all of its critical extensions are supported.
     fn parse(bytes: &[u8]) -> Result<(List, bool), Malformed> {
         let signed = Signed::read(bytes, FIELD)?;
         let mut fields = Reader::new(&signed.content).inside(der::SEQUENCE, FIELD)?;
@@ -87,7 +89,8 @@ impl List {
         ))
     }
 
-    /// Whether it revokes a certificate. `namesakes`: the trusted certificates with its issuer's name.
+    /// Returns whether this list revokes a certificate. `anchors` are the trusted certificates
+    /// whose subject matches the certificate's issuer.
     pub(super) fn revokes(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
         if !self.serials.contains(&certificate.serial) || self.issuer != certificate.issuer {
             return false;
@@ -109,8 +112,8 @@ impl List {
         !may_be_coincidence
     }
 
-    /// Whether a trusted root issued the certificate, and a different key signed this list. Nothing
-    /// shows whether the two keys belong to the same CA.
+    /// Returns whether a trusted root issued the certificate but a different key signed this list.
+    /// In that case, there is no way to tell whether both keys belong to the same CA.
     fn is_from_another_root(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
         let signed_list = |ca: &Parsed| self.signed.is_by(&ca.info.key);
         let key_ids =

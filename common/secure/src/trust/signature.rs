@@ -1,4 +1,4 @@
-//! Signatures of certificates, lists and handshakes.
+//! Verifies the signatures of certificates, revocation lists and handshakes.
 
 use rustls::pki_types::SignatureVerificationAlgorithm;
 
@@ -6,10 +6,11 @@ use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 use crate::crypto::signature_algorithms;
 
-/// Ways to check a signature.
+/// The candidate algorithms for verifying a signature.
 pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
-/// Whether a signature is valid for a SubjectPublicKeyInfo, by the algorithm that fits that key.
+/// Returns whether a signature is valid for `key`, a SubjectPublicKeyInfo. Uses the first algorithm
+/// that supports the key's type.
 pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let Ok((kind, bits)) = key_parts(key) else { return false };
     let matching =
@@ -17,16 +18,16 @@ pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signatu
     matching.is_some_and(|algorithm| algorithm.verify_signature(bits, message, signature).is_ok())
 }
 
-/// The algorithm and the bits of a SubjectPublicKeyInfo.
+/// Splits a SubjectPublicKeyInfo into its algorithm and its key bits.
 fn key_parts(key: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     let mut key = Reader::new(key).inside(der::SEQUENCE, "public key")?;
     Ok((key.body(der::SEQUENCE, "public key")?, key.bits("public key")?))
 }
 
-/// A certificate or a list, with its signature.
+/// The signed content of a certificate or revocation list, together with its signature.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Signed {
-    /// With its tag and length.
+    /// The signed bytes, including their DER tag and length.
     pub content: Vec<u8>,
     /// The body of the AlgorithmIdentifier.
     pub algorithm: Vec<u8>,
@@ -56,7 +57,7 @@ impl Signed {
         is_signed(&self.algorithms(), key, &self.content, &self.signature)
     }
 
-    /// The name of its algorithm, if that is not supported.
+    /// Returns the name of the signature algorithm if it is unsupported.
     pub fn unsupported(&self) -> Option<String> {
         if !self.algorithms().is_empty() {
             return None;

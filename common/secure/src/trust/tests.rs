@@ -1,4 +1,5 @@
-//! Examples of each rule. `tests/tests/interop/chains` compares random chains with Apache's verdicts.
+//! Tests each validation rule. `tests/tests/interop/chains` also compares the results with
+//! ZooKeeper's on random chains.
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
@@ -86,7 +87,8 @@ fn a_trusted_certificate_that_is_no_ca_vouches_only_for_itself() {
     }
 }
 
-/// Goal: a revoked certificate ends every path through it, in any order and whichever one is trusted.
+/// Goal: a revoked certificate invalidates every path through it, regardless of the chain order and
+/// the trust anchor.
 #[test]
 fn revocation_counts_along_the_whole_path() {
     let root = issue("root", 1, true, None);

@@ -1,4 +1,4 @@
-//! The exchanges are those of Java's own client, recorded with a fixed nonce.
+//! Tests DIGEST-MD5 against exchanges that were recorded from Java's client with a fixed nonce.
 
 use super::*;
 
@@ -9,8 +9,8 @@ const CAROL: [&str; 4] = [
     "7ULLUMbUWSWq88xz5GVBfRh2TVIB5L+7tIJ4ZmLS",
     "8e5442786fafad1b8f80cc7c0827d114",
 ];
-/// User, password, cnonce and response: ASCII, ISO 8859-1, neither, a mixture, and what needs
-/// escapes.
+/// The user, password, cnonce and response of each recorded exchange. The credentials cover ASCII,
+/// ISO 8859-1, other Unicode, mixed encodings and characters that need escaping.
 const JAVA_EXCHANGES: [[&str; 4]; 5] = [
     CAROL,
     [
@@ -49,7 +49,7 @@ fn challenge(server: &mut Server) -> Vec<u8> {
     }
 }
 
-/// The response of Java's client for one of the users above.
+/// Builds the token that Java's client sent in a recorded exchange.
 fn response([user, _, cnonce, response]: [&str; 4]) -> String {
     let user = quoted(user);
     let nonce = "dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh";
@@ -60,7 +60,7 @@ fn response([user, _, cnonce, response]: [&str; 4]) -> String {
     )
 }
 
-/// What a fresh server does with a response.
+/// Passes a response to a new server and returns the result.
 fn verify(response: &str) -> Step {
     let mut server = Server::new(*NONCE);
     challenge(&mut server);
@@ -78,7 +78,7 @@ fn cnonce(text: &str) -> [u8; 30] {
     base64::engine::general_purpose::STANDARD.decode(text).unwrap().try_into().unwrap()
 }
 
-/// A response with a right hash for these fields, where the client chooses what it hashes.
+/// Builds a correctly hashed response for the given credentials, and appends `rest` to it.
 fn signed(user: &str, password: &str, authzid: Option<&str>, rest: &str) -> String {
     let nonce = "dGhpcnR5IGJ5dGVzIG9mIGEgZml4ZWQgbm9uY2Uh";
     let secret = secret(user.as_bytes(), b"zk-sasl-md5", password.as_bytes());
@@ -151,7 +151,7 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
     }
 }
 
-/// Some clients hash in UTF-8 what Java hashes in ISO 8859-1.
+/// Some clients hash credentials as UTF-8 where Java would use ISO 8859-1.
 #[test]
 fn hashes_of_utf_8_are_taken_too() {
     let step = verify(&signed("müller", "straße", None, ",charset=utf-8"));

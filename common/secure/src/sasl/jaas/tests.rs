@@ -1,4 +1,5 @@
-//! Examples of each rule. `tests/tests/interop/jaas` compares random files with what Java reads.
+//! Tests each JAAS parsing rule. `tests/tests/interop/jaas` also compares the parser with Java's on
+//! random files.
 
 use super::*;
 
@@ -6,7 +7,8 @@ fn property(name: &str) -> Option<String> {
     (name == "home").then(|| "/data/zk".to_string())
 }
 
-/// The options of the only module, as `key=value` with blanks between them, and the warnings.
+/// Parses the options of a single module. Returns them as space-separated `key=value` pairs,
+/// together with the warnings.
 fn options(text: &str) -> Result<(String, Vec<String>), String> {
     let text = format!("S {{ a.B required {text} }};");
     let file = parse(&text, &property).map_err(|fault| fault.to_string())?;
@@ -172,8 +174,8 @@ fn debug_shows_no_value() {
     assert!(shown.contains("user_bob") && !shown.contains("secret"), "{shown}");
 }
 
-/// Goal: no text makes the parser panic or loop. Method: every prefix of a file that uses the whole
-/// grammar, each also with a special character appended.
+/// Goal: no input makes the parser panic or hang. Method: parse every prefix of a file that uses
+/// the entire grammar, with and without a special character appended.
 #[test]
 fn any_text_ends_in_a_file_or_a_fault() {
     let text =
@@ -191,7 +193,7 @@ fn any_text_ends_in_a_file_or_a_fault() {
 #[test]
 fn invisible_indentation_is_named() {
     for (char, code) in [('\u{a0}', "U+00A0"), ('\u{3000}', "U+3000"), ('\u{200b}', "U+200B")] {
-        // Java accepts the first line without its user, and refuses the others.
+        // Java accepts the first line but misses the user in it. It rejects the other lines.
         for line in ["~~user_a=x;", "~ ~ user_a=x;", "user_a=x;~"] {
             let (_, warnings) = options(&line.replace('~', &char.to_string())).unwrap();
             assert!(warnings[0].contains(code), "{line}: {warnings:?}");
