@@ -74,8 +74,8 @@ impl Alternative {
         let (Some(name), None) = (matching.next(), matching.next()) else {
             let kind = self.kind;
             return Err(format!(
-                "the certificate of {subject} does not have exactly one alternative name of type {} \
-                 ({kind:?}) that fits",
+                "the certificate of {subject} does not have exactly one alternative name of \
+                 type {} ({kind:?}) that matches the pattern",
                 kind as i64
             ));
         };
@@ -83,9 +83,10 @@ impl Alternative {
         let captures = self.extract.find(name, 0);
         match captures.and_then(|captures| captures.get(self.group)).filter(|id| !id.is_empty()) {
             Some(id) => Ok(id.as_str().to_owned()),
-            None => {
-                Err(format!("no id can be taken from the names of the certificate of {subject}"))
-            }
+            None => Err(format!(
+                "cannot extract an ID from the alternative name in the certificate of \
+                     {subject}"
+            )),
         }
     }
 }

@@ -6,7 +6,7 @@
 //! library.
 #![deny(unsafe_code)]
 
-#[allow(unsafe_code, reason = "the one room for it")]
+#[allow(unsafe_code, reason = "this module calls the Kerberos C library")]
 mod sys;
 pub mod calendar;
 pub mod certificate;

@@ -146,7 +146,7 @@ impl Pattern {
     pub(crate) fn check_group(&self, number: usize) -> Result<(), String> {
         if self.groups.nested.contains(&number) {
             return Err(format!(
-                "the text of group {number}, inside a repeated group, is not kept"
+                "group {number} cannot be referenced because it is inside a repeated group"
             ));
         }
         Ok(())

@@ -273,7 +273,7 @@ fn client_certificates_are_verified() {
     let mut late = named("late", &[]);
     late.not_after = date_time_ymd(2001, 2, 3);
     let cases: [(Option<Identity>, &str); 6] = [
-        (None, "the client shows no certificate"),
+        (None, "the client presented no certificate"),
         (Some(ca.client("alice", client_auth.clone())), ""),
         (Some(ca.issue(&named("bob", &[]))), ""),
         (Some(ca.issue(&late)), "\"CN=late\" expired on 2001-02-03"),
@@ -441,9 +441,9 @@ fn the_name_that_was_dialled_must_fit() {
         (
             Names::Checked,
             "zk2.example",
-            "does not fit \"zk2.example\": it is for zk1.example, 127.0.0.1;",
+            "does not match \"zk2.example\": it is for zk1.example, 127.0.0.1;",
         ),
-        (Names::Checked, "127.0.0.2", "does not fit \"127.0.0.2\""),
+        (Names::Checked, "127.0.0.2", "does not match \"127.0.0.2\""),
         (Names::Unchecked, "zk2.example", ""),
         (Names::Unchecked, "no name!", ""),
     ] {

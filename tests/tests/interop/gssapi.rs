@@ -96,13 +96,16 @@ fn with_a_realm() {
     let mut first = server.open();
     assert!(matches!(first.step(&ticket), Step::Continue(_)));
     let reason = refused(first.step(b"no signature"));
-    assert!(reason.starts_with("the client's choice: "), "{reason}");
+    assert!(
+        reason.starts_with("cannot verify the client's choice of security layer: "),
+        "{reason}"
+    );
     assert!(refused(first.step(&ticket)).contains("connect again"));
     let reason = refused(server.open().step(&ticket));
     assert!(reason.contains("Request is a replay"), "{reason}");
     assert!(refused(server.open().step(b"")).contains("no ticket"));
     let reason = refused(server.open().step(b"garbage"));
-    assert!(reason.starts_with("the client's ticket: "), "{reason}");
+    assert!(reason.starts_with("cannot accept the client's ticket: "), "{reason}");
     // Tickets need a realm, so they are damaged here and not in a fuzz target.
     for at in 0..ticket.len() {
         let mut damaged = ticket.clone();

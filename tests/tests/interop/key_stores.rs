@@ -130,7 +130,7 @@ fn pkcs12_stores_of_openssl_are_read() {
 #[test]
 fn keys_that_cannot_be_used_are_named() {
     for (key, named) in [
-        ("-algorithm RSA -pkeyopt rsa_keygen_bits:1024", "an RSA key of 1024 bits"),
+        ("-algorithm RSA -pkeyopt rsa_keygen_bits:1024", "an RSA key of only 1024 bits"),
         ("-algorithm EC -pkeyopt ec_paramgen_curve:secp256k1", "a curve other than"),
         ("-algorithm RSA-PSS -pkeyopt rsa_keygen_bits:2048", "RSASSA-PSS"),
     ] {

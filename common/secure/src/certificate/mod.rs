@@ -29,7 +29,7 @@ pub struct Malformed {
 
 impl fmt::Display for Malformed {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "the {} is damaged; create or export the certificate again", self.field)
+        write!(out, "the {} is damaged; reissue the certificate or export it again", self.field)
     }
 }
 
@@ -82,8 +82,8 @@ pub fn read(der: &[u8]) -> Result<Info, Malformed> {
         subject: name(fields.subject.whole)?,
         issuer: name(fields.issuer.whole)?,
         serial: hex(fields.serial),
-        not_before: date(dates.any("date notBefore")?, "date notBefore")?,
-        not_after: date(dates.any("date notAfter")?, "date notAfter")?,
+        not_before: date(dates.any("notBefore date")?, "notBefore date")?,
+        not_after: date(dates.any("notAfter date")?, "notAfter date")?,
         dns_names: Vec::new(),
         addresses: Vec::new(),
         emails: Vec::new(),
@@ -103,14 +103,14 @@ pub fn read(der: &[u8]) -> Result<Info, Malformed> {
 
 /// Returns the `nextUpdate` time of a revocation list, in seconds since the Unix epoch.
 pub fn next_update(list: &[u8]) -> Result<i64, Malformed> {
-    const FIELD: &str = "list of revoked certificates";
+    const FIELD: &str = "certificate revocation list";
     let mut reader =
         Reader::new(list).inside(der::SEQUENCE, FIELD)?.inside(der::SEQUENCE, FIELD)?;
     reader.optional(der::INTEGER, "version")?;
-    for field in ["signature algorithm", "issuer", "date thisUpdate"] {
+    for field in ["signature algorithm", "issuer", "thisUpdate date"] {
         reader.any(field)?;
     }
-    date(reader.any("date nextUpdate")?, "date nextUpdate")
+    date(reader.any("nextUpdate date")?, "nextUpdate date")
 }
 
 /// The undecoded fields of a certificate, in the order in which they are encoded.

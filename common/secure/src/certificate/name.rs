@@ -34,10 +34,10 @@ pub fn print(name: &[u8]) -> Result<String, Malformed> {
     let mut parts = Vec::new();
     let mut sequence = Reader::new(name).inside(der::SEQUENCE, "name")?;
     while !sequence.is_empty() {
-        let mut set = sequence.inside(der::SET, "part of a name")?;
+        let mut set = sequence.inside(der::SET, "name component")?;
         let mut attributes = Vec::new();
         while !set.is_empty() {
-            attributes.push(format_attribute(set.inside(der::SEQUENCE, "attribute of a name")?)?);
+            attributes.push(format_attribute(set.inside(der::SEQUENCE, "name attribute")?)?);
         }
         parts.push(attributes.join("+"));
     }
@@ -46,8 +46,8 @@ pub fn print(name: &[u8]) -> Result<String, Malformed> {
 }
 
 fn format_attribute(mut reader: Reader<'_>) -> Result<String, Malformed> {
-    let oid = reader.body(der::OID, "type of a name's attribute")?;
-    let value = reader.any("value of a name's attribute")?;
+    let oid = reader.body(der::OID, "name attribute type")?;
+    let value = reader.any("name attribute value")?;
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
     match keyword {
         Some(keyword) if STRING_TAGS.contains(&value.tag) => {

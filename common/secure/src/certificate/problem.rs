@@ -45,19 +45,19 @@ impl fmt::Display for Problem {
             Problem::WeakSignature => {
                 return write!(
                     out,
-                    "the certificate is signed with SHA-1 or MD5, which are not accepted; issue it \
-                     again with SHA-256 (openssl x509 -req -sha256)"
+                    "the certificate is signed with SHA-1 or MD5, which are not accepted; \
+                     reissue it with SHA-256 (openssl x509 -req -sha256)"
                 );
             }
-            Problem::RsaBits(bits) => &format!("an RSA key of {bits} bits, below 2048"),
-            Problem::RsaPss => "a key of the kind RSASSA-PSS",
-            Problem::Curve(curve) => &format!("an elliptic key {curve}"),
-            Problem::KeyKind => "a key that is neither RSA nor ECDSA nor Ed25519",
+            Problem::RsaBits(bits) => &format!("an RSA key of only {bits} bits"),
+            Problem::RsaPss => "an RSASSA-PSS key",
+            Problem::Curve(curve) => &format!("an EC key {curve}"),
+            Problem::KeyKind => "a key type other than RSA, ECDSA and Ed25519",
         };
         write!(
             out,
-            "the certificate has {cause}, which is not supported; create a new key on the curve \
-             P-256 or of the kind RSA with 2048 bits"
+            "the certificate has {cause}, which is not supported; create a new key that uses \
+             P-256 or 2048-bit RSA"
         )
     }
 }
@@ -91,7 +91,9 @@ fn key_problem(key: &[u8]) -> Result<Option<Problem>, Malformed> {
             (size < RSA_BITS_MIN).then_some(Problem::RsaBits(size))
         }
         oid::EC => match algorithm.any(FIELD)? {
-            curve if curve.tag != der::OID => Some(Problem::Curve("with parameters of its own")),
+            curve if curve.tag != der::OID => {
+                Some(Problem::Curve("with explicit curve parameters"))
+            }
             curve if ![oid::P256, oid::P384, oid::P521].contains(&curve.body) => {
                 Some(Problem::Curve("on a curve other than P-256, P-384 and P-521"))
             }

@@ -32,7 +32,7 @@ pub fn signature_algorithms() -> WebPkiSupportedAlgorithms {
     *ALGORITHMS
 }
 
-#[allow(deprecated, reason = "signatures against quantum computers would need another library")]
+#[allow(deprecated, reason = "post-quantum signatures would need another library")]
 fn extend_ring() -> WebPkiSupportedAlgorithms {
     let builtin = rustls::crypto::ring::default_provider().signature_verification_algorithms;
     let added = || EXTRA_ALGORITHMS.iter().map(|algorithm| algorithm as AlgorithmRef);

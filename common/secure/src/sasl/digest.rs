@@ -106,10 +106,10 @@ impl Users {
                 continue;
             }
             let line_error =
-                |problem| format!("line {}: {problem}; write name:password", index + 1);
+                |problem| format!("line {}: {problem}; use the format name:password", index + 1);
             let (name, password) = line.split_once(':').ok_or_else(|| line_error("no colon"))?;
             if name.is_empty() || name.trim() != name {
-                return Err(line_error("no name, or blanks around it"));
+                return Err(line_error("the name is empty or has surrounding spaces"));
             }
             if password.is_empty() {
                 return Err(line_error("no password"));
@@ -167,14 +167,15 @@ impl fmt::Display for DigestError {
             DigestError::UnknownUser(user) => write!(f, "no such user: {}", shown(user)),
             DigestError::WrongPassword(user) => write!(f, "wrong password: {}", shown(user)),
             DigestError::Impersonation(user) => {
-                write!(f, "{} wants to act as another user", shown(user))
+                write!(f, "{} tried to act as another user", shown(user))
             }
             DigestError::NoChallenge => {
-                f.write_str("the server sent no challenge: it offers no DIGEST-MD5")
+                f.write_str("the server sent no challenge, so it does not offer DIGEST-MD5")
             }
-            DigestError::SecurityLayerRequired => {
-                f.write_str("the server insists on signed or encrypted packets (qop)")
-            }
+            DigestError::SecurityLayerRequired => f.write_str(
+                "the server requires signed or encrypted packets (qop), which are not \
+                     supported",
+            ),
         }
     }
 }
@@ -227,7 +228,8 @@ impl Server {
                 Err(error) => Step::Refused(error.to_string()),
             },
             ServerState::Finished => Step::Refused(
-                "the client sent more after its authentication had ended; it must connect again"
+                "the client sent another token after authentication had ended; it must connect \
+                 again"
                     .to_string(),
             ),
         }
@@ -343,13 +345,13 @@ impl Client {
                         "the server does not know the password: its rspauth is wrong".to_string(),
                     ),
                     None => ClientStep::Refused(format!(
-                        "the server refused user {}; check name and password",
+                        "the server refused user {}; check the user name and password",
                         shown(&self.user)
                     )),
                 }
             }
             ClientState::Finished => ClientStep::Refused(
-                "the server sent more after the end of the exchange".to_string(),
+                "the server sent another token after authentication had ended".to_string(),
             ),
         }
     }

@@ -38,7 +38,7 @@ impl fmt::Display for FieldError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             FieldError::NoValue(key) => write!(f, "{key} has no value"),
-            FieldError::UnclosedQuote(key) => write!(f, "the quote of {key} is not closed"),
+            FieldError::UnclosedQuote(key) => write!(f, "the value of {key} has no closing quote"),
             FieldError::NoComma(key) => write!(f, "no comma after {key}"),
             FieldError::Duplicate(key) => write!(f, "{key} appears twice"),
             FieldError::Missing(key) => write!(f, "{key} is missing"),
@@ -67,7 +67,7 @@ impl<'a> Fields<'a> {
             let key =
                 take_until(&mut rest, |byte| is_whitespace(byte) || byte == b'=' || byte == b',');
             let known = KEYS.iter().position(|known| key.eq_ignore_ascii_case(known.as_bytes()));
-            let name = known.map_or("a field that is not known", |index| KEYS[index]);
+            let name = known.map_or("an unknown field", |index| KEYS[index]);
             rest = skip_while(rest, is_whitespace);
             rest = rest.strip_prefix(b"=").ok_or(FieldError::NoValue(name))?;
             rest = skip_while(rest, is_whitespace);
@@ -95,7 +95,10 @@ impl<'a> Fields<'a> {
 
     /// Returns the value of a key, which must be one of [`KEYS`].
     pub fn get(&self, key: &str) -> Option<&[u8]> {
-        let index = KEYS.iter().position(|known| *known == key).expect("a key of the table");
+        let index = KEYS
+            .iter()
+            .position(|known| *known == key)
+            .expect("callers only request keys from KEYS");
         self.values[index].as_deref()
     }
 

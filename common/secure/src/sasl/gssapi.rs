@@ -92,8 +92,9 @@ impl Acceptor {
         let gss = self.library.gss;
         let credential =
             gss.principal(&self.principal).and_then(|name| gss.acceptor(Some(&name), &self.keytab));
-        credential
-            .map_err(|error| format!("keytab {} for {}: {error}", self.keytab, self.principal))
+        credential.map_err(|error| {
+            format!("cannot use keytab {} for {}: {error}", self.keytab, self.principal)
+        })
     }
 }
 
@@ -138,14 +139,15 @@ impl Server {
                 return Ok((ServerState::Finished, self.finish(context, token)?));
             }
             ServerState::Finished => {
-                let reason = "the client sent more after its authentication had ended; it must \
-                              connect again";
+                let reason = "the client sent another token after authentication had ended; it \
+                     must connect again";
                 return Err(reason.to_string());
             }
         };
 
         let handshake = context.accept(&credential, token);
-        let handshake = handshake.map_err(|error| format!("the client's ticket: {error}"))?;
+        let handshake =
+            handshake.map_err(|error| format!("cannot accept the client's ticket: {error}"))?;
         if !handshake.is_complete {
             return Ok((
                 ServerState::Handshaking(context, credential),
@@ -159,8 +161,9 @@ impl Server {
     }
 
     fn finish(&self, mut context: Context, token: &[u8]) -> Result<Step, String> {
-        let choice =
-            context.unwrap(token).map_err(|error| format!("the client's choice: {error}"))?;
+        let choice = context.unwrap(token).map_err(|error| {
+            format!("cannot verify the client's choice of security layer: {error}")
+        })?;
         let id = context.initiator()?;
         check_choice(&choice, &id, self.acceptor.is_quorum)?;
         Ok(Step::Done { token: None, id })
@@ -171,13 +174,13 @@ impl Server {
 /// message size and the authorization ID.
 fn check_choice(choice: &[u8], id: &str, is_quorum: bool) -> Result<(), String> {
     let Some((&[layer, ..], name)) = choice.split_first_chunk::<4>() else {
-        return Err(format!("{} chose no security layer: its token is too short", shown(id)));
+        return Err(format!("{} sent a security layer token that is too short", shown(id)));
     };
     if layer != NO_LAYER {
-        return Err(format!("{} wants a security layer, which is not offered", shown(id)));
+        return Err(format!("{} requested a security layer, which is not offered", shown(id)));
     }
     if is_quorum && !name.is_empty() && name != id.as_bytes() {
-        return Err(format!("{} wants to act as another principal", shown(id)));
+        return Err(format!("{} tried to act as another principal", shown(id)));
     }
     Ok(())
 }
@@ -237,12 +240,14 @@ impl Initiator {
         let name = principal.map(|principal| gss.principal(principal)).transpose()?;
 
         gss.initiator(name.as_ref(), keytab, &cache).map_err(|error| match keytab {
-            None => format!("no ticket in the ticket cache: {error}; run kinit or name a keytab"),
+            None => {
+                format!("no ticket in the ticket cache: {error}; run kinit or configure a keytab")
+            }
             Some(keytab) => {
                 // If the keytab is missing or lacks the principal, the library only reports that it
                 // could not fill the cache. Requesting the keys directly reveals the real cause.
                 let error = gss.acceptor(name.as_ref(), keytab).err().unwrap_or(error);
-                format!("no ticket with keytab {keytab}: {error}")
+                format!("no ticket could be obtained with keytab {keytab}: {error}")
             }
         })
     }
@@ -270,9 +275,9 @@ impl Initiator {
         service: Name,
         token: &[u8],
     ) -> Result<(ClientState, ClientStep), String> {
-        let handshake = context
-            .initiate(&credential, &service, token)
-            .map_err(|error| format!("no handshake with {}: {error}", shown(&self.service)))?;
+        let handshake = context.initiate(&credential, &service, token).map_err(|error| {
+            format!("the Kerberos handshake with {} failed: {error}", shown(&self.service))
+        })?;
         let state = if handshake.is_complete {
             ClientState::Accepted(context)
         } else {
@@ -297,7 +302,9 @@ impl Initiator {
             }
             None => gss.principal(&self.service),
         };
-        name.map_err(|error| format!("service {}: {error}", shown(&self.service)))
+        name.map_err(|error| {
+            format!("cannot resolve the service principal {}: {error}", shown(&self.service))
+        })
     }
 }
 
@@ -345,7 +352,7 @@ impl Client {
                 Ok((ClientState::Finished, ClientStep::Done))
             }
             ClientState::LayerChosen | ClientState::Finished => {
-                Err("the server sent more after the end of the exchange".to_string())
+                Err("the server sent another token after authentication had ended".to_string())
             }
         }
     }
@@ -357,9 +364,13 @@ fn choose_layer(mut context: Context, token: &[u8]) -> Result<Vec<u8>, String> {
     if token.is_empty() {
         return Err("the server refused the ticket; its log has the reason".to_string());
     }
-    let offer = context.unwrap(token).map_err(|error| format!("the server's offer: {error}"))?;
+    let offer = context.unwrap(token).map_err(|error| {
+        format!("cannot verify the security layers that the server offered: {error}")
+    })?;
     if offer.len() != LAYER_OFFER.len() || offer[0] & NO_LAYER == 0 {
-        return Err("the server insists on signed or encrypted packets".to_string());
+        return Err(
+            "the server requires signed or encrypted packets, which are not supported".to_string()
+        );
     }
     let mut choice = LAYER_CHOICE.to_vec();
     choice.extend_from_slice(context.initiator()?.as_bytes());

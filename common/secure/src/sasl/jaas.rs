@@ -251,12 +251,12 @@ impl Parser<'_> {
         let class = self.word("the class of a module, or }")?;
         let position = self.token_position;
         if class.is_empty() {
-            self.warn(position, "Java needs the class of a module before this; add it");
+            self.warn(position, "Java requires a login module class here; add one");
         }
         let flag = self.word("required, requisite, sufficient or optional")?.to_ascii_lowercase();
         if !matches!(&*flag, "required" | "requisite" | "sufficient" | "optional") {
             let message =
-                "after its class a module needs required, requisite, sufficient or optional";
+                "the module class must be followed by required, requisite, sufficient or optional";
             return Err(position.fault(message));
         }
 
@@ -280,7 +280,7 @@ impl Parser<'_> {
                 Token::Mark(',') => {
                     self.warn(
                         self.token_position,
-                        "Java allows no comma between options; remove it",
+                        "Java does not allow a comma between options; remove it",
                     );
                     self.next(Wanted::Any)?;
                 }
@@ -296,8 +296,8 @@ impl Parser<'_> {
         let key = self.word("the name of an option")?;
         if self.token != Token::Mark('=') {
             // Do not show the key: it may be the rest of a password that contains a space.
-            let message = "no = after the name of an option; a value with blanks needs double \
-                        quotes, and a module ends with ;";
+            let message = "expected = after the option name; a value with spaces needs double \
+                 quotes, and a module ends with ;";
             return Err(self.token_position.fault(message));
         }
 
@@ -332,7 +332,9 @@ impl Parser<'_> {
             } else if let Some(value) = (self.property)(name) {
                 expanded.push_str(&value);
             } else if key.starts_with("user_") || key.to_ascii_lowercase().contains("password") {
-                return Err("the value contains ${…}, and no such property is set".to_string());
+                return Err(
+                    "the value contains a ${…} reference to a property that is not set".to_string()
+                );
             } else {
                 let name = super::shown(name);
                 return Err(format!(
@@ -354,7 +356,7 @@ impl Parser<'_> {
         self.next(Wanted::Any)?;
         match token {
             Token::Word(word) => Ok(word),
-            _ => unreachable!("looked at above"),
+            _ => unreachable!("the token was just checked to be a word"),
         }
     }
 
@@ -374,7 +376,7 @@ impl Parser<'_> {
         if self.mode == Reading::Java || (self.token != Token::End && !can_follow(&self.token)) {
             return Err(self.unexpected(&format!("; {place}")));
         }
-        self.warn(self.token_position, format!("Java needs ; {place}; add it"));
+        self.warn(self.token_position, format!("Java requires a semicolon {place}; add it"));
         Ok(())
     }
 
@@ -410,7 +412,7 @@ impl Parser<'_> {
             '\'' => {
                 return Err(self
                     .position
-                    .fault("single quotes do not quote here; use double quotes"));
+                    .fault("single quotes are not supported; use double quotes"));
             }
             '#' => return Err(self.position.fault("a value with # needs double quotes")),
             _ => Token::Word(self.bare(expected)?),
@@ -425,7 +427,7 @@ impl Parser<'_> {
             if self.rest.starts_with("/*") {
                 let end = self.rest[2..].find("*/").map(|end| end + 4);
                 if end.is_none() {
-                    let message = "this comment has no end; add */";
+                    let message = "unterminated comment; add */";
                     if self.mode == Reading::Intended {
                         return Err(start.fault(message));
                     }
@@ -443,7 +445,7 @@ impl Parser<'_> {
                 }
                 self.skip_line();
             } else if self.rest.starts_with('#') && self.token != Token::Mark('=') {
-                self.warn(start, "Java allows no comment with #; write //");
+                self.warn(start, "Java does not allow # comments; use // instead");
                 self.skip_line();
             } else if self.rest.starts_with(|char| char <= ' ') {
                 self.advance();
@@ -493,7 +495,11 @@ impl Parser<'_> {
         if let Some(char) = word.chars().find(|char| is_invisible(*char)) {
             self.warn_of_invisible(start, char);
         } else if word.contains(['“', '”', '„', '‘', '’', '«', '»']) {
-            self.warn(start, "typographic quotes are a part of the word, as in Java; type \"");
+            self.warn(
+                start,
+                "typographic quotes become part of the word, as in Java; use straight double \
+                 quotes",
+            );
         } else if !word.chars().all(is_java) {
             self.warn(start, "Java accepts this only in double quotes; add them");
         } else if word.starts_with(|char: char| char.is_ascii_digit() || "-.".contains(char)) {
@@ -517,7 +523,10 @@ impl Parser<'_> {
                 Some('\n' | '\r')
                     if self.mode == Reading::Java || !word.trim_end().ends_with([';', '}']) =>
                 {
-                    self.warn(start, "this quote has no end; it is closed at the end of its line");
+                    self.warn(
+                        start,
+                        "missing closing quote; the string is assumed to end with the line",
+                    );
                     return Ok(word);
                 }
                 None | Some('\n' | '\r') => return Err(start.fault(UNCLOSED)),
@@ -570,7 +579,7 @@ impl Parser<'_> {
     }
 }
 
-const UNCLOSED: &str = "this quote has no end; add \"";
+const UNCLOSED: &str = "unterminated string; add a closing double quote";
 
 #[cfg(test)]
 mod tests;

@@ -168,14 +168,15 @@ impl Rule {
         let after = rest.strip_prefix("RULE:[").ok_or(usage)?;
         let (parts, after) = after.split_once(':').ok_or(usage)?;
         let (format, after) = after.split_once(']').ok_or(usage)?;
-        let parts = parts.parse().map_err(|_| "the number of parts must follow the [")?;
+        let parts = parts.parse().map_err(|_| "expected the number of components after [")?;
         let format = parse_template(format, None, parts)
             .map_err(|error| format!("{error}; $0 is the realm, $1 the name, $2 the host"))?;
         *rest = after;
 
         let mut condition = None;
         if let Some(after) = rest.strip_prefix('(') {
-            let (pattern, after) = after.split_once(')').ok_or("the ( after ] has no )")?;
+            let (pattern, after) =
+                after.split_once(')').ok_or("the match pattern has no closing parenthesis")?;
             condition = Some(Pattern::parse(pattern).map_err(|error| format!("in (…): {error}"))?);
             *rest = after;
         }
@@ -188,8 +189,9 @@ impl Rule {
                 return Err("s/from/to/ needs three slashes".to_string());
             };
             let from = Pattern::parse(from).map_err(|error| format!("in s/…/: {error}"))?;
-            let to = parse_template(to, Some(&from), from.groups())
-                .map_err(|error| format!("{error} in s/from/to/; write \\$ for the character"))?;
+            let to = parse_template(to, Some(&from), from.groups()).map_err(|error| {
+                format!("{error} in s/from/to/; write \\$ for a literal dollar sign")
+            })?;
             for piece in &to {
                 let Piece::Number(group) = piece else { continue };
                 from.check_group(*group)
@@ -203,7 +205,7 @@ impl Rule {
         // Whitespace between rules is optional, because lines joined by a backslash have none.
         let ends = rest.is_empty() || rest.starts_with(char::is_whitespace);
         if !ends && !rest.starts_with("RULE:[") && !rest.starts_with("DEFAULT") {
-            return Err("what follows its last / or bracket is not understood".to_string());
+            return Err("unexpected text at the end of the rule".to_string());
         }
         Ok(Rule::Custom { parts, format, condition, replace })
     }
@@ -215,7 +217,7 @@ impl Replace {
         let mut copied = 0;
         let mut search_from = 0;
         while let Some(captures) = self.from.find(text, search_from) {
-            let whole = captures.get(0).expect("a match has a place");
+            let whole = captures.get(0).expect("group 0 exists in every match");
             replaced += &text[copied..whole.start()];
             replaced +=
                 &fill(&self.to, |number| captures.get(number).map_or("", |group| group.as_str()));
@@ -260,7 +262,7 @@ fn parse_template(
     let mut chars = text.chars().peekable();
     while let Some(char) = chars.next() {
         if char == '\\' && is_replacement {
-            pieces.push(Piece::Char(chars.next().ok_or("a backslash at the end")?));
+            pieces.push(Piece::Char(chars.next().ok_or("trailing backslash")?));
             continue;
         }
         if char != '$' {
@@ -408,19 +410,23 @@ mod tests {
             ("NONE", usage),
             ("RULE:[1]", usage),
             ("RULE:[1:$1", usage),
-            ("RULE:[x:$1]", "the number of parts must follow the ["),
+            ("RULE:[x:$1]", "expected the number of components after ["),
             ("RULE:[1:$2]", &format!("$2 does not exist; {names}")),
             ("RULE:[1:$]", &format!("$ without a number; {names}")),
-            ("RULE:[1:$1](a", "the ( after ] has no )"),
+            ("RULE:[1:$1](a", "the match pattern has no closing parenthesis"),
             (r"RULE:[1:$1](a\b)", r"in (…): \b is not supported"),
             ("RULE:[1:$1]s/a/b", "s/from/to/ needs three slashes"),
             ("RULE:[1:$1]s/(a/b/", "in s/…/: a closing ) is missing"),
             (
                 "RULE:[1:$1]s/((a)b)*/$2/",
-                "the text of group 2, inside a repeated group, is not kept; use the outer group",
+                "group 2 cannot be referenced because it is inside a repeated group; use the \
+                 outer group",
             ),
-            ("RULE:[1:$1]s/a/$1/", "$1 does not exist in s/from/to/; write \\$ for the character"),
-            ("RULE:[1:$1]s/a/b/L", "what follows its last / or bracket is not understood"),
+            (
+                "RULE:[1:$1]s/a/$1/",
+                "$1 does not exist in s/from/to/; write \\$ for a literal dollar sign",
+            ),
+            ("RULE:[1:$1]s/a/b/L", "unexpected text at the end of the rule"),
         ] {
             let fault = Rules::parse(&format!("DEFAULT {rule} DEFAULT"), None).unwrap_err();
             assert_eq!(fault, format!("rule {rule}: {reason}"));

@@ -14,7 +14,7 @@ use super::{KeyError, StoreError, ber};
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 
-const FIELD: &str = "encryption's description";
+const FIELD: &str = "encryption header";
 
 /// The OID prefix of the PKCS#5 schemes (1.2.840.113549.1.5).
 const PBES1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5];
@@ -55,7 +55,7 @@ impl Budget {
 fn unsupported(oid: &[u8]) -> StoreError {
     let name = match oid {
         SCRYPT => "scrypt".to_owned(),
-        oid => der::dotted(oid).unwrap_or_else(|_| "without a name".to_owned()),
+        oid => der::dotted(oid).unwrap_or_else(|_| "with a malformed identifier".to_owned()),
     };
     KeyError::Encryption(name).into()
 }

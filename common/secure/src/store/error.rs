@@ -79,25 +79,26 @@ impl fmt::Display for StoreError {
         match self {
             StoreError::TooLarge(bytes) => write!(
                 out,
-                "{bytes} bytes are more than a store may have ({}); keep only what is needed in it",
+                "the store has {bytes} bytes, which exceeds the limit of {}; remove unneeded \
+                 entries",
                 super::BYTES_MAX
             ),
-            StoreError::UnknownFormat => {
-                out.write_str("the content is neither jks nor pkcs12 nor pem; name a file of these")
-            }
+            StoreError::UnknownFormat => out.write_str(
+                "the file is not in JKS, PKCS12 or PEM format; use one of these formats",
+            ),
             StoreError::BareCertificate => out.write_str(
-                "the file holds one certificate in der; convert it: openssl x509 -inform der -in \
-                 OLD -out NEW.pem",
+                "the file is a single DER-encoded certificate; convert it: openssl x509 -inform \
+                 der -in OLD -out NEW.pem",
             ),
             StoreError::Jceks => {
                 write!(
                     out,
-                    "the type jceks is not supported; convert it: {CONVERT} -srcstoretype JCEKS"
+                    "the JCEKS format is not supported; convert it: {CONVERT} -srcstoretype JCEKS"
                 )
             }
             StoreError::Bcfks => write!(
                 out,
-                "the type bcfks is not supported; convert it: {CONVERT} -srcstoretype BCFKS \
+                "the BCFKS format is not supported; convert it: {CONVERT} -srcstoretype BCFKS \
                  -providerpath BC-FIPS.jar -providerclass \
                  org.bouncycastle.jcajce.provider.BouncyCastleFipsProvider"
             ),
@@ -109,23 +110,23 @@ impl fmt::Display for StoreError {
             }
             StoreError::DamagedBlock { kind, line } => write!(
                 out,
-                "the block {} that begins in line {line} is damaged; copy it again from its begin \
-                 line to its end line",
+                "the {} block that starts on line {line} is damaged; copy it again, including \
+                 its BEGIN and END lines",
                 printable(kind)
             ),
             StoreError::NoKey => out.write_str(
-                "no private key found; add it, or name the key store and not the trust store",
+                "no private key found; add one, or check that this is the key store and not the \
+                 trust store",
             ),
             StoreError::NoCertificate => {
-                out.write_str("no certificate for the private key found; add its certificate chain")
+                out.write_str("found no certificate for the private key; add its certificate chain")
             }
             StoreError::NothingTrusted => out.write_str(
-                "no trusted certificate found; add the certificate of the authority (keytool \
-                 -importcert)",
+                "no trusted certificate found; add the CA certificate (keytool -importcert)",
             ),
             StoreError::NothingRevoked => out.write_str(
-                "no revocation list in pem found; convert it: openssl crl -inform der -in OLD -out \
-                 NEW.pem",
+                "no PEM-encoded revocation list found; convert it: openssl crl -inform der -in \
+                 OLD -out NEW.pem",
             ),
             StoreError::Certificate { subject, problem } => {
                 write!(out, "{problem}; its subject is {}", printable(subject))
@@ -147,26 +148,26 @@ impl fmt::Display for KeyError {
             ),
             KeyError::Encryption(name) => write!(
                 out,
-                "the encryption {} is not supported; for a pem key: openssl pkcs8 -topk8 -in OLD \
-                 -out NEW.pem; for another store: {CONVERT}",
+                "the encryption scheme {} is not supported; to convert a PEM key: openssl pkcs8 \
+                 -topk8 -in OLD -out NEW.pem; to convert a store: {CONVERT}",
                 printable(name)
             ),
             KeyError::Rounds(rounds) => write!(
                 out,
-                "{rounds} rounds of password hashing exceed the limit ({}); write the store \
-                 again with fewer: openssl pkcs12 -export -iter 100000",
+                "{rounds} rounds of password hashing exceed the limit ({}); export the store \
+                 again with fewer rounds: openssl pkcs12 -export -iter 100000",
                 super::ROUNDS_MAX
             ),
             KeyError::OfAnother { subject } => write!(
                 out,
-                "the private key does not belong to the certificate of {}; put the certificate of \
-                 the key first, or the right key into the store",
+                "the private key does not belong to the certificate of {}; put the key's \
+                 certificate first, or add the matching key to the store",
                 printable(subject)
             ),
             KeyError::Unsupported(cause) => write!(
                 out,
-                "the private key {}, which is not supported; create a new key on the curve P-256 \
-                 or of the kind RSA with 2048 bits",
+                "the private key {}, which is not supported; create a new key that uses P-256 \
+                 or 2048-bit RSA",
                 printable(cause)
             ),
         }

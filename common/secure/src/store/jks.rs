@@ -54,9 +54,9 @@ pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> 
 
     let mut store = Jks { keys: Vec::new(), trusted: Vec::new() };
     for _ in 0..reader.number("number of entries")? {
-        let tag = reader.number("kind of an entry")?;
+        let tag = reader.number("entry type")?;
         let alias = String::from_utf8_lossy(reader.short("alias of an entry")?).into_owned();
-        reader.take(8, "time of an entry")?;
+        reader.take(8, "entry timestamp")?;
         match tag {
             1 => {
                 let protected = reader.long("private key")?;
@@ -67,7 +67,7 @@ pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> 
                 store.keys.push(Key { alias, protected, chain });
             }
             2 => store.trusted.push(reader.certificate(version)?),
-            _ => return Err(Malformed { field: "kind of an entry" }.into()),
+            _ => return Err(Malformed { field: "entry type" }.into()),
         }
     }
     Ok(store)

@@ -46,8 +46,8 @@ fn rsa_rejection(key: &PrivateKeyDer<'_>) -> KeyError {
     KeyError::Unsupported(match reason.map(|reason| reason.to_string()).as_deref() {
         Some("TooLarge") => "has more than 4096 bits".to_owned(),
         Some("TooSmall") => "has fewer than 2048 bits".to_owned(),
-        Some(reason) => format!("has numbers that do not fit together ({reason})"),
-        None => "has an unknown form".to_owned(),
+        Some(reason) => format!("has inconsistent parameters ({reason})"),
+        None => "has an unknown format".to_owned(),
     })
 }
 
@@ -104,8 +104,8 @@ fn to_pkcs8<'a>(
             ec_to_pkcs8(content, Some(curve.body), public)?
         }
         oid::ED25519 => Some(pkcs8(kind, &[], content)),
-        oid::RSA_PSS => return Err(unsupported("is of the kind RSASSA-PSS")),
-        _ => return Err(unsupported("is neither RSA nor ECDSA nor Ed25519")),
+        oid::RSA_PSS => return Err(unsupported("has the type RSASSA-PSS")),
+        _ => return Err(unsupported("has a type other than RSA, ECDSA and Ed25519")),
     };
     Ok(converted.map(|pkcs8| Rewritten { kind, pkcs8 }))
 }

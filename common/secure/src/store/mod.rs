@@ -275,7 +275,7 @@ fn pem_key(
         "ENCRYPTED PRIVATE KEY" => {
             PrivatePkcs8KeyDer::from(pkcs12::decrypt_key(&der, password, budget)?).into()
         }
-        kind => return Err(KeyError::Unsupported(format!("is of the kind {kind}")).into()),
+        kind => return Err(KeyError::Unsupported(format!("has the type {kind}")).into()),
     };
 
     let mut warnings = Vec::new();

@@ -64,7 +64,7 @@ pub fn read(bytes: &[u8], password: &str, budget: &mut Budget) -> Result<Pkcs12,
     let content = octets(&mut content, "content of the key store")?;
 
     let mut store = Pkcs12::default();
-    if let Some(mac) = reader.optional(der::SEQUENCE, "seal of the key store")? {
+    if let Some(mac) = reader.optional(der::SEQUENCE, "MAC of the key store")? {
         cipher::check_mac(Reader::new(mac), content, password, budget)?;
         store.is_password_verified = true;
     }

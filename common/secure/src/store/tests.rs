@@ -131,11 +131,11 @@ fn what_cannot_be_used_is_named() {
     let old_key = key.replacen("KEY-----\n", headers, 1);
     let truncated = &leaf[..leaf.len() / 2];
     let line = key.lines().count() + 1;
-    let damaged = format!("the block CERTIFICATE that begins in line {line} is damaged");
+    let damaged = format!("the CERTIFICATE block that starts on line {line} is damaged");
     let bcfks = der::write(der::SEQUENCE, &[&der::write(der::SEQUENCE, &[&[5, 0]]), &[5, 0]]);
     let certificate = pem_certificates(&pem::blocks(root.as_bytes())).unwrap().remove(0);
     for (file, error) in [
-        (&b""[..], "the content is neither"),
+        (&b""[..], "not in JKS, PKCS12 or PEM format"),
         (b"\xce\xce\xce\xce\0\0\0\x02", "keytool -importkeystore"),
         (&bcfks, "-srcstoretype BCFKS"),
         (&certificate, "openssl x509 -inform der"),
@@ -143,7 +143,7 @@ fn what_cannot_be_used_is_named() {
         (key.as_bytes(), "no certificate for the private key"),
         (format!("{leaf}{old_key}").as_bytes(), "set the password"),
         (format!("{key}{truncated}").as_bytes(), &damaged),
-        (&vec![b' '; BYTES_MAX + 1], "more than a store may have"),
+        (&vec![b' '; BYTES_MAX + 1], "exceeds the limit"),
     ] {
         let message = identity(file, "").unwrap_err().to_string();
         assert!(message.contains(error), "{message}");

@@ -233,7 +233,7 @@ impl Library {
     ) -> Result<Credential, String> {
         let values: Result<Vec<CString>, _> =
             store.iter().map(|(_, value)| CString::new(*value)).collect();
-        let values = values.map_err(|_| "a file name contains a zero byte")?;
+        let values = values.map_err(|_| "a file name contains a null byte")?;
         let pairs = store.iter().zip(&values);
         let pairs: Vec<Pair> = pairs
             .map(|((key, _), value)| Pair { key: key.as_ptr(), value: value.as_ptr() })
@@ -370,7 +370,11 @@ unsafe fn symbol<F: Copy>(library: Handle, name: &CStr) -> Result<F, String> {
     // SAFETY: the library is loaded, and the name is null-terminated.
     let address = unsafe { libc::dlsym(library, name.as_ptr()) };
     if address.is_null() {
-        return Err(format!("{} has no {}", LIBRARY.to_string_lossy(), name.to_string_lossy()));
+        return Err(format!(
+            "{} does not export {}",
+            LIBRARY.to_string_lossy(),
+            name.to_string_lossy()
+        ));
     }
     // SAFETY: the caller guarantees the type. The size and the null case are checked above.
     Ok(unsafe { std::mem::transmute_copy(&address) })
@@ -586,13 +590,17 @@ impl Context {
         self.library.check(major, minor)?;
         // The informational bits indicate a duplicate or out-of-order message.
         if major != 0 {
-            return Err("the message is a repetition or out of order".to_string());
+            return Err("the message was replayed or arrived out of order".to_string());
         }
         Ok(message)
     }
 
     fn check_open(&self) -> Result<(), String> {
-        if self.raw.is_null() { Err("no handshake has begun".to_string()) } else { Ok(()) }
+        if self.raw.is_null() {
+            Err("the Kerberos handshake has not started".to_string())
+        } else {
+            Ok(())
+        }
     }
 }
 

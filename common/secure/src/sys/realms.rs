@@ -21,7 +21,7 @@ pub struct Realms {
 impl Realms {
     /// Returns the realm that `krb5.conf` maps the host to, or an empty string if there is none.
     pub fn of(&self, host: &str) -> Result<String, String> {
-        let host = CString::new(host).map_err(|_| "the host contains a zero byte")?;
+        let host = CString::new(host).map_err(|_| "the host name contains a null byte")?;
         let mut context = null_mut();
         let mut list = null_mut();
         let mut realm = String::new();
@@ -30,7 +30,7 @@ impl Realms {
         // freed.
         unsafe {
             if (self.open)(&mut context) != 0 {
-                return Err("krb5.conf cannot be read; kinit shows the reason".to_string());
+                return Err("krb5.conf cannot be read; run kinit to see the reason".to_string());
             }
             if (self.find)(context, host.as_ptr(), &mut list) == 0 {
                 if !(*list).is_null() {

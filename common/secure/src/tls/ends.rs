@@ -55,11 +55,11 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::NoCertificate => {
-                f.write_str("no certificate with a private key for the server; name a key store")
-            }
+            Refusal::NoCertificate => f.write_str(
+                "the server has no certificate with a private key; configure a key store",
+            ),
             Refusal::NothingTrusted => f.write_str(
-                "no trusted certificates to check the other side against; name a trust store",
+                "no trusted certificates are available to verify the peer; configure a trust store",
             ),
             Refusal::Certificate { subject, cause } => {
                 write!(f, "the certificate of {subject} cannot be used: {cause}")
@@ -71,17 +71,17 @@ impl fmt::Display for Refusal {
             ),
             Refusal::Revoked { cause } => write!(
                 f,
-                "the list of revoked certificates cannot be read ({cause}); get it from the \
-                 CA again"
+                "the certificate revocation list cannot be read ({cause}); get it from the CA \
+                 again"
             ),
             Refusal::NoCiphers => f.write_str(
-                "no cipher suite for TLSv1.2 is left; name one such as \
-                 TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or enable TLSv1.3 alone",
+                "no supported cipher suite is configured for TLSv1.2; add a suite such as \
+                 TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or enable only TLSv1.3",
             ),
             Refusal::Name(name) => {
                 write!(f, "{name:?} is neither a host name nor an address; correct it")
             }
-            Refusal::Other(cause) => write!(f, "tls cannot be set up: {cause}"),
+            Refusal::Other(cause) => write!(f, "cannot set up TLS: {cause}"),
         }
     }
 }
@@ -217,7 +217,7 @@ impl Client {
 
 /// Returns a ring-based provider with the configured cipher suites. It is passed explicitly to
 /// every builder, because another crate may have changed the process-wide default.
-#[allow(deprecated, reason = "a key exchange against quantum computers would need another library")]
+#[allow(deprecated, reason = "post-quantum key exchange would need another library")]
 fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     provider.signature_verification_algorithms = signature_algorithms();
@@ -293,11 +293,11 @@ fn certified_key(
     }
 
     let key = signing_key(key).map_err(|cause| {
-        refuse(format!("the private key is not accepted ({cause}); create one on the curve P-256"))
+        refuse(format!("the private key is not accepted ({cause}); create a new P-256 key"))
     })?;
     if key.public_key().is_some_and(|public| *public != *info.key) {
-        let cause = "the private key belongs to another certificate; put the two that belong \
-            together into the key store";
+        let cause = "the private key belongs to another certificate; put a matching key and \
+             certificate in the key store";
         return Err(refuse(cause.to_owned()));
     }
     Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
@@ -352,12 +352,12 @@ mod tests {
         let suites = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
         let ciphers = Ciphers::parse(suites).unwrap().0;
         for (settings, remedy) in [
-            (Settings { key: None, ..good() }, "name a key store"),
-            (Settings { trusted: Vec::new(), ..good() }, "name a trust store"),
+            (Settings { key: None, ..good() }, "configure a key store"),
+            (Settings { trusted: Vec::new(), ..good() }, "configure a trust store"),
             (Settings { key: good().key, ..good() }, "belongs to another certificate"),
             (Settings { revoked: vec![list], ..good() }, "get it from the CA again"),
             (Settings { trusted: vec![noise], ..good() }, "remove it or export it again"),
-            (Settings { ciphers, ..good() }, "no cipher suite for TLSv1.2 is left"),
+            (Settings { ciphers, ..good() }, "no supported cipher suite is configured for TLSv1.2"),
         ] {
             let refusal = Server::new(&settings).unwrap_err().to_string();
             assert!(refusal.contains(remedy), "{refusal}");

@@ -73,7 +73,9 @@ impl Engine {
     pub fn server(config: Arc<ServerConfig>) -> Engine {
         let connection = UnbufferedServerConnection::new(config);
         // This fails only for an invalid maximum record size, and we never set one.
-        Engine::Server(Box::new(connection.expect("the settings were checked when they were made")))
+        Engine::Server(Box::new(
+            connection.expect("the server configuration sets no record size limit"),
+        ))
     }
 
     pub fn client(

@@ -10,8 +10,8 @@ use crate::trust::{Fault, Kind};
 
 use super::outcome::Outcome;
 
-const KEYS_EXHAUSTED: &str = "the keys of this connection have encrypted as many records as TLSv1.2 \
-    allows; connect again, or enable TLSv1.3, which renews them";
+const KEYS_EXHAUSTED: &str = "the keys of this connection have encrypted as many records as \
+     TLSv1.2 allows; connect again, or enable TLSv1.3, which renews them";
 
 /// A TLS connection failure. Its `Display` output is one line that gives the cause and a fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,8 +42,8 @@ impl Error {
     }
 
     pub(super) fn plain_text() -> Error {
-        let text = "the other side sends plain text to a connection with TLS; switch TLS on \
-                    there, or connect to the port for plain text";
+        let text = "the peer sends plain text on a TLS connection; enable TLS on the peer, or \
+             use the plaintext port";
         Error::with_outcome(text.to_owned(), Outcome::PlainText)
     }
 
@@ -63,30 +63,30 @@ impl Error {
                 // certificate.
                 match inner.0.downcast_ref::<Error>() {
                     Some(error) => return error.clone(),
-                    None => format!("the other side's certificate is refused: {inner}"),
+                    None => format!("the peer's certificate was rejected: {inner}"),
                 }
             }
             RustlsError::AlertReceived(alert) => alert_text(*alert),
             RustlsError::NoCertificatesPresented => {
-                "the client shows no certificate, and this server \
-                requires one; give the client a key store, or check with zkctl tls check that \
-                its key is supported and its issuer is trusted"
+                "the client presented no certificate, but this server requires one; give the \
+                 client a key store, or check with zkctl tls check that its key is supported \
+                 and its issuer is trusted"
                     .to_owned()
             }
             RustlsError::PeerIncompatible(reason) => incompatible_text(reason),
             RustlsError::InvalidMessage(_) | RustlsError::InappropriateMessage { .. } => format!(
-                "the other side sent damaged TLS ({error}); check the proxies between the two"
+                "the peer sent a damaged TLS message ({error}); check any proxies between the \
+                 two hosts"
             ),
             RustlsError::DecryptError => {
-                "a record was damaged on its way; check the proxies between \
-                the two sides"
+                "a TLS record was damaged in transit; check any proxies between the two hosts"
                     .to_owned()
             }
             RustlsError::EncryptError => KEYS_EXHAUSTED.to_owned(),
             RustlsError::FailedToGetCurrentTime => {
-                "the system's date is before 1970; set it".to_owned()
+                "the system clock is set to a date before 1970; correct it".to_owned()
             }
-            error => format!("tls failed: {error}; see the log of the other side"),
+            error => format!("TLS failed: {error}; see the peer's log"),
         };
         let keys_exhausted = matches!(error, rustls::Error::EncryptError);
         Error { text, outcome: Outcome::of(error), keys_exhausted }
@@ -97,7 +97,7 @@ impl Error {
         let subject = quoted(&info.subject);
         let server_name = quoted(server_name);
         let names = names_text(info);
-        let text = format!("the certificate of {subject} does not fit {server_name}: it {names}");
+        let text = format!("the certificate of {subject} does not match {server_name}: it {names}");
         Error::with_outcome(text, Outcome::Name)
     }
 }
@@ -117,11 +117,11 @@ fn names_text(info: &Info) -> String {
     let addresses = info.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
     if names.is_empty() {
-        return "has no alternative names; issue it again with that name".to_owned();
+        return "has no alternative names; reissue it with that name".to_owned();
     }
     let others = if names.len() > NAMES_MAX { " and others" } else { "" };
     let names = printable(&names[..names.len().min(NAMES_MAX)].join(", "));
-    format!("is for {names}{others}; connect by one of these names, or issue it again")
+    format!("is for {names}{others}; connect using one of these names, or reissue it")
 }
 
 fn incompatible_text(reason: &PeerIncompatible) -> String {
@@ -139,7 +139,11 @@ fn incompatible_text(reason: &PeerIncompatible) -> String {
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
             "key exchange in common; enable X25519 or secp256r1 on the other side"
         }
-        reason => return format!("the other side's TLS is not supported ({reason:?}); update it"),
+        reason => {
+            return format!(
+                "the peer's TLS implementation is incompatible ({reason:?}); update it"
+            );
+        }
     };
     format!("the two sides have no {text}")
 }
@@ -149,18 +153,19 @@ fn alert_text(alert: AlertDescription) -> String {
     use AlertDescription as Alert;
     let text = match alert {
         Alert::CertificateRequired => {
-            "it requires a certificate from this side; give one (zkctl: --cert; a server: its key store)"
+            "it requires a certificate from this side; pass --cert to zkctl, or configure the \
+             server's key store"
         }
         Alert::BadCertificate => {
-            "it requires a certificate that it can accept; check the key store here"
+            "it requires a certificate that it can accept; check the local key store"
         }
-        Alert::CertificateExpired => "the certificate of this side has expired; replace it",
-        Alert::CertificateRevoked => "the certificate of this side was revoked; replace it",
+        Alert::CertificateExpired => "the local certificate has expired; replace it",
+        Alert::CertificateRevoked => "the local certificate was revoked; replace it",
         Alert::UnknownCA => {
-            "its trust store does not hold the issuer of this side's certificate; add it there"
+            "its trust store does not hold the issuer of the local certificate; add it there"
         }
         Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
-            "it refuses this side's certificate (issuer, dates or usage); its log has the reason"
+            "it refuses the local certificate (issuer, dates or usage); its log has the reason"
         }
         // zk-agent also sends this alert when a TLS client connects to its plaintext port.
         Alert::ProtocolVersion => {
@@ -168,10 +173,10 @@ fn alert_text(alert: AlertDescription) -> String {
         }
         Alert::HandshakeFailure | Alert::InsufficientSecurity => {
             "no cipher suite in common, or it requires a certificate; compare ssl.ciphersuites, \
-             and check the key store here"
+             and check the local key store"
         }
-        Alert::AccessDenied => "it does not admit this side's certificate; check its rules",
-        Alert::UnrecognisedName => "it has no certificate for the name that was dialled",
+        Alert::AccessDenied => "it denies access to the local certificate; check its access rules",
+        Alert::UnrecognisedName => "it has no certificate for the requested host name",
         _ => "its log has the reason",
     };
     let number = u8::from(alert);

@@ -50,7 +50,7 @@ impl Queue {
 
     /// Removes bytes from the front. The memory is freed when the queue becomes empty.
     pub fn advance(&mut self, count: usize) {
-        assert!(count <= self.len(), "{count} bytes taken of {}", self.len());
+        assert!(count <= self.len(), "cannot consume {count} of {} queued bytes", self.len());
         self.consumed += count;
         if self.is_empty() {
             self.replace(&[]);

@@ -76,7 +76,7 @@ impl Protocols {
                 "TLSv1.2" => protocols.tls12 = true,
                 "TLSv1.3" => protocols.tls13 = true,
                 name => warnings.push(format!(
-                    "protocol {name:?} is not supported and left out; use TLSv1.3 and TLSv1.2"
+                    "protocol {name:?} is not supported and was skipped; use TLSv1.3 and TLSv1.2"
                 )),
             }
         }
@@ -121,7 +121,7 @@ impl Ciphers {
                 None => {
                     ciphers.lost_tls12 = true;
                     warnings.push(format!(
-                        "cipher suite {name:?} is not supported and left out; use one with \
+                        "cipher suite {name:?} is not supported and was skipped; use one with \
                          ECDHE and GCM, such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384"
                     ));
                 }
@@ -129,8 +129,8 @@ impl Ciphers {
         }
         if ciphers.suites.is_empty() {
             return Err(format!(
-                "no supported cipher suite in {text:?}; remove the setting, or name one such as \
-                 TLS_AES_256_GCM_SHA384"
+                "no supported cipher suite in {text:?}; remove the setting, or add a suite such \
+                 as TLS_AES_256_GCM_SHA384"
             ));
         }
 
@@ -139,15 +139,12 @@ impl Ciphers {
             let defaults = SUITES.iter().map(|(_, suite)| *suite).filter(|suite| is_tls13(*suite));
             ciphers.suites.splice(0..0, defaults);
             warnings.push(
-                "the list of cipher suites names none of TLSv1.3, which keeps its default ones; to \
-                 switch it off set the protocols to TLSv1.2"
+                "no TLSv1.3 cipher suite is listed, so the default ones are used; to disable \
+                 TLSv1.3, set the protocols to TLSv1.2"
                     .to_owned(),
             );
         } else if !ciphers.has_tls12() && !ciphers.lost_tls12 {
-            warnings.push(
-                "the list of cipher suites names none of TLSv1.2, so TLSv1.3 alone is used"
-                    .to_owned(),
-            );
+            warnings.push("no TLSv1.2 cipher suite is listed, so only TLSv1.3 is used".to_owned());
         }
         Ok((ciphers, warnings))
     }
@@ -216,7 +213,7 @@ mod tests {
         let gcm = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
         let (ciphers, warnings) = parse(gcm);
         assert_eq!((ciphers.suites.len(), warnings.len()), (4, 1));
-        assert!(warnings[0].contains("names none of TLSv1.3"));
+        assert!(warnings[0].contains("no TLSv1.3 cipher suite is listed"));
 
         let (ciphers, warnings) =
             parse(&format!("TLS_AES_256_GCM_SHA384, {gcm}, TLS_RSA_WITH_AES_128_CBC_SHA"));
@@ -224,7 +221,7 @@ mod tests {
         assert!(!ciphers.lost_tls12);
 
         let (ciphers, warnings) = parse("TLS_AES_256_GCM_SHA384");
-        assert!(!ciphers.lost_tls12 && warnings[0].contains("TLSv1.3 alone"));
+        assert!(!ciphers.lost_tls12 && warnings[0].contains("only TLSv1.3 is used"));
         assert!(parse("TLS_AES_256_GCM_SHA384,TLS_RSA_WITH_AES_128_CBC_SHA").0.lost_tls12);
         assert!(Ciphers::parse("TLS_RSA_WITH_AES_128_CBC_SHA").is_err());
     }

@@ -150,8 +150,8 @@ impl TlsStream {
             let filled = if self.needs_input || self.has_closed {
                 if without_data > NO_DATA_BYTES_MAX {
                     self.fail(Error::new(
-                        "the other side keeps sending records without data in them, or after the \
-                         end of the connection; its log may have the reason",
+                        "the peer keeps sending records without data, or keeps sending after \
+                         the connection was closed; its log may have the reason",
                     ));
                     continue;
                 }
@@ -526,7 +526,7 @@ impl TlsStream {
         };
         if is_too_long && matches!(self.read_state, ReadState::Open) {
             self.fail(Error::new(
-                "the other side's handshake is longer than 64 KB; shorten its chain",
+                "the peer's handshake is longer than 64 KB; shorten its certificate chain",
             ));
         }
     }

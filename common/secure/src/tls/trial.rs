@@ -33,7 +33,7 @@ fn connect(settings: &Settings) -> Result<(TlsStream, TlsStream), String> {
 /// Delivers all pending output from one stream to the other.
 fn transfer(from: &mut TlsStream, to: &mut TlsStream) -> Result<(), String> {
     let mut records = Vec::new();
-    from.flush(&mut records).expect("a vector takes all bytes");
+    from.flush(&mut records).expect("writing to a Vec cannot fail");
     let mut rest = &records[..];
     while !rest.is_empty() && to.fetch(&mut rest).is_ok() {
         to.shake().map_err(|error| error.to_string())?;
@@ -250,7 +250,10 @@ mod tests {
                     _ => assert!(started.elapsed() < Duration::from_secs(60), "still resumed"),
                 }
             };
-            assert!(is_resumed && refusal.contains("\"CN=middle\", expired on"), "{refusal}");
+            assert!(
+                is_resumed && refusal.contains("\"CN=middle\", whose certificate expired on"),
+                "{refusal}"
+            );
         }
     }
 }

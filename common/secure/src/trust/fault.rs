@@ -34,7 +34,7 @@ impl Fault {
 
 impl From<Malformed> for Fault {
     fn from(error: Malformed) -> Fault {
-        let text = format!("the other side's certificate is refused: {error}");
+        let text = format!("the peer's certificate was rejected: {error}");
         Fault { kind: Kind::Untrusted, text }
     }
 }

@@ -81,7 +81,7 @@ impl Trust {
     ) -> Result<Info, Fault> {
         let leaf = Parsed::read(leaf)?;
         if intermediates.len() >= CHAIN_MAX {
-            let text = "comes with more than 9 others; send only those of its issuers";
+            let text = "was sent with more than 9 other certificates; send only its issuers";
             return Err(Fault::of(&leaf.info, Kind::Untrusted, text));
         }
         let intermediates: Result<Vec<Parsed>, _> =

@@ -192,7 +192,7 @@ impl Extensions {
             POLICY_MAPPINGS => {
                 self.maps_policies = true;
                 if extension.value.windows(ANY_POLICY.len()).any(|window| window == ANY_POLICY) {
-                    return Err(Malformed { field: "mapping of policies" });
+                    return Err(Malformed { field: "policy mappings extension" });
                 }
             }
             AUTHORITY_KEY_ID => {

@@ -59,8 +59,9 @@ impl<'a> Search<'a> {
             None => self.extend(&mut vec![leaf])?,
         }
 
-        let usage = "has the wrong usage: a client needs clientAuth, a server serverAuth, or no \
-            extended key usage at all, and a key usage must have digitalSignature; issue it again";
+        let usage = "has the wrong usage: if present, the extended key usage must include \
+             clientAuth for a client or serverAuth for a server, and the key usage must include \
+             digitalSignature; reissue it";
         if leaf.may_be(self.role) { Ok(()) } else { Err(fault(&[leaf], Kind::Usage, usage)) }
     }
 
@@ -126,7 +127,8 @@ impl<'a> Search<'a> {
                 && !self.is_trusted(cert)
         };
         if top.is_self_issued() && self.intermediates.iter().any(is_rival) {
-            let text = "has several possible issuers of its own name; send the chain in order";
+            let text = "has several possible issuers with the same name as itself; send the \
+                 chain in order";
             return Err(fault(path, Kind::Untrusted, text));
         }
         Ok(())
@@ -194,12 +196,12 @@ impl<'a> Search<'a> {
                 "is self-signed and not in the trust store; add it there".to_owned()
             }
             [] => format!(
-                "was issued by \"{issuer}\", which the trust store does not hold; add that issuer's \
-                 certificate, or this one alone"
+                "was issued by \"{issuer}\", which the trust store does not hold; add the \
+                 issuer's certificate or this certificate itself"
             ),
             _ => format!(
-                "was issued by another certificate of \"{issuer}\" than the trust store holds; add that \
-                 one"
+                "was issued by \"{issuer}\", but the trust store has a different certificate \
+                 with that name; add the issuing certificate"
             ),
         };
         fault(&path[..1], Kind::Untrusted, text)
@@ -211,7 +213,8 @@ impl<'a> Search<'a> {
         let extended = [path, &[issuer]].concat();
         let below = path[1..].iter().filter(|cert| !cert.is_self_issued()).count() as u64;
         if issuer.extensions.path_length.is_some_and(|limit| below > limit) {
-            let text = "allows fewer CAs below it; issue the certificate directly";
+            let text = "allows fewer CAs below it than the chain contains; issue the \
+                 certificate directly from that CA";
             return Err(fault(&extended, Kind::Untrusted, text));
         }
         self.check_dates(&extended)
@@ -230,14 +233,14 @@ impl<'a> Search<'a> {
             return refuse(&extended, &format_args!("is refused: {problem}"));
         }
         if let Some(name) = top.signed.unsupported() {
-            let remedy = "issue it again with SHA-256 (openssl x509 -req -sha256)";
+            let remedy = "reissue it with SHA-256 (openssl x509 -req -sha256)";
             return refuse(
                 path,
-                &format_args!("is signed by {name}, which is not supported; {remedy}"),
+                &format_args!("is signed with {name}, which is not supported; {remedy}"),
             );
         }
         if let Some(oid) = &top.extensions.unknown {
-            let remedy = "issue it again without that";
+            let remedy = "reissue it without this unsupported extension";
             return refuse(path, &format_args!("has the critical extension {oid}; {remedy}"));
         }
 
@@ -246,14 +249,11 @@ impl<'a> Search<'a> {
         };
         self.signatures_left = left;
         if !top.signed.is_by(&issuer.info.key) {
-            return refuse(
-                path,
-                &"was not signed by the key of the issuer that it names; issue it again",
-            );
+            return refuse(path, &"was not signed by the key of its stated issuer; reissue it");
         }
         if !issuer.is_authority(is_trusted) {
             let text =
-                "may not sign others, for it lacks CA:true or keyCertSign; have a CA issue it";
+                "may not sign others because it lacks CA:true or keyCertSign; have a CA issue it";
             return refuse(&extended, &text);
         }
         self.check_revocation(path)
@@ -267,7 +267,10 @@ impl<'a> Search<'a> {
                 format!("expired on {}; replace it", day(info.not_after))
             }
             now_s if now_s < info.not_before => {
-                format!("is valid from {} on; set the clocks, or wait", day(info.not_before))
+                format!(
+                    "is not valid until {}; check the system clocks, or wait until then",
+                    day(info.not_before)
+                )
             }
             _ => return Ok(()),
         };
@@ -295,7 +298,7 @@ fn fault(path: &[&Parsed], kind: Kind, problem: impl Display) -> Fault {
     match path {
         [leaf] => Fault::of(&leaf.info, kind, problem),
         _ => {
-            let problem = format!("has an issuer whose certificate, of \"{name}\", {problem}");
+            let problem = format!("has an issuer, \"{name}\", whose certificate {problem}");
             Fault::of(&path[0].info, kind, problem)
         }
     }
@@ -331,7 +334,8 @@ fn check_policies(path: &[&Parsed]) -> CheckResult {
     if path.iter().any(|cert| cert.extensions.requires_policy)
         && !last(path).extensions.policies.iter().any(is_common)
     {
-        let text = "lacks the policy that an issuer requires; name the same one in the whole chain";
+        let text =
+            "lacks the policy that an issuer requires; use the same policy throughout the chain";
         return Err(fault(&path[..1], Kind::Untrusted, text));
     }
     Ok(())

@@ -13,7 +13,7 @@ use super::signature::Signed;
 use crate::certificate::der::{self, Reader};
 use crate::certificate::{Malformed, extensions, printable};
 
-const FIELD: &str = "list of revoked certificates";
+const FIELD: &str = "certificate revocation list";
 const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
 /// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
 const COUNTER_BYTES_MAX: usize = 3;
@@ -38,7 +38,10 @@ impl List {
     pub fn read(bytes: &[u8]) -> Result<List, String> {
         match List::parse(bytes) {
             Ok((list, true)) => Ok(list),
-            Ok(_) => Err("it has a critical extension, as a delta or an indirect list has".into()),
+            Ok(_) => Err(
+                "it has an unsupported critical extension, so it may be a delta or indirect CRL"
+                    .into(),
+            ),
             Err(Malformed { field }) => Err(format!("the {field} is damaged")),
         }
     }
@@ -101,9 +104,9 @@ impl List {
         if may_be_coincidence {
             self.ambiguity_warning.call_once(|| {
                 log::warn!(
-                    "certificates: crl_not_applied certificate={:?} issuer={:?} (a list from another \
-                     root CA with this name has its serial number; to revoke it, add a list signed by \
-                     the key that issued it)",
+                    "certificates: crl_not_applied certificate={:?} issuer={:?} (the serial \
+                     number appears in a CRL from another root CA with the same name; to revoke \
+                     this certificate, add a CRL signed by the key that issued it)",
                     printable(&certificate.info.subject),
                     printable(&certificate.info.issuer),
                 );

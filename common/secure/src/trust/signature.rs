@@ -65,7 +65,7 @@ impl Signed {
         let oid = Reader::new(&self.algorithm).body(der::OID, "").and_then(der::dotted);
         Some(match oid.as_deref().unwrap_or("an unknown algorithm") {
             "1.2.840.113549.1.1.10" => {
-                "RSASSA-PSS with a salt of another length than its hash".into()
+                "RSASSA-PSS with a salt length that differs from the hash length".into()
             }
             other => other.to_owned(),
         })

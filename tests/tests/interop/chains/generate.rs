@@ -153,7 +153,7 @@ impl Case {
         let constrained = path.iter().filter(|it| it.has_constraints).count();
         let stricter = [
             (is_pinned && !root.is_valid, "expired on"),
-            (is_pinned && !root.is_valid, "is valid from"),
+            (is_pinned && !root.is_valid, "is not valid until"),
             (path[..issuers].iter().any(|it| it.is_old), "may not sign others"),
             (root.has_constraints || constrained > 1, "name constraints"),
             (story.contains("[qualifier]"), "critical extension 2.5.29.32"),

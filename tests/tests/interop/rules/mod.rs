@@ -11,7 +11,7 @@ const LISTED: [&str; 11] = [
     "can be empty",
     "possessive",
     "inside a repeated group",
-    "is not supported; there are (?:",
+    "is not supported; use only (?:",
     "[ and && in",
     "only with a POSIX class",
     "\\b is not supported",

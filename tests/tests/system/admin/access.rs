@@ -306,7 +306,7 @@ fn https_takes_certificates_as_identities() {
     assert_eq!(log(Admin(stranger.address())), [403; 2]);
     let nameless = Tunnel::new(plain.0, &tunnel::settings(&files.ca, None));
     let _link = Admin(nameless.address()).connect();
-    server.wait_line("the client shows no certificate");
+    server.wait_line("the client presented no certificate");
     let only_tls = Server::start(files.secure(options(&["admin.forceHttps=true"])).0);
     assert_eq!(Admin::of(&only_tls).get("/commands/ruok").status, 400);
     let refusal = Server::refusal(options(&["admin.forceHttps=true"]));

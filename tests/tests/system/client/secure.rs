@@ -147,7 +147,10 @@ fn the_certificate_must_fit_the_name_that_the_user_wrote() {
     let (options, address) = files.secure(Options::new(Kind::Ours));
     let _server = Server::start(options);
     let text = refused(settings(address, alice(&files)));
-    assert!(text.contains("does not fit \"localhost\"") && text.contains("zk1.example"), "{text}");
+    assert!(
+        text.contains("does not match \"localhost\"") && text.contains("zk1.example"),
+        "{text}"
+    );
     let lenient = Tls { checks_names: false, ..alice(&files) };
     Client::connect(settings(address, lenient)).unwrap();
 }
@@ -161,7 +164,7 @@ fn files_that_cannot_be_used_are_an_error_at_once() {
     let alone = Tls { certificate: None, key: Some(key.clone().into()), ..alice(&files) };
     for (tls, expected) in [
         (Tls::new(missing), "tls.ca: /no/such/file.pem cannot be read"),
-        (Tls::new(files.write("empty", "")), "name a file of these"),
+        (Tls::new(files.write("empty", "")), "use one of these formats"),
         (no_key, "no private key found"),
         (alone, "give the certificate too"),
     ] {

@@ -67,7 +67,7 @@ fn one_command_makes_certificates_that_work() {
     assert!(well.exit == 0 && well.out.contains("\twell"), "{well:?}");
     // It names no other host.
     let strange = check(&at("127.0.0.2"));
-    assert!(strange.exit == 10 && strange.out.contains("does not fit"), "{strange:?}");
+    assert!(strange.exit == 10 && strange.out.contains("does not match"), "{strange:?}");
     let refused = alone(&["tls", "check", &at("localhost"), "--ca", &ca]);
     assert!(refused.exit == 10 && refused.out.contains("requires a certificate"), "{refused:?}");
 }

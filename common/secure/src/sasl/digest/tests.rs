@@ -188,11 +188,11 @@ fn each_wrong_field_is_refused_by_name() {
         ("cnonce=", "other=", "cnonce is missing"),
         ("response=", "other=", "response is missing"),
         ("charset=utf-8", "charset=latin", "the response's charset is not utf-8"),
-        ("authzid=\"carol\"", "authzid=\"carol", "the quote of authzid is not closed"),
-        ("authzid=\"carol\"", "authzid=\"carol\\", "the quote of authzid is not closed"),
+        ("authzid=\"carol\"", "authzid=\"carol", "the value of authzid has no closing quote"),
+        ("authzid=\"carol\"", "authzid=\"carol\\", "the value of authzid has no closing quote"),
         ("\"carol\",realm", "\"carol\"realm", "no comma after username"),
         ("qop=auth", "qop", "qop has no value"),
-        ("maxbuf=65536", "maxbuf", "a field that is not known has no value"),
+        ("maxbuf=65536", "maxbuf", "an unknown field has no value"),
     ] {
         let bad = good.replacen(from, to, 1);
         assert_ne!(bad, good, "{from} is not there");
@@ -254,7 +254,7 @@ fn a_server_may_not_act_as_another_user() {
             QUORUM.host
         )
     });
-    assert_eq!(other, Step::Refused("zk wants to act as another user".to_string()));
+    assert_eq!(other, Step::Refused("zk tried to act as another user".to_string()));
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn the_client_refuses_a_server_that_does_not_know_the_password() {
     for (from, to, reason) in [
         ("nonce=", "other=", "nonce is missing"),
         ("md5-sess", "sha", "algorithm is not md5-sess"),
-        ("charset", "qop=\"auth-int,auth-conf\",charset", "insists on signed"),
+        ("charset", "qop=\"auth-int,auth-conf\",charset", "requires signed"),
     ] {
         let reasons = refused(start().step(good.replace(from, to).as_bytes()));
         assert!(reasons.contains(reason), "{reasons}");
@@ -304,10 +304,16 @@ fn users_come_from_sections_lines_and_the_super_password() {
     assert_eq!(format!("{users:?}"), r#"{"bob", "carol", "super"}"#);
 
     for (line, reason) in [
-        ("secret", "line 2: no colon; write name:password"),
-        (":secret", "line 2: no name, or blanks around it; write name:password"),
-        ("dave :secret", "line 2: no name, or blanks around it; write name:password"),
-        ("dave:", "line 2: no password; write name:password"),
+        ("secret", "line 2: no colon; use the format name:password"),
+        (
+            ":secret",
+            "line 2: the name is empty or has surrounding spaces; use the format name:password",
+        ),
+        (
+            "dave :secret",
+            "line 2: the name is empty or has surrounding spaces; use the format name:password",
+        ),
+        ("dave:", "line 2: no password; use the format name:password"),
     ] {
         assert_eq!(users.add_lines(&format!("eve:x\n{line}")), Err(reason.to_string()));
     }

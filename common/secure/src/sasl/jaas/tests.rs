@@ -97,13 +97,17 @@ fn what_is_clear_is_taken_with_a_warning() {
         ("k=a+b:c;", "k=a+b:c", quotes),
         ("user_a@b=c;", "user_a@b=c", quotes),
         ("k=/etc/zk/a.keytab m=n;", "k=/etc/zk/a.keytab m=n", quotes),
-        ("# k=x\nm=n;", "m=n", "Java allows no comment with #; write //"),
+        ("# k=x\nm=n;", "m=n", "Java does not allow # comments; use // instead"),
         ("k=a/b\nm=n;", "k=a m=n", "a slash outside double quotes begins a comment, as in Java"),
         ("k=/ a\nb;", "k=b", "a slash outside double quotes begins a comment, as in Java"),
-        ("k=a, m=n;", "k=a m=n", "Java allows no comma between options; remove it"),
-        ("k=a", "k=a", "Java needs ; after the last option of a module; add it"),
+        ("k=a, m=n;", "k=a m=n", "Java does not allow a comma between options; remove it"),
+        ("k=a", "k=a", "Java requires a semicolon after the last option of a module; add it"),
         ("k=a m=b k=c;", "k=c m=b", "k appears twice; the later one counts"),
-        ("k=\"a\nm=b;", "k=a m=b", "this quote has no end; it is closed at the end of its line"),
+        (
+            "k=\"a\nm=b;",
+            "k=a m=b",
+            "missing closing quote; the string is assumed to end with the line",
+        ),
     ] {
         let (options, warnings) = options(text).expect(text);
         assert_eq!(options, expected, "{text}");
@@ -112,13 +116,13 @@ fn what_is_clear_is_taken_with_a_warning() {
         assert!(warnings[0].ends_with(&format!(": {warning}")), "{}", warnings[0]);
     }
     let file = parse("\u{feff}A { a.B required; }\nB { a.B required; }", &property).unwrap();
-    let expected = "Java needs ; after the } of a section; add it";
+    let expected = "Java requires a semicolon after the } of a section; add it";
     assert_eq!(
         file.warnings,
         [format!("line 2, column 1: {expected}"), format!("line 2, column 20: {expected}")]
     );
     let file = parse("A { }; /* B { };", &property).unwrap();
-    assert_eq!(file.warnings, ["line 1, column 8: this comment has no end; add */"]);
+    assert_eq!(file.warnings, ["line 1, column 8: unterminated comment; add */"]);
     let many = "1=2 ".repeat(1000);
     assert_eq!(options(&many).unwrap().1.len(), WARNINGS_MAX);
 }
@@ -130,7 +134,10 @@ fn faults_name_line_column_and_remedy() {
         ("; S { };", "line 1, column 1: found ; instead of the name of a section"),
         ("S\n  a.B;", "line 2, column 3: found a word instead of { after the name of a section"),
         ("S { };\nS { };", "line 2, column 1: section S appears twice; remove one of them"),
-        ("S { a.B x; };", &format!("line 1, column 9: after its class a module needs {flags}")),
+        (
+            "S { a.B x; };",
+            &format!("line 1, column 9: the module class must be followed by {flags}"),
+        ),
         ("S { a.B; };", &format!("line 1, column 8: found ; instead of {flags}")),
         (
             "S { a.B required k=a",
@@ -149,21 +156,25 @@ fn faults_of_options_show_no_value() {
         ("k==a;", 20, &format!("found = {missing}")),
         ("k=;", 20, &format!("found ; {missing}")),
         ("k=ab==;", 22, "found = instead of ; after the last option of a module"),
-        ("k='ab';", 20, "single quotes do not quote here; use double quotes"),
+        ("k='ab';", 20, "single quotes are not supported; use double quotes"),
         ("k=#ab;", 20, "a value with # needs double quotes"),
         ("k=ab#c;", 22, "a word with # or a single quote needs double quotes"),
         ("k=\"ab;", 20, UNCLOSED),
         ("k=\"ab;\n", 20, UNCLOSED),
         ("k=\"ab\\", 20, UNCLOSED),
-        ("/* k=a;", 18, "this comment has no end; add */"),
+        ("/* k=a;", 18, "unterminated comment; add */"),
         ("k=\"${nix}\";", 20, "${nix} is not set; set this property or write its value"),
-        ("user_a=\"x${nix}\";", 25, "the value contains ${…}, and no such property is set"),
+        (
+            "user_a=\"x${nix}\";",
+            25,
+            "the value contains a ${…} reference to a property that is not set",
+        ),
     ] {
         assert_eq!(options(text), Err(format!("line 1, column {column}: {what}")), "{text}");
     }
     let fault = options("user_bob=my secret;").unwrap_err();
     assert!(fault.starts_with("line 1, column 36: "), "{fault}");
-    assert!(fault.contains("a value with blanks needs double quotes"), "{fault}");
+    assert!(fault.contains("a value with spaces needs double quotes"), "{fault}");
     assert!(!fault.contains("secret"), "{fault}");
 }
 
