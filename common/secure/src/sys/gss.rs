@@ -5,13 +5,11 @@
 //! be used concurrently, which ownership and `&mut` enforce. Calls may read files or contact a KDC,
 //! so they can block for seconds. Errors contain the library's own messages.
 
-use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_int};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
 
-use super::realms::Realms;
-
-const LIBRARY: &CStr = c"libgssapi_krb5.so.2";
+use super::bindings::{Buffer, Functions, Handle, Oid, OidSet, Pair, Pairs};
 
 /// The OID of Kerberos 5, the only mechanism in use (1.2.840.113554.1.2.2).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
@@ -33,119 +31,6 @@ const GENERAL_STATUS: c_int = 1;
 const MECHANISM_STATUS: c_int = 2;
 /// The maximum number of message lines that are read for one status. Most have only one.
 const STATUS_LINES_MAX: usize = 8;
-
-type Handle = *mut c_void;
-
-#[repr(C)]
-struct Buffer {
-    length: usize,
-    value: *mut c_void,
-}
-
-#[repr(C)]
-struct Oid {
-    length: u32,
-    elements: *const c_void,
-}
-
-#[repr(C)]
-struct OidSet {
-    count: usize,
-    elements: *const Oid,
-}
-
-#[repr(C)]
-struct Pair {
-    key: *const c_char,
-    value: *const c_char,
-}
-
-#[repr(C)]
-struct Pairs {
-    count: u32,
-    elements: *const Pair,
-}
-
-/// The library's functions, with the signatures from its C header. Each one writes the minor
-/// (mechanism-specific) status to its first parameter.
-struct Functions {
-    accept: unsafe extern "C" fn(
-        *mut u32,
-        *mut Handle,
-        Handle,
-        *const Buffer,
-        *const c_void,
-        *mut Handle,
-        *mut *const Oid,
-        *mut Buffer,
-        *mut u32,
-        *mut u32,
-        *mut Handle,
-    ) -> u32,
-    initiate: unsafe extern "C" fn(
-        *mut u32,
-        Handle,
-        *mut Handle,
-        Handle,
-        *const Oid,
-        u32,
-        u32,
-        *const c_void,
-        *const Buffer,
-        *mut *const Oid,
-        *mut Buffer,
-        *mut u32,
-        *mut u32,
-    ) -> u32,
-    inquire: unsafe extern "C" fn(
-        *mut u32,
-        Handle,
-        *mut Handle,
-        *mut Handle,
-        *mut u32,
-        *mut *const Oid,
-        *mut u32,
-        *mut c_int,
-        *mut c_int,
-    ) -> u32,
-    wrap: unsafe extern "C" fn(
-        *mut u32,
-        Handle,
-        c_int,
-        u32,
-        *const Buffer,
-        *mut c_int,
-        *mut Buffer,
-    ) -> u32,
-    unwrap: unsafe extern "C" fn(
-        *mut u32,
-        Handle,
-        *const Buffer,
-        *mut Buffer,
-        *mut c_int,
-        *mut u32,
-    ) -> u32,
-    acquire: unsafe extern "C" fn(
-        *mut u32,
-        Handle,
-        u32,
-        *const OidSet,
-        c_int,
-        *const Pairs,
-        *mut Handle,
-        *mut *mut c_void,
-        *mut u32,
-    ) -> u32,
-    import: unsafe extern "C" fn(*mut u32, *const Buffer, *const Oid, *mut Handle) -> u32,
-    canonicalize: unsafe extern "C" fn(*mut u32, Handle, *const Oid, *mut Handle) -> u32,
-    display: unsafe extern "C" fn(*mut u32, Handle, *mut Buffer, *mut *const Oid) -> u32,
-    status: unsafe extern "C" fn(*mut u32, u32, c_int, *const Oid, *mut u32, *mut Buffer) -> u32,
-    release_buffer: unsafe extern "C" fn(*mut u32, *mut Buffer) -> u32,
-    release_name: unsafe extern "C" fn(*mut u32, *mut Handle) -> u32,
-    release_credential: unsafe extern "C" fn(*mut u32, *mut Handle) -> u32,
-    delete_context: unsafe extern "C" fn(*mut u32, *mut Handle, *mut Buffer) -> u32,
-    realms: Realms,
-}
 
 /// A handle to the loaded GSSAPI library.
 #[derive(Clone, Copy)]
@@ -316,68 +201,6 @@ impl Library {
         }
         lines.join("; ")
     }
-}
-
-impl Functions {
-    fn load() -> Result<Functions, String> {
-        // SAFETY: the name is null-terminated, and the library's initializers have no
-        // preconditions.
-        let library = unsafe { libc::dlopen(LIBRARY.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) };
-        if library.is_null() {
-            // SAFETY: `dlerror` has no preconditions, and its message is thread-local.
-            let text = unsafe { libc::dlerror() };
-            if text.is_null() {
-                return Err(format!("{} cannot be opened", LIBRARY.to_string_lossy()));
-            }
-            // SAFETY: `text` is a non-null, null-terminated string, and is copied immediately.
-            return Err(unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned());
-        }
-
-        // SAFETY: each field's type matches the function's declaration in the library's header.
-        unsafe {
-            Ok(Functions {
-                accept: symbol(library, c"gss_accept_sec_context")?,
-                initiate: symbol(library, c"gss_init_sec_context")?,
-                inquire: symbol(library, c"gss_inquire_context")?,
-                wrap: symbol(library, c"gss_wrap")?,
-                unwrap: symbol(library, c"gss_unwrap")?,
-                acquire: symbol(library, c"gss_acquire_cred_from")?,
-                import: symbol(library, c"gss_import_name")?,
-                canonicalize: symbol(library, c"gss_canonicalize_name")?,
-                display: symbol(library, c"gss_display_name")?,
-                status: symbol(library, c"gss_display_status")?,
-                release_buffer: symbol(library, c"gss_release_buffer")?,
-                release_name: symbol(library, c"gss_release_name")?,
-                release_credential: symbol(library, c"gss_release_cred")?,
-                delete_context: symbol(library, c"gss_delete_sec_context")?,
-                realms: Realms {
-                    open: symbol(library, c"krb5_init_context")?,
-                    close: symbol(library, c"krb5_free_context")?,
-                    find: symbol(library, c"krb5_get_host_realm")?,
-                    release: symbol(library, c"krb5_free_host_realm")?,
-                },
-            })
-        }
-    }
-}
-
-/// Looks up a function in the loaded library.
-///
-/// # Safety
-/// `F` must be a function pointer type that matches the function's actual signature.
-unsafe fn symbol<F: Copy>(library: Handle, name: &CStr) -> Result<F, String> {
-    const { assert!(size_of::<F>() == size_of::<Handle>()) };
-    // SAFETY: the library is loaded, and the name is null-terminated.
-    let address = unsafe { libc::dlsym(library, name.as_ptr()) };
-    if address.is_null() {
-        return Err(format!(
-            "{} does not export {}",
-            LIBRARY.to_string_lossy(),
-            name.to_string_lossy()
-        ));
-    }
-    // SAFETY: the caller guarantees the type. The size and the null case are checked above.
-    Ok(unsafe { std::mem::transmute_copy(&address) })
 }
 
 /// Wraps a slice in a buffer descriptor. The library must only read from it.

@@ -2,5 +2,6 @@
 //! `unsafe`.
 
 mod realms;
+mod bindings;
 mod replays;
 pub mod gss;
