@@ -1,6 +1,8 @@
 //! Tests each validation rule. `tests/tests/interop/chains` also compares the results with
 //! ZooKeeper's on random chains.
 
+use std::cell::RefCell;
+
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
 use super::*;
@@ -209,4 +211,51 @@ fn no_changed_byte_passes() {
         changed[index] ^= 1 << (index % 8);
         assert!(trust.check(&changed, &[], Role::Server, NOW_S).is_err(), "byte {index}");
     }
+}
+
+thread_local! {
+    static WARNINGS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A logger that collects warnings per thread, so that concurrent tests do not interfere.
+struct WarningCollector;
+
+impl log::Log for WarningCollector {
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        metadata.level() == log::Level::Warn
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        if self.enabled(record.metadata()) {
+            WARNINGS.with_borrow_mut(|warnings| warnings.push(record.args().to_string()));
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+#[test]
+fn a_skipped_crl_entry_is_logged_once() {
+    log::set_logger(&WarningCollector).unwrap();
+    log::set_max_level(log::LevelFilter::Warn);
+
+    let [old, new] = [1, 2].map(|serial| issue("ca", serial, true, None));
+    let mut trust = Trust::default();
+    trust.add(&old.der).unwrap();
+    trust.add(&new.der).unwrap();
+    trust.revoke(list(&new, 7));
+    let accepts = |leaf: &TestCertificate| trust.check(&leaf.der, &[], Role::Client, NOW_S).is_ok();
+
+    // Neither an unlisted certificate nor a revoked one causes a warning.
+    assert!(accepts(&issue("bob", 8, false, Some(&old))));
+    assert!(!accepts(&issue("eve", 7, false, Some(&new))));
+    assert!(WARNINGS.take().is_empty());
+
+    let alice = issue("alice", 7, false, Some(&old));
+    assert!(accepts(&alice));
+    assert!(accepts(&alice));
+    let warnings = WARNINGS.take();
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    let event = r#"certificates: crl_not_applied certificate="CN=alice" issuer="CN=ca" "#;
+    assert!(warnings[0].starts_with(event), "{warnings:?}");
 }
