@@ -1,6 +1,7 @@
-//! The server's configuration, as the server, the container entry point and zkctl interpret it.
+//! Interprets the server's configuration. The server, the container entry point and zkctl all use
+//! this crate, so that they agree on what a configuration means.
 //!
-//! A module uses only those declared above it.
+//! Each module may use only the modules declared before it.
 #![forbid(unsafe_code)]
 
 pub mod keys;

@@ -1,6 +1,6 @@
-//! The names of the keys that more than one program reads.
+//! Defines constants for the keys that more than one program reads.
 //!
-//! A name that is not in the table of keys fails to compile.
+//! A name that is missing from the settings table causes a compile error.
 
 use crate::keys::SECTIONS;
 
@@ -35,7 +35,7 @@ const fn declared(name: &'static str) -> &'static str {
     panic!("the name is not in the table of keys")
 }
 
-/// The `==` operator cannot compare slices in a constant.
+/// Compares two slices, which the `==` operator cannot do in a `const fn`.
 const fn are_equal(left: &[u8], right: &[u8]) -> bool {
     match (left, right) {
         ([], []) => true,

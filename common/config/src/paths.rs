@@ -1,7 +1,8 @@
-//! `dataDir` and `dataLogDir` as paths.
+//! Interprets the settings whose values are paths, such as `dataDir` and `dataLogDir`.
 //!
-//! Reads directories, never creates one. A path with an obvious mistake, such as a comment after
-//! it, would start a new, empty directory. It is refused unless it already holds data.
+//! An obvious mistake in a path, such as a trailing comment, would make the server start with a
+//! new, empty directory. Such a path is rejected unless it already holds data. This module never
+//! creates a directory.
 
 use std::path::{Path, PathBuf};
 
@@ -10,10 +11,11 @@ use crate::values::{Refusal, Values};
 /// The subdirectories that hold a database: Apache's and ours.
 const DATABASES: [&str; 2] = ["version-2", "zk-agent"];
 
-/// The directory that a key names; none when it isn't given or empty.
+/// Returns the directory named by `key`, or `None` if the value is missing or empty.
 ///
 /// # Errors
-/// If the path has an obvious mistake, or if both its encodings name a directory with data.
+/// Fails if the path has an obvious mistake, or if decoding it as UTF-8 and as ISO-8859-1 gives two
+/// directories that both hold data.
 pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal> {
     let Some(text) = values.text(key).filter(|text| !text.is_empty()) else { return Ok(None) };
     let text = match as_utf8(text) {
@@ -55,8 +57,8 @@ pub fn file(values: &Values, key: &str) -> Option<PathBuf> {
     }
 }
 
-/// Decodes a value that was read as ISO-8859-1 again as UTF-8, which editors write. Returns `None`
-/// if it is ASCII or not valid UTF-8.
+/// Reinterprets a value that was read as ISO-8859-1 as UTF-8, which most editors write. Returns
+/// `None` if the value is plain ASCII or is not valid UTF-8.
 pub fn as_utf8(text: &str) -> Option<String> {
     if text.is_ascii() {
         return None;
@@ -69,7 +71,7 @@ fn has_data(path: &str) -> bool {
     DATABASES.iter().any(|name| Path::new(path).join(name).exists())
 }
 
-/// Returns an obvious mistake in a path, and the remedy.
+/// Looks for an obvious mistake in `path`, and returns a description and a suggested fix.
 pub fn slip(path: &str) -> Option<(&'static str, &'static str)> {
     const COMMENTS: [&str; 3] = [" #", " //", " ;"];
     const QUOTES: [char; 6] = ['"', '\'', '`', '\u{201c}', '\u{201d}', '\u{201e}'];
@@ -101,7 +103,7 @@ pub fn slip(path: &str) -> Option<(&'static str, &'static str)> {
     })
 }
 
-/// `%NAME%` somewhere in it.
+/// Returns whether `path` contains a Windows-style variable such as `%APPDATA%`.
 fn has_windows_variable(path: &str) -> bool {
     let parts: Vec<&str> = path.split('%').collect();
     let name =

@@ -1,4 +1,5 @@
-//! A server's configuration file merged with its options, and what follows from them.
+//! Merges a server's configuration file with its options, and derives its directories, membership
+//! and ports.
 //!
 //! Each method validates only the keys that it needs. A tool can therefore find the data directory
 //! in a file that the server would refuse for another reason.
@@ -14,7 +15,7 @@ use crate::source::Source;
 use crate::values::{Origin, Refusal, Values};
 use crate::{files, keys, names, paths, shared_options};
 
-/// How an error refers to the configuration file.
+/// The name that error messages use for the configuration file.
 const FILE_LABEL: &str = "config file";
 
 /// The configuration of one server.
@@ -24,10 +25,10 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
-    /// Reads the file of `source`, if it has one.
+    /// Reads the configuration file named by `source`, if any, and applies the options.
     ///
     /// # Errors
-    /// If the file cannot be read, or has a syntax error.
+    /// Fails if the file cannot be read or has a syntax error.
     pub fn read(source: &Source) -> Result<ServerConfig, Refusal> {
         let entries = match &source.file {
             Some(file) => files::read_entries(file, FILE_LABEL)?,
@@ -36,10 +37,10 @@ impl ServerConfig {
         Ok(ServerConfig::merge(source.clone(), entries))
     }
 
-    /// Uses `bytes` as the contents of the file, which is not read.
+    /// Parses `bytes` in place of the configuration file's contents.
     ///
     /// # Errors
-    /// If the contents have a syntax error.
+    /// Fails if the contents have a syntax error.
     pub fn parse(source: &Source, bytes: &[u8]) -> Result<ServerConfig, Refusal> {
         let file = source.file.clone().unwrap_or_default();
         Ok(ServerConfig::merge(source.clone(), files::parse(&file, FILE_LABEL, bytes)?))
@@ -100,7 +101,7 @@ impl ServerConfig {
     /// Returns the data directory and the directory of the transaction log.
     ///
     /// # Errors
-    /// If there is no data directory, or a path is invalid.
+    /// Fails if no data directory is configured, or if a path is invalid.
     pub fn directories(&self) -> Result<(PathBuf, PathBuf), Refusal> {
         let values = &self.values;
         let Some(data) = self.data_dir()? else {
@@ -118,7 +119,7 @@ impl ServerConfig {
     /// Returns the server lines of the configuration file or of its dynamic file.
     ///
     /// # Errors
-    /// If a line is invalid, or the dynamic file cannot be read.
+    /// Fails if a line is invalid, or if the dynamic file cannot be read.
     pub fn members(&self, search: DynamicSearch) -> Result<ServerList, Refusal> {
         membership::server_list(&self.values, self.source.file.as_deref(), search)
     }
@@ -127,7 +128,7 @@ impl ServerConfig {
     /// listed yet gets the plaintext port number of the listed members.
     ///
     /// # Errors
-    /// If a port number is invalid.
+    /// Fails if a port number is invalid.
     pub fn client_endpoints(
         &self,
         members: &ServerList,
@@ -148,7 +149,7 @@ impl ServerConfig {
         endpoints(&without_hosts, None)
     }
 
-    /// Whether every client must authenticate.
+    /// Returns whether every client must authenticate.
     pub fn requires_login(&self) -> bool {
         self.values.flag(names::REQUIRE_SASL) || self.values.flag(names::ENFORCE_AUTH)
     }

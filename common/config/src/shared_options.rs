@@ -1,8 +1,8 @@
 //! Keeps Java options that are meant for other programs from stopping the server.
 //!
 //! Variables such as `JAVA_TOOL_OPTIONS` are often set for a whole host or pod. The server applies
-//! the options in them that it can use. It skips an unusable option with a warning, unless the option
-//! is essential.
+//! any valid options in them. It skips an invalid option with a warning, unless ignoring it would
+//! be unsafe.
 
 use std::path::Path;
 
@@ -44,7 +44,8 @@ pub fn skip_unusable<T>(
             warnings.push(Warning { origin: refusal.origin, key, text });
             Ok((loaded, warnings))
         }
-        // The skipped option may be the cause, as with a JAAS file and a required login.
+        // Skipping the option may have caused this error, for example if it named the JAAS file and
+        // authentication is required.
         Err(next) => {
             let reason =
                 format!("{} (the Java option {key} is unusable: {})", next.reason, refusal.reason);

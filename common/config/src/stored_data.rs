@@ -1,7 +1,8 @@
 //! Detects whether a directory already holds a server's data.
 //!
-//! Releases differ in which variables and options can name a directory. When two directories are
-//! candidates, the server uses the one with the data, so that an upgrade never starts it empty.
+//! Releases differ in which variables and options can name a directory. Given two candidates, the
+//! server uses the one that holds data, so that it never starts with an empty tree after an
+//! upgrade.
 
 use std::path::Path;
 
@@ -23,7 +24,7 @@ impl StoredData {
         };
         let has_data = |subdirectory: &str| {
             let path = directory.join(subdirectory);
-            // A volume of another image may be readable only by that image's user.
+            // A volume created by another container image may be readable only by its user.
             let Ok(entries) = path.read_dir() else { return path.exists() };
             entries.flatten().any(|entry| is_data(&entry.file_name().to_string_lossy()))
         };
