@@ -331,7 +331,10 @@ mod tests {
         settings.push_str(&format!("dynamicConfigFile={}\n", dynamic.display()));
         fs::write(dir.file(), settings).unwrap();
         let refused = dir.load().unwrap_err();
-        assert!(refused.contains(":3: version=5: a dynamic file has no version"), "{refused}");
+        assert!(
+            refused.contains(":3: version=5: a dynamic file must not contain a version"),
+            "{refused}"
+        );
     }
 
     #[test]

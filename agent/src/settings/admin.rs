@@ -143,7 +143,7 @@ pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> 
 }
 
 fn invalid_value(values: &Values, key: &str, expected: &str) -> Refusal {
-    values.refuse(key, "not understood", format!("give {expected}"))
+    values.refuse(key, "invalid value", format!("use {expected}"))
 }
 
 fn command_path(values: &Values) -> Result<String, Refusal> {
@@ -171,7 +171,7 @@ fn trusted_users(values: &Values) -> Vec<(String, u32)> {
         if let Ok(Some(uid)) = lookup {
             users.push((name.to_owned(), uid));
         } else {
-            let remedy = "give names or numbers of this host's users, with commas between";
+            let remedy = "use a comma-separated list of local user names or UIDs";
             let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
             values.defer(Scope::Host, Refusal { may_pass: lookup.is_err(), ..refusal });
         }
@@ -188,13 +188,14 @@ fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
         return Err(invalid_value(
             values,
             KEY,
-            "addresses or networks with commas between, such as 10.0.0.0/8",
+            "a comma-separated list of addresses or networks, such as 10.0.0.0/8",
         ));
     }
 
     let is_on = values.flag(SWITCH);
     if is_on && list.is_empty() {
-        values.warn(SWITCH, format!("{NO_EFFECT}: any caller can write that header; set {KEY}"));
+        values
+            .warn(SWITCH, format!("{NO_EFFECT}: any caller can forge X-Forwarded-For; set {KEY}"));
     } else if !is_on {
         values.warn(KEY, format!("{NO_EFFECT} without {SWITCH}=true"));
     }
@@ -259,7 +260,8 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
             values.warn(
                 CLASS,
                 format!(
-                    "{NO_EFFECT}: a Java class cannot be used here; see /metrics of the admin port"
+                    "{NO_EFFECT}: zk-agent cannot load a Java class; use /metrics on the admin \
+                     port instead"
                 ),
             );
             return Ok(None);
@@ -269,7 +271,11 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
     let plain = plain?;
     let secure = secure?;
     if plain < 0 && secure < 0 {
-        return Err(invalid_value(values, PLAIN, "a port, or metricsProvider.httpsPort"));
+        return Err(invalid_value(
+            values,
+            PLAIN,
+            "a port number, or set metricsProvider.httpsPort",
+        ));
     }
     if values.text(HOST) == Some("") {
         values.warn(HOST, "is empty, so the metrics port listens on all addresses");
@@ -307,7 +313,7 @@ fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpP
         return Err(invalid_value(values, key, "a host name or an address, such as 127.0.0.1"));
     }
     let address = hosts::look_up(host, port).first().copied().unwrap_or_else(|| {
-        let refusal = values.refuse(key, "no such host", "give an address of this host".to_owned());
+        let refusal = values.refuse(key, "no such host", "use an address of this host".to_owned());
         values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
         SocketAddr::new(IpAddr::from([127, 0, 0, 1]), port)
     });
@@ -325,8 +331,8 @@ fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort,
     if stores.key.is_none() || lacks_trust {
         let name = if stores.key.is_none() { "keyStore" } else { "trustStore" };
         let key = format!("{}{name}.location", stores.family);
-        let reason = format!("not given, and HTTPS on port {} needs it", port.address.port());
-        return Err(values.refuse(&key, &reason, "name the file".to_owned()));
+        let reason = format!("not set, but HTTPS on port {} requires it", port.address.port());
+        return Err(values.refuse(&key, &reason, "set it to the path of the store".to_owned()));
     }
     let opened = match secure::open(&stores) {
         Ok((server, opened)) => Some((server, opened.own.map(|own| own.not_after))),

@@ -78,7 +78,7 @@ impl Admission {
             return Err(format!("{name} has changed"));
         }
         if !self.users.is_subset(&new.users) {
-            return Err("a user of SASL was removed, or has another password".to_owned());
+            return Err("a SASL user was removed or has a different password".to_owned());
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
         origin: Origin::WholeFile(path.clone()),
         given: format!("credential {name}"),
         reason,
-        remedy: "correct LoadCredential= of the unit, or the file it names".to_owned(),
+        remedy: "correct the unit's LoadCredential= setting or the file that it names".to_owned(),
         may_pass: false,
     };
     let read_error = |error: Error| {

@@ -34,12 +34,12 @@ struct EnsembleOptions {
 
 fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
     if values.int("electionAlg")? != 3 {
-        let remedy = "leave it out".into();
-        return Err(values.refuse("electionAlg", "there is only one, number 3", remedy));
+        let remedy = "remove it".into();
+        return Err(values.refuse("electionAlg", "only algorithm 3 is supported", remedy));
     }
     let peer_type = values.word("peerType").to_ascii_lowercase();
     if peer_type != "participant" && peer_type != "observer" {
-        let remedy = "give participant or observer".into();
+        let remedy = "use participant or observer".into();
         return Err(values.refuse("peerType", "no such role", remedy));
     }
 
@@ -51,7 +51,10 @@ fn read_options(values: &Values) -> Result<EnsembleOptions, Refusal> {
     if connect_timeout_ms < 100 {
         values.warn(
             "cnxTimeout",
-            format!("is in ms: connections time out after {connect_timeout_ms} ms"),
+            format!(
+                "is in milliseconds, so connection attempts time out after only \
+                 {connect_timeout_ms} ms"
+            ),
         );
     }
 
@@ -96,7 +99,7 @@ fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Ref
         origin: Origin::WholeFile(path),
         given: "the proposed configuration".to_owned(),
         reason,
-        remedy: "correct it as the other servers have it; or remove it, if no other server has one"
+        remedy: "copy the file from another member, or remove it if no other member has one"
             .to_owned(),
     })
 }
@@ -132,14 +135,19 @@ pub fn ensemble(
     }
 
     if has_oracle {
-        let reason = "an oracle lets two servers go on without a quorum, and loses writes";
-        return Err(values.refuse("oraclePath", reason, "run three servers, or one".into()));
+        let reason =
+            "a quorum oracle is not supported, because continuing without a quorum can lose writes";
+        return Err(values.refuse(
+            "oraclePath",
+            reason,
+            "run three servers or a standalone server".into(),
+        ));
     }
     for (key, ticks) in [("initLimit", options.init_ticks), ("syncLimit", options.sync_ticks)] {
         if ticks == 0 {
             let example = if key == "initLimit" { 10 } else { 5 };
-            let remedy = format!("add {key}={example}, in ticks");
-            return Err(values.refuse(key, "an ensemble needs it", remedy));
+            let remedy = format!("add {key}={example} (the unit is ticks)");
+            return Err(values.refuse(key, "an ensemble requires a positive value", remedy));
         }
     }
 
@@ -210,8 +218,8 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     if others.any(|other| other.peer_hosts().any(is_remote)) {
         let key = line.given.split('=').next().unwrap_or("server");
         let text = format!(
-            "{} is {ip} on this host (see /etc/hosts), a loopback address: other hosts can't reach this \
-             server there, so they appear to be down; correct /etc/hosts, or set \
+            "{} is {ip} on this host (see /etc/hosts), which is a loopback address, so the other \
+             members cannot reach this server and appear to be down; correct /etc/hosts, or set \
              quorumListenOnAllIPs=true",
             own.first().unwrap_or(&"")
         );
@@ -227,8 +235,8 @@ fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
     if matches!(values.origin(REQUEST), Origin::File(..))
         && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX)
     {
-        let text = "members that run Apache's server don't read it here: they accept 1 MiB at \
-                    most, and a larger write stops them; start them with -Djute.maxbuffer=.. first";
+        let text = "members that run ZooKeeper ignore this setting in zoo.cfg, so a write larger \
+                    than 1 MiB stops them; restart them with -Djute.maxbuffer=BYTES first";
         values.warn(REQUEST, text);
     }
 
@@ -239,7 +247,8 @@ fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
     {
         let fewer = voters - 1;
         let text = format!(
-            "{voters} voters survive no more failures than {fewer}; add one or make one an observer"
+            "{voters} voters survive no more failures than {fewer}; add a voter, or make one of \
+             them an observer"
         );
         let key = last.given.split('=').next().unwrap_or("server");
         values.warn_at(last.origin.clone(), key, text);
@@ -251,7 +260,8 @@ fn add_warnings(values: &Values, list: &ServerList, me: Option<i64>) {
     if values.has("peerType")
         && is_observer.is_some_and(|is_observer| wants_observer != is_observer)
     {
-        values.warn("peerType", format!("{NO_EFFECT}: the server list gives another role"));
+        values
+            .warn("peerType", format!("{NO_EFFECT}: the server.N line specifies a different role"));
     }
 
     let upgrading = "localSessionsUpgradingEnabled";
@@ -273,8 +283,8 @@ pub fn check_client_address(
     let port = client_address.port();
     let peers = &ensemble.peers;
     if peers.election.iter().chain(&peers.quorum).any(|(_, other)| *other == port) {
-        let reason = "it is one of this server's ports for servers";
-        return Err(values.refuse("clientPort", reason, "give it another number".into()));
+        let reason = "this port is also used as the quorum or election port";
+        return Err(values.refuse("clientPort", reason, "choose a different client port".into()));
     }
 
     let Some((host, listed_port)) = &ensemble.line.client else { return Ok(()) };
@@ -286,6 +296,10 @@ pub fn check_client_address(
         return Ok(());
     }
     let host = if host.is_empty() { "0.0.0.0" } else { host };
-    let reason = format!("this server's line in the list says {host}:{listed_port}");
-    Err(values.refuse("clientPort", &reason, "leave it out here, or in the line".into()))
+    let reason = format!("this server's server.N line specifies {host}:{listed_port}");
+    Err(values.refuse(
+        "clientPort",
+        &reason,
+        "set the client address in only one of the two places".into(),
+    ))
 }

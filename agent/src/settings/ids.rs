@@ -22,25 +22,30 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
         text if text.eq_ignore_ascii_case("subject") => false,
         text if text.eq_ignore_ascii_case("san") => true,
         _ => {
-            let remedy = "give SAN for an alternative name, or leave it out for the subject";
-            return Err(values.refuse(TYPE, "no such id", remedy.to_owned()));
+            let remedy =
+                "use SAN for a subject alternative name, or remove this setting to use the subject";
+            return Err(values.refuse(TYPE, "unknown identity type", remedy.to_owned()));
         }
     };
     if !uses_san {
         if let Some(key) =
             [MATCH_TYPE, MATCH_REGEX, EXTRACT_REGEX, GROUP].into_iter().find(|key| values.has(key))
         {
-            let remedy = format!("set {TYPE}=SAN, or leave it out");
-            return Err(values.refuse(key, "clients are identified by their subjects", remedy));
+            let remedy = format!("set {TYPE}=SAN, or remove this setting");
+            return Err(values.refuse(
+                key,
+                "does not apply while clients are identified by certificate subject",
+                remedy,
+            ));
         }
         return Ok(ClientId::Subject);
     }
 
     let Some(kind) = Kind::of(values.int_or(MATCH_TYPE, 0)?) else {
-        let remedy = "give 1 for e-mail, 2 for DNS, 6 for URI or 7 for IP address";
+        let remedy = "use 1 for email, 2 for DNS, 6 for URI or 7 for IP address";
         return Err(values.refuse(
             MATCH_TYPE,
-            "names of this type cannot be ids",
+            "missing or unsupported type of subject alternative name",
             remedy.to_owned(),
         ));
     };
@@ -53,7 +58,7 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
     let group = values.int(GROUP)? as usize;
     let rule = Alternative::new(kind, pattern(MATCH_REGEX)?, pattern(EXTRACT_REGEX)?, group);
     let rule = rule.map_err(|reason| {
-        let remedy = format!("give the number of a group of {EXTRACT_REGEX}");
+        let remedy = format!("use the number of a capture group in {EXTRACT_REGEX}");
         values.refuse(GROUP, &reason, remedy)
     })?;
     Ok(ClientId::Alternative(Box::new(rule)))
@@ -80,10 +85,10 @@ mod tests {
                      SanExtractRegex=/ns/(.*)/sa SanExtractMatcherGroupIndex=1";
         assert!(matches!(parse_rule(complete), Ok(ClientId::Alternative(_))));
         for (text, expected) in [
-            ("Type=cn", "no such id"),
+            ("Type=cn", "unknown identity type"),
             ("SanMatchType=6", "set ssl.x509.clientCertIdType=SAN"),
-            ("Type=SAN", "give 1 for e-mail"),
-            ("Type=SAN SanMatchType=0", "give 1 for e-mail"),
+            ("Type=SAN", "use 1 for email"),
+            ("Type=SAN SanMatchType=0", "use 1 for email"),
             ("Type=SAN SanMatchType=6 SanMatchRegex=(", "SanMatchRegex"),
             ("Type=SAN SanMatchType=6 SanExtractMatcherGroupIndex=1", "0 groups"),
         ] {

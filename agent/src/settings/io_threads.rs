@@ -27,8 +27,8 @@ impl IoThreads {
             return Ok(IoThreads::auto(cpus));
         }
         let Some(count @ 1..=COUNT_MAX) = values.number(KEY) else {
-            let remedy = format!("give auto, or a number from 1 to {COUNT_MAX}");
-            return Err(values.refuse(KEY, "not a number of threads", remedy));
+            let remedy = format!("use auto or a number from 1 to {COUNT_MAX}");
+            return Err(values.refuse(KEY, "invalid number of threads", remedy));
         };
         Ok(IoThreads { count: count as usize, is_auto: false })
     }

@@ -205,7 +205,11 @@ fn is_purge_enabled(values: &Values) -> Result<bool, Refusal> {
             Ok(false)
         }
         Ok(_) => Ok(true),
-        Err(_) => Err(values.refuse(KEY, "not a duration", "give hours, or 30m, 12h, 1d".into())),
+        Err(_) => Err(values.refuse(
+            KEY,
+            "not a duration",
+            "use a number of hours, or a value such as 30m, 12h or 1d".into(),
+        )),
     }
 }
 
@@ -238,7 +242,7 @@ fn whitelist(values: &Values) -> Whitelist {
     const KEY: &str = "4lw.commands.whitelist";
     let (mut whitelist, unknown) = Whitelist::parse(values.word(KEY));
     if !unknown.is_empty() {
-        values.warn(KEY, format!("no such words: {}", unknown.join(", ")));
+        values.warn(KEY, format!("unknown four-letter words: {}", unknown.join(", ")));
     }
     if values.flag("readonlymode.enabled") {
         whitelist.enable(Word::Isro);
@@ -249,8 +253,8 @@ fn whitelist(values: &Values) -> Whitelist {
 
 fn log_level(values: &Values) -> Result<log::LevelFilter, Refusal> {
     const KEY: &str = "agent.logLevel";
-    let remedy = "give off, error, warn, info, debug or trace".to_owned();
-    values.word(KEY).parse().map_err(|_| values.refuse(KEY, "no such level", remedy))
+    let remedy = "use off, error, warn, info, debug or trace".to_owned();
+    values.word(KEY).parse().map_err(|_| values.refuse(KEY, "unknown log level", remedy))
 }
 
 /// Returns whether requests are dropped after waiting too long in the throttle queue. Requests from
@@ -263,7 +267,7 @@ fn drops_stale_requests(values: &Values) -> bool {
         ("request_stale_connection_check", values.flag("request_stale_connection_check")),
     ] {
         if !on {
-            values.warn(key, "waiting requests of a closed connection are dropped anyway");
+            values.warn(key, "queued requests from a closed connection are dropped anyway");
         }
     }
     drops_stale && values.flag("request_stale_latency_check")
@@ -291,7 +295,10 @@ fn core(
     let (min_ms, max_ms) = session_timeouts(values, tick)?;
     let audit = values.flag("audit.enable");
     if audit && log_level(values)? < log::LevelFilter::Info {
-        values.warn("audit.enable", "logs failures at most: agent.logLevel is below info");
+        values.warn(
+            "audit.enable",
+            "successful operations are not logged, because agent.logLevel is below info",
+        );
     }
     let ttl_znodes = values.flag("extendedTypesEnabled");
     let snap_kib = values.int("snapSizeLimitInKb")?;
@@ -362,7 +369,7 @@ fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
     if min_ms > max_ms {
         let key = if values.has("minSessionTimeout") { "min" } else { "max" };
         let reason = format!("the minimum timeout {min_ms} is above the maximum {max_ms}");
-        let remedy = "give minSessionTimeout <= maxSessionTimeout".to_owned();
+        let remedy = "make sure that minSessionTimeout <= maxSessionTimeout".to_owned();
         return Err(values.refuse(&format!("{key}SessionTimeout"), &reason, remedy));
     }
     Ok((min_ms, max_ms))
@@ -381,7 +388,7 @@ fn log_sync_permille(values: &Values) -> Result<Option<u32>, Refusal> {
     const DEFAULT: f64 = 0.33;
     let given = values.decimal(KEY)?;
     if given > 1.0 {
-        values.warn(KEY, format!("is above 1: {DEFAULT} is used instead"));
+        values.warn(KEY, format!("is above 1, so {DEFAULT} is used instead"));
     }
     let share = if given > 1.0 { DEFAULT } else { given };
     if share < 0.0 {
@@ -397,13 +404,13 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     const DIGEST: &str = "DigestAuthenticationProvider";
     let skip_acl = values.text("skipACL") == Some("yes");
     if skip_acl {
-        values.warn("skipACL", "no permission is checked: every client may do everything");
+        values.warn("skipACL", "ACLs are not checked, so every client has full access");
     }
 
     let algorithm = format!("{DIGEST}.digestAlg");
     let digest = digest::by_name(values.word(&algorithm));
     let digest = digest.ok_or_else(|| {
-        let remedy = "give SHA1, MD5, SHA-256, SHA-384, SHA-512 or SHA3-256".into();
+        let remedy = "use SHA1, MD5, SHA-256, SHA-384, SHA-512 or SHA3-256".into();
         values.refuse(&algorithm, "no such algorithm", remedy)
     })?;
     let enabled = values.flag(&format!("{DIGEST}.enabled"));
@@ -413,7 +420,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     let hash_bytes =
         super_digest.as_ref().map(|id| id.split_once(':').map_or(0, |(_, hash)| hash.len()));
     if hash_bytes.is_some_and(|bytes| bytes != digest(b"").len()) {
-        values.warn(&key, "fits no login: give the name, a colon, and the hash of name:password");
+        values.warn(&key, "matches no login; use the form name:HASH, as printed by zkctl digest");
     }
 
     let credential = credentials::read(credentials, "superdigest")?;
@@ -423,7 +430,7 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
         values.warn_at(Origin::WholeFile(path), &key, "matches no login; remove the extra line");
     }
     if credential.is_some() && super_digest.is_some() {
-        values.warn(&key, format!("{NO_EFFECT}: the credential superdigest is used"));
+        values.warn(&key, format!("{NO_EFFECT}: the superdigest credential takes precedence"));
     }
 
     Ok(Config {
@@ -439,7 +446,7 @@ fn x509_super(values: &Values) -> Option<String> {
     const KEY: &str = "X509AuthenticationProvider.superUser";
     let subject = values.text(KEY).filter(|subject| !subject.is_empty())?;
     if subject.replace("\\,", "").contains(", ") {
-        values.warn(KEY, "fits no subject: leave out the space after each comma");
+        values.warn(KEY, "matches no certificate subject; remove the space after each comma");
     }
     Some(subject.to_owned())
 }
@@ -454,8 +461,8 @@ fn provider_warning(class: &str) -> Option<String> {
         | "SASLAuthenticationProvider"
         | "X509AuthenticationProvider" => None,
         _ => Some(format!(
-            "{NO_EFFECT}: {UNKNOWN_CLASS}; no client can authenticate by its scheme, and \
-             ACLs that name it match no client"
+            "{NO_EFFECT}: {UNKNOWN_CLASS}; no client can authenticate with its scheme, and ACLs \
+             that name it match no client"
         )),
     }
 }
@@ -528,7 +535,8 @@ mod tests {
     #[test]
     fn every_honoured_key_is_read() {
         let mut text = "enforce.auth.enabled=true enforce.auth.schemes=ip secureClientPort=2281 \
-            ssl.x509.clientCertIdType=SAN ssl.x509.clientCertIdSanMatchType=6 admin.forceHttps=true \
+            ssl.x509.clientCertIdType=SAN ssl.x509.clientCertIdSanMatchType=6 \
+            admin.forceHttps=true \
             metricsProvider.className=PrometheusMetricsProvider metricsProvider.httpsPort=1"
             .to_owned();
         for family in ["ssl.", "ssl.quorum.", "metricsProvider.ssl."] {

@@ -68,16 +68,16 @@ pub fn read(
         return Ok(None);
     };
     if !dials && !is_unified {
-        let reason = "servers connect without TLS; set sslQuorum=true, or portUnification=true \
-                      on all servers first";
+        let reason = "servers connect without TLS; set sslQuorum=true, or first set \
+                      portUnification=true on all servers to avoid downtime";
         warn_if_configured(reason);
         return Ok(None);
     }
 
     let stores = Stores::read(values, FAMILY)?;
     if !dials && stores.key.is_none() && stores.trust.is_none() {
-        let text = "no server can connect by TLS yet: name ssl.quorum.keyStore.location and \
-                    ssl.quorum.trustStore.location before another one has sslQuorum=true";
+        let text = "no server can connect with TLS yet; set ssl.quorum.keyStore.location and \
+                    ssl.quorum.trustStore.location before you set sslQuorum=true on another member";
         values.warn(PORT_UNIFICATION, text);
         return Ok(None);
     }
@@ -149,18 +149,23 @@ fn check_stores(
 ) -> Result<(), Refusal> {
     for (name, file, contents) in [
         ("keyStore", &stores.key, "this server's certificate and key"),
-        ("trustStore", &stores.trust, "the certificates of the CA"),
+        ("trustStore", &stores.trust, "the CA certificates"),
     ] {
         if file.is_none() {
             let key = format!("{FAMILY}{name}.location");
-            let remedy = format!("name the file with {contents}");
-            return Err(values.refuse(&key, "not given, and TLS between servers needs it", remedy));
+            let remedy = format!("set it to the file that contains {contents}");
+            return Err(values.refuse(
+                &key,
+                "not set, but TLS between servers requires it",
+                remedy,
+            ));
         }
     }
     if relies_on_certificates && stores.clients != ClientCertificates::Need {
-        let reason = "members are identified by their certificates";
-        let remedy = "leave it out; or require SASL by quorum.auth.serverRequireSasl=true; or set \
-                      ssl.quorum.members=false, and every host that reaches the port can join";
+        let reason = "client certificates must be required, because members are identified by \
+                      their certificates";
+        let remedy = "remove this setting, require SASL with quorum.auth.serverRequireSasl=true, \
+                      or set ssl.quorum.members=false to admit any host that can reach the port";
         return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy.to_owned()));
     }
     Ok(())
@@ -195,15 +200,15 @@ fn check_own_certificate(
     if !hosts.iter().any(|host| names.iter().any(|name| is_named(host, name))) {
         let names = if names.is_empty() { "no host" } else { &listed };
         let text = format!(
-            "{CERTIFICATE_REFUSED}: it names {names}, and the server list has {}; \
-             issue one with that name, or set ssl.quorum.members=warn on all servers",
+            "{CERTIFICATE_REFUSED}: it names {names}, but the membership lists {}; issue a \
+             certificate with that name, or set ssl.quorum.members=warn on all servers",
             hosts.join(", ")
         );
         values.warn(KEY, text);
     } else if own.dns_names.is_empty() && own.addresses.is_empty() {
         let text = format!(
-            "the certificate has no alternative names, so its common name {listed} counts; issue \
-             one with alternative names, which Apache's servers may ask for"
+            "the certificate has no alternative names, so its common name {listed} is used; issue \
+             one with subject alternative names, which ZooKeeper may require"
         );
         values.warn(KEY, text);
     }

@@ -164,7 +164,8 @@ pub fn read(
     ] {
         if on && !has_prerequisite {
             let reason = format!("{prerequisite} is not true");
-            let remedy = format!("set {prerequisite}=true on all servers first, then this");
+            let remedy =
+                format!("set {prerequisite}=true on all servers before you enable this setting");
             return Err(values.refuse(key, &reason, remedy));
         }
     }
@@ -189,8 +190,8 @@ fn sections(
 ) -> Result<Option<[Section; 2]>, Refusal> {
     let Some(path) = sasl::jaas_file(values) else {
         let [learner, server] = names;
-        let remedy = format!("name one with the sections {learner} and {server}: {JAAS}=/path");
-        return Err(values.refuse(ENABLED, "no JAAS file is given", remedy));
+        let remedy = format!("set {JAAS} to a file with the sections {learner} and {server}");
+        return Err(values.refuse(ENABLED, "no JAAS file is configured", remedy));
     };
     let Some(text) = sasl::read_file(values, JAAS, &path)? else { return Ok(None) };
     let file = sasl::parse(source, &path, &text)?;
@@ -208,7 +209,9 @@ fn find_section(values: &Values, file: &File, key: &str, name: &str) -> Result<S
     let known: Vec<&str> = file.sections.iter().map(|section| section.name.as_str()).collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
     let reason = format!("the JAAS file has no section {name}; its sections are: {known}");
-    let remedy = format!("SASL between servers needs it: add it, or name another one by {key}");
+    let remedy = format!(
+        "add the section for SASL between servers, or select a different section with {key}"
+    );
     Err(values.refuse(if values.has(key) { key } else { JAAS }, &reason, remedy))
 }
 
@@ -226,29 +229,30 @@ fn logins(
         }
         (Some(_), Some(_)) => {
             let reason =
-                format!("its section {} has another mechanism than {}", own.name, others.name);
+                format!("the sections {} and {} use different mechanisms", own.name, others.name);
             let remedy = "use DigestLoginModule in both, or Krb5LoginModule in both";
             return jaas_error(reason, remedy.to_owned());
         }
         (own_mechanism, _) => {
             let section = if own_mechanism.is_none() { own } else { others };
-            let reason = format!("no module of its section {} is known here", section.name);
+            let reason = format!("the section {} has no supported login module", section.name);
             return jaas_error(reason, "use DigestLoginModule or Krb5LoginModule".to_owned());
         }
     }
 
     if values.flag(FIPS) {
-        let reason = "servers authenticate by DIGEST-MD5, which it forbids";
-        let remedy = "use Kerberos (Krb5LoginModule), or leave it out".to_owned();
+        let reason = "servers authenticate with DIGEST-MD5, which FIPS mode forbids";
+        let remedy = "use Kerberos (Krb5LoginModule), or remove this setting".to_owned();
         return Err(values.refuse(FIPS, reason, remedy));
     }
     let (Some(user), Some(password)) = (own.option("username"), own.option("password")) else {
-        let reason = format!("its section {} lacks username or password", own.name);
+        let reason = format!("the section {} lacks username or password", own.name);
         return jaas_error(reason, format!("write {DIGEST} username=\"zk\" password=\"...\";"));
     };
     let users = Users::from_section(others);
     if users.is_empty() {
-        let reason = format!("its section {} has no users, so each server is refused", others.name);
+        let reason =
+            format!("the section {} has no users, so no server can authenticate", others.name);
         return jaas_error(reason, format!("write {DIGEST} user_{user}=\"...\";"));
     }
     let own = Own::DigestMd5(user.to_owned(), password.to_owned());
@@ -264,11 +268,15 @@ fn kerberos(
     service: &str,
 ) -> Result<Option<Logins>, Refusal> {
     if service.split_once('/').is_none_or(|(name, host)| name.is_empty() || host.is_empty()) {
-        let remedy = "write zkquorum/_HOST, where _HOST stands for the server that is dialled";
-        return Err(values.refuse(SERVICE, "it names no host", remedy.to_owned()));
+        let remedy = "write zkquorum/_HOST, where _HOST stands for the server being contacted";
+        return Err(values.refuse(
+            SERVICE,
+            "the principal must have the form service/host",
+            remedy.to_owned(),
+        ));
     }
     let (Some(keytab), Some(principal)) = (others.keytab(), others.option("principal")) else {
-        let reason = format!("its section {} lacks keyTab or principal", others.name);
+        let reason = format!("the section {} lacks keyTab or principal", others.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zkquorum/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
@@ -374,17 +382,17 @@ mod tests {
             (&[SWITCHES[0], SWITCHES[2]], &good, "", "quorum.auth.learnerRequireSasl is not true"),
             (&SWITCHES, "Server { };", "", "no section QuorumLearner; its sections are: Server"),
             (&SWITCHES, &good, "quorum.auth.server.saslLoginContext=Other", "no section Other"),
-            (&SWITCHES, &good, "fips-mode=true", "servers authenticate by DIGEST-MD5, which it"),
+            (&SWITCHES, &good, "fips-mode=true", "servers authenticate with DIGEST-MD5, which"),
             (&SWITCHES, &good.replace("username", "name"), "", "lacks username or password"),
             (&SWITCHES, &good.replace("user_zk", "zk"), "", "QuorumServer has no users"),
-            (&SWITCHES, &mixed, "", "QuorumLearner has another mechanism than QuorumServer"),
+            (&SWITCHES, &mixed, "", "QuorumLearner and QuorumServer use different mechanisms"),
             (&SWITCHES, &kerberos, "", "QuorumServer lacks keyTab or principal"),
-            (&SWITCHES, &keytab, "", "correct keyTab and principal of the section"),
+            (&SWITCHES, &keytab, "", "correct keyTab and principal in the JAAS section"),
             (
                 &SWITCHES,
                 &kerberos,
                 "quorum.auth.kerberos.servicePrincipal=zkquorum",
-                "it names no host; write zkquorum/_HOST",
+                "the principal must have the form service/host; write zkquorum/_HOST",
             ),
         ] {
             let refused = load_in(&dir, on, jaas, more).expect_err(refusal);

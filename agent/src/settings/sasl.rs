@@ -53,7 +53,7 @@ const DEPENDENT_KEYS: [&str; 7] =
 /// The size limit for a JAAS file or a users file. Larger files are rejected.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const NO_USERS_REMEDY: &str =
-    "name a JAAS file with users, java.security.auth.login.config=/path, or sasl.users=/path";
+    "define users with java.security.auth.login.config=/path or sasl.users=/path";
 
 /// The settings that the shell needs to authenticate clients with SASL. The authorization rules are
 /// part of the core's configuration.
@@ -122,14 +122,14 @@ pub fn read(
             if values.text(key).is_some_and(|text| !text.eq_ignore_ascii_case("false")) {
                 values.warn(
                     key,
-                    format!("{NO_EFFECT}: no client can authenticate by SASL; {NO_USERS_REMEDY}"),
+                    format!("{NO_EFFECT}: no client can authenticate with SASL; {NO_USERS_REMEDY}"),
                 );
             }
         }
         let Some((key, _)) = provider else {
             return Ok((Config { enforced_schemes, ..core }, None));
         };
-        let text = "the scheme sasl is known in ACLs, but no client can authenticate by it";
+        let text = "ACLs may use the sasl scheme, but no client can authenticate with it";
         values.warn(key, format!("{text}; {NO_USERS_REMEDY}"));
     }
 
@@ -173,8 +173,8 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
     let super_password = text(values, SUPER_PASSWORD);
     let section = match &jaas {
         None if section_name.is_some() => {
-            let remedy = format!("name it: {JAAS}=/path");
-            return Err(values.refuse(SECTION, "no JAAS file is given", remedy));
+            let remedy = format!("set {JAAS}=/path");
+            return Err(values.refuse(SECTION, "no JAAS file is configured", remedy));
         }
         None => None,
         Some(path) => match read_file(values, JAAS, path)? {
@@ -187,13 +187,13 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
         match section.mechanism() {
             Some(Mechanism::Gssapi) if users_file.is_none() => return kerberos(values, section),
             Some(Mechanism::Gssapi) => {
-                let reason = "clients authenticate by Kerberos, according to the JAAS file";
-                let remedy = "leave this out, or the section of the JAAS file".to_owned();
+                let reason = "the JAAS file already configures Kerberos for clients";
+                let remedy = "remove either this setting or the Kerberos section".to_owned();
                 return Err(values.refuse(USERS, reason, remedy));
             }
             Some(Mechanism::DigestMd5) => {}
             None => {
-                let reason = format!("no module of its section {} is known here", section.name);
+                let reason = format!("the section {} has no supported login module", section.name);
                 let remedy = "use DigestLoginModule or Krb5LoginModule".to_owned();
                 return Err(values.refuse(JAAS, &reason, remedy));
             }
@@ -212,8 +212,11 @@ fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
     }
     if users.is_empty() {
         let remedy = "add user_NAME=\"password\" to the module";
-        values.warn(JAAS, format!("has no users, so each client is refused; {remedy}"));
-        values.warn(USERS, "has no users, so each client is refused; add lines name:password");
+        values.warn(JAAS, format!("has no users, so every login fails; {remedy}"));
+        values.warn(
+            USERS,
+            "has no users, so every login fails; add a name:password line for each user",
+        );
     }
     Ok(Verifier::DigestMd5(Arc::new(users)))
 }
@@ -236,7 +239,11 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
     let bytes = match read() {
         Ok(bytes) => bytes,
         Err(error) => {
-            let refusal = values.refuse(key, &error.to_string(), "give a readable file".to_owned());
+            let refusal = values.refuse(
+                key,
+                &error.to_string(),
+                "make sure that the file exists and is readable".to_owned(),
+            );
             values.defer(scope(path, &error), Refusal { may_pass: may_pass(&error), ..refusal });
             return Ok(None);
         }
@@ -244,7 +251,7 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
 
     if bytes.len() as u64 > FILE_BYTES_MAX {
         let reason = format!("the file has more than {FILE_BYTES_MAX} bytes");
-        return Err(values.refuse(key, &reason, "give a file of users".to_owned()));
+        return Err(values.refuse(key, &reason, "check that the path is correct".to_owned()));
     }
     let bytes = without_mark(&bytes)
         .map_err(|reason| values.refuse(key, &format!("the file {reason}"), SAVE_AS_UTF8.into()))?;
@@ -314,11 +321,11 @@ fn find_section(
         file.sections.iter().any(|section| section.name.eq_ignore_ascii_case(name));
     if section_name.is_some() || has_wrong_case {
         let key = if section_name.is_some() { SECTION } else { JAAS };
-        let remedy = "give the section's name exactly, by sasl.serverconfig".to_owned();
+        let remedy = "set sasl.serverconfig to the exact name of the section".to_owned();
         return Err(values.refuse(key, &reason, remedy));
     }
     if !values.flag(BETWEEN_SERVERS) {
-        values.warn(JAAS, format!("{reason}; no client can authenticate by it"));
+        values.warn(JAAS, format!("{reason}; no client can authenticate with this file"));
     }
     Ok(None)
 }
@@ -327,7 +334,7 @@ fn find_section(
 /// client connects.
 fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
     let (Some(keytab), Some(principal)) = (section.keytab(), section.option("principal")) else {
-        let reason = format!("its section {} lacks keyTab or principal", section.name);
+        let reason = format!("the section {} lacks keyTab or principal", section.name);
         let remedy = "add keyTab=\"/path\" and principal=\"zookeeper/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
@@ -351,7 +358,8 @@ pub fn with_kerberos<T>(
         Library::load().and_then(attempt).map_err(|reason| {
             let scope_if_unreadable =
                 |path: &&str| Some(scope(Path::new(path), &File::open(path).err()?));
-            let remedy = "correct keyTab and principal of the section, or the keytab".to_owned();
+            let remedy = "correct keyTab and principal in the JAAS section, or fix the keytab file"
+                .to_owned();
             let scope = keytabs.iter().find_map(scope_if_unreadable).unwrap_or(Scope::Host);
             (scope, values.refuse(JAAS, &reason, remedy))
         })
@@ -374,8 +382,11 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
     let Some(path) = text(values, KRB5_CONF) else { return Ok(()) };
     if let Err(error) = File::open(&path) {
         if may_pass(&error) {
-            let refusal =
-                values.refuse(KRB5_CONF, &error.to_string(), "give a readable file".into());
+            let refusal = values.refuse(
+                KRB5_CONF,
+                &error.to_string(),
+                "make sure that the file exists and is readable".into(),
+            );
             return Err((Scope::Host, Refusal { may_pass: true, ..refusal }));
         }
         values.warn(KRB5_CONF, format!("{error}; ${VARIABLE} or /etc/krb5.conf is used instead"));
@@ -387,14 +398,14 @@ fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
         return Ok(());
     }
     let remedy = format!("restart the server; if it does not start, set ${VARIABLE} to this path");
-    Err((Scope::Host, values.refuse(KRB5_CONF, "it is taken only at the start", remedy)))
+    Err((Scope::Host, values.refuse(KRB5_CONF, "changing it requires a restart", remedy)))
 }
 
 /// Rejects DIGEST-MD5 in FIPS mode, and warns if clients can use it without TLS.
 fn check_digest(values: &Values, clients: PortKind, fips_mode: bool) -> Result<(), Refusal> {
     if fips_mode {
-        let reason = "clients authenticate by DIGEST-MD5, which it forbids";
-        let remedy = "use Kerberos (Krb5LoginModule), or leave it out".to_owned();
+        let reason = "clients authenticate with DIGEST-MD5, which FIPS mode forbids";
+        let remedy = "use Kerberos (Krb5LoginModule), or remove this setting".to_owned();
         return Err(values.refuse(FIPS, reason, remedy));
     }
     if clients != PortKind::Secure {
@@ -403,7 +414,7 @@ fn check_digest(values: &Values, clients: PortKind, fips_mode: bool) -> Result<(
         let remedy = if values.has("secureClientPort") {
             "close clientPort once all clients use TLS"
         } else {
-            "give clients a port with TLS, secureClientPort=2281"
+            "enable TLS for clients with secureClientPort=2281"
         };
         values.warn(key, format!("{text}; {remedy}"));
     }
@@ -435,10 +446,10 @@ fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<St
         schemes.filter(|scheme| !scheme.is_empty()).map(str::to_owned).collect();
     if required {
         if !sasl {
-            let reason = "no client can authenticate by SASL";
+            let reason = "no client can authenticate with SASL";
             return Err(values.refuse(REQUIRED, reason, NO_USERS_REMEDY.to_owned()));
         }
-        values.warn(SCHEMES, format!("{NO_EFFECT}: {REQUIRED}=true asks for sasl alone"));
+        values.warn(SCHEMES, format!("{NO_EFFECT}: {REQUIRED}=true enforces only the sasl scheme"));
         return Ok(vec!["sasl".to_owned()]);
     }
     if !enforced {
@@ -449,16 +460,18 @@ fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<St
     }
 
     if schemes.is_empty() {
-        let remedy = "name the schemes, such as enforce.auth.schemes=digest".to_owned();
-        return Err(values.refuse(ENFORCED, "no schemes are given", remedy));
+        let remedy = "list the schemes, as in enforce.auth.schemes=digest".to_owned();
+        return Err(values.refuse(ENFORCED, "no schemes are configured", remedy));
     }
     for scheme in &schemes {
         let (is_available, remedy) = match scheme.as_str() {
             "world" | "ip" => (true, ""),
-            "x509" => (core.x509, "give clients a port with TLS, secureClientPort=2281"),
+            "x509" => (core.x509, "enable TLS for clients with secureClientPort=2281"),
             "sasl" => (sasl, NO_USERS_REMEDY),
-            "digest" => (core.password_digest.is_some(), "switch the digest scheme on"),
-            _ => (false, "name digest, sasl, x509, ip or world"),
+            "digest" => {
+                (core.password_digest.is_some(), "set DigestAuthenticationProvider.enabled=true")
+            }
+            _ => (false, "use digest, sasl, x509, ip or world"),
         };
         if !is_available {
             let reason = format!("the scheme {scheme} is not available");
@@ -507,7 +520,8 @@ mod tests {
         fs::write(dir.path().join("users"), "\u{feff}# all\r\nann:hidden2\r\n").unwrap();
         let lines = "jaas\nsasl.users=HERE/users\nsuperUser=ann\nsuperUser.7=bob\n\
                      SASLAuthenticationProvider.superPassword=hidden3\nletAnySaslUserDoX=all\n\
-                     security.auth_to_local=RULE:[1:$1](a\\\\.b) DEFAULT\nallowSaslFailedClients=true";
+                     security.auth_to_local=RULE:[1:$1](a\\\\.b) DEFAULT\n\
+                     allowSaslFailedClients=true";
         let settings = load_in(&dir, &jaas, lines).unwrap();
         assert_eq!(users(&settings), r#"{"ann", "bob", "super"}"#);
         let sasl = SaslConfig {
@@ -535,16 +549,16 @@ mod tests {
             (
                 &*server,
                 "jaas\nfips-mode=true",
-                "zoo.cfg:4: fips-mode=true: clients authenticate by",
+                "zoo.cfg:4: fips-mode=true: clients authenticate with",
             ),
             (
                 &server,
                 "jaas\nsasl.serverconfig=Other",
                 "no section Other; its sections are: Server",
             ),
-            (&server, "sasl.serverconfig=Server", "no JAAS file is given; name it"),
+            (&server, "sasl.serverconfig=Server", "no JAAS file is configured; set java"),
             ("server { };", "jaas", "has no section Server; its sections are: server"),
-            ("Server { x.LdapLoginModule required; };", "jaas", "no module of its section Server"),
+            ("Server { x.LdapLoginModule required; };", "jaas", "Server has no supported login"),
             (
                 "Server {",
                 "jaas",
@@ -572,7 +586,7 @@ mod tests {
             (
                 &server,
                 "jaas\nenforce.auth.enabled=true\nenforce.auth.schemes=sasl,x509",
-                "the scheme x509 is not available; give clients a port with TLS",
+                "the scheme x509 is not available; enable TLS for clients",
             ),
         ] {
             let refused = load_in(&dir, text, lines).expect_err(lines);

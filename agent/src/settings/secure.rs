@@ -40,20 +40,21 @@ pub fn read(
     const PROVIDER: &str = "ssl.authProvider";
     let provider = values.word(PROVIDER);
     if !["x509", ""].contains(&provider) {
-        let remedy = "leave it out: certificates are checked by the scheme x509".to_owned();
-        return Err(values.refuse(PROVIDER, "no such scheme for certificates", remedy));
+        let remedy = "remove this setting to use the x509 scheme".to_owned();
+        return Err(values.refuse(PROVIDER, "unsupported scheme for client certificates", remedy));
     }
 
     let mut stores = Stores::read(values, "ssl.")?;
     stores.take_credentials(source.credentials.as_deref());
     stores.settle(values);
     if stores.key.is_none() {
-        let remedy = "name the file with the server's certificate and key".to_owned();
-        return Err(values.refuse("ssl.keyStore.location", "not given, and TLS needs it", remedy));
+        let remedy = "set it to the file that contains the server's certificate and key".to_owned();
+        return Err(values.refuse("ssl.keyStore.location", "not set, but TLS requires it", remedy));
     }
     if stores.trust.is_none() && stores.clients != ClientCertificates::None {
-        let remedy = "name the file with the certificates of the CA; or set ssl.clientAuth=none";
-        let reason = "not given, and clients have to show certificates";
+        let remedy =
+            "set it to the file that contains the CA certificates, or set ssl.clientAuth=none";
+        let reason = "not set, but it is required to verify client certificates";
         return Err(values.refuse("ssl.trustStore.location", reason, remedy.to_owned()));
     }
 

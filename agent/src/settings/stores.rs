@@ -107,8 +107,8 @@ impl Stores {
             "want" => ClientCertificates::Want,
             "none" => ClientCertificates::None,
             _ => {
-                let remedy = "give need, want or none".to_owned();
-                return Err(values.refuse(&key("clientAuth"), "not understood", remedy));
+                let remedy = "use need, want or none".to_owned();
+                return Err(values.refuse(&key("clientAuth"), "invalid value", remedy));
             }
         };
 
@@ -236,7 +236,7 @@ impl Stores {
             if !is_locked {
                 return self.fault(&location, &file.path, error.to_string());
             }
-            let text = format!("it needs a password; set {}{name}.password", self.family);
+            let text = format!("the store needs a password; set {}{name}.password", self.family);
             let scope = if Path::new(SYSTEMD).exists() { Scope::Process } else { Scope::Host };
             Fault { scope, ..self.fault(&location, &file.path, text) }
         };
@@ -314,8 +314,12 @@ fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
     let file = format!("{family}crlFile");
     let given = paths::file(values, &file);
     if values.flag(&key) && given.is_none() {
-        let reason = "this server fetches no lists of revoked certificates";
-        return Err(values.refuse(&key, reason, format!("name a file with them: {file}=")));
+        let reason = "this server does not download certificate revocation lists";
+        return Err(values.refuse(
+            &key,
+            reason,
+            format!("provide them in a local file with {file}=/path"),
+        ));
     }
     Ok(given)
 }
@@ -325,13 +329,15 @@ fn reject_unsupported(values: &Values, family: &str) -> Result<(), Refusal> {
     let key = |name: &str| format!("{family}{name}");
     let ocsp = key("ocsp");
     if values.flag(&ocsp) {
-        let remedy = format!("name a file with revoked certificates instead: {family}crlFile=");
+        let remedy =
+            format!("use a certificate revocation list instead, with {family}crlFile=/path");
         return Err(values.refuse(&ocsp, "this server does not support OCSP", remedy));
     }
     let supplier = key("context.supplier.class");
     if values.text(&supplier).is_some_and(|text| !text.is_empty()) {
-        let remedy = format!("name the stores by {family}keyStore.location and so on");
-        return Err(values.refuse(&supplier, "a Java class cannot be used here", remedy));
+        let remedy =
+            format!("configure TLS with {family}keyStore.location and the related settings");
+        return Err(values.refuse(&supplier, "zk-agent cannot load a Java class", remedy));
     }
     Ok(())
 }

@@ -115,30 +115,32 @@ fn what_an_operator_should_know_is_said() {
 const REFUSED: &[(&str, &str)] = &[
     (
         "clientPort=2181\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2",
-        "zoo.cfg: initLimit: an ensemble needs it; add initLimit=10, in ticks",
+        "zoo.cfg: initLimit: an ensemble requires a positive value; add initLimit=10 (the unit is \
+         ticks)",
     ),
     (
         "clientPort=2181\ninitLimit=5\nsyncLimit=0\nserver.1=a:1:2\nserver.2=b:1:2",
-        "zoo.cfg:4: syncLimit=0: an ensemble needs it; add syncLimit=5, in ticks",
+        "zoo.cfg:4: syncLimit=0: an ensemble requires a positive value; add syncLimit=5 (the unit \
+         is ticks)",
     ),
     (
         "clientPort=2181\nserver.1=a:1:2\nserver.2=b:1:2:observer",
-        "zoo.cfg:4: server.2=b:1:2:observer: a single voter is standalone and cannot have observers; add \
-         voters, or standaloneEnabled=false",
+        "zoo.cfg:4: server.2=b:1:2:observer: a single voter is standalone and cannot have \
+         observers; add voters, or set standaloneEnabled=false",
     ),
     (
         "clientPort=2181\nserver.2=b:1:2:observer",
-        "zoo.cfg:3: server.2=b:1:2:observer: observers need voters; add a server line without \
-         :observer",
+        "zoo.cfg:3: server.2=b:1:2:observer: the membership has observers but no voters; add a \
+         server line without :observer",
     ),
     (
         "clientPort=2181\nstandaloneEnabled=false",
-        "zoo.cfg:3: standaloneEnabled=false: there are no server lines; add server lines, or leave \
-         it out",
+        "zoo.cfg:3: standaloneEnabled=false: there are no server lines; add server.N lines, or \
+         remove this setting",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=a:2:3",
-        "zoo.cfg:6: server.2=a:2:3: a:2 is also used by server 1; give each server ports of its own",
+        "zoo.cfg:6: server.2=a:2:3: a:2 is also used by server 1; give each server its own ports",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:1\nserver.2=b:2:3",
@@ -147,50 +149,51 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "initLimit=1\nsyncLimit=1\nserver.1=a:1:2;2\nserver.2=b:2:3;4",
-        "zoo.cfg:4: server.1=a:1:2;2: the client port is one of the ports for servers; give it \
-         another number",
+        "zoo.cfg:4: server.1=a:1:2;2: the client port is also used as the quorum or election port; \
+         choose a different client port",
     ),
     (
         "clientPort=2\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2",
-        "zoo.cfg:2: clientPort=2: it is one of this server's ports for servers; give it another \
-         number",
+        "zoo.cfg:2: clientPort=2: this port is also used as the quorum or election port; choose a \
+         different client port",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2;8\nserver.2=b:1:2",
-        "zoo.cfg:2: clientPort=9: this server's line in the list says 0.0.0.0:8; leave it out here, \
-         or in the line",
+        "zoo.cfg:2: clientPort=9: this server's server.N line specifies 0.0.0.0:8; set the client \
+         address in only one of the two places",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.2=a:1:2\nserver.3=b:1:2",
-        "myid: myid=1: the server list has only 2, 3; correct it, or add a server line",
+        "myid: myid=1: the membership contains only the IDs 2, 3; correct the ID, or add a \
+         server.N line for it",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2\ngroup.1=1",
-        "zoo.cfg:6: server.2=b:1:2: votes and is in no group; correct the groups, or leave out \
-         groups and weights",
+        "zoo.cfg:6: server.2=b:1:2: is a voter but does not belong to a group; correct the groups, \
+         or remove all groups and weights",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2\nsslQuorum=true",
-        "zoo.cfg: ssl.quorum.keyStore.location: not given, and TLS between servers needs it; name the \
-         file with this server's certificate and key",
+        "zoo.cfg: ssl.quorum.keyStore.location: not set, but TLS between servers requires it; set \
+         it to the file that contains this server's certificate and key",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2\n\
          quorum.auth.serverRequireSasl=true",
         "zoo.cfg:7: quorum.auth.serverRequireSasl=true: quorum.auth.enableSasl is not true; set \
-         quorum.auth.enableSasl=true on all servers first, then this",
+         quorum.auth.enableSasl=true on all servers before you enable this setting",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2\noraclePath=/o",
-        "zoo.cfg:7: oraclePath=/o: an oracle lets two servers go on without a quorum, and loses \
-         writes; run three servers, or one",
+        "zoo.cfg:7: oraclePath=/o: a quorum oracle is not supported, because continuing without a \
+         quorum can lose writes; run three servers or a standalone server",
     ),
     (
         "clientPort=9\nelectionAlg=1",
-        "zoo.cfg:3: electionAlg=1: there is only one, number 3; leave it out",
+        "zoo.cfg:3: electionAlg=1: only algorithm 3 is supported; remove it",
     ),
     ("clientPort=9\npeerType=king", {
-        "zoo.cfg:3: peerType=king: no such role; give participant or observer"
+        "zoo.cfg:3: peerType=king: no such role; use participant or observer"
     }),
 ];
 
@@ -216,7 +219,10 @@ fn without_myid_the_address_says_who_this_is() {
     let settings = load(&place, &format!("{BASE}{list}")).unwrap();
     assert_eq!(settings.core.ensemble.unwrap().me, 2);
     let said: Vec<String> = settings.warnings.iter().map(ToString::to_string).collect();
-    assert!(said.iter().any(|line| line.contains("server 2, by its address 10.9.0.2")), "{said:?}");
+    assert!(
+        said.iter().any(|line| line.contains("server 2, based on its address 10.9.0.2")),
+        "{said:?}"
+    );
     let elsewhere = list.replace("10.9.0.2", "10.9.0.4");
     let refusal = load(&place, &format!("{BASE}{elsewhere}")).unwrap_err();
     assert!(refusal.contains("(10.9.0.2): server.1 10.9.0.1, server.2 10.9.0.4"), "{refusal}");
@@ -229,7 +235,7 @@ fn without_myid_the_address_says_who_this_is() {
 
 #[test]
 fn myid_must_say_who_this_is() {
-    const REMEDY: &str = "write this server's number from the server list into this file";
+    const REMEDY: &str = "write this server's ID (the N in its server.N line) to this file";
     let lines = format!("{BASE}{THREE}");
     let missing = ConfigDir::new().load(&lines).unwrap_err();
     assert_eq!(missing, format!("myid: myid: No such file or directory (os error 2); {REMEDY}"));

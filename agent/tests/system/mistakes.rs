@@ -24,29 +24,30 @@ fn servers_of_a_list_do_not_get_lost() {
     for (lines, expected) in [
         (
             "server.1=a:1:2\nserver.1=b:1:2",
-            "zoo.cfg:6: server.1=b:1:2: server.1 is given twice, on line 5 as a:1:2; ",
+            "zoo.cfg:6: server.1=b:1:2: server.1 is already set to a:1:2 on line 5; ",
         ),
-        ("server.1=a:1:2\nserver.01=b:1:2", "has this number already ("),
+        ("server.1=a:1:2\nserver.01=b:1:2", "already uses this ID ("),
         (
             "server.1=a:1:2\nsever.2=b:1:2",
-            "zoo.cfg:6: sever.2=b:1:2: no such key, but nearly server.N; ",
+            "zoo.cfg:6: sever.2=b:1:2: no such key, but it looks like a misspelling of server.N; ",
         ),
         (
             "server.1=a:1:2\nb:2888:3888",
-            "zoo.cfg:6: b=2888:3888: no such key, but it seems to name servers",
+            "zoo.cfg:6: b=2888:3888: no such key, but it appears to list ensemble members",
         ),
         (
             "ZOO_SERVERS=a b c",
-            "zoo.cfg:5: ZOO_SERVERS=a b c: no such key, but it seems to name servers",
+            "zoo.cfg:5: ZOO_SERVERS=a b c: no such key, but it appears to list ensemble members",
         ),
         ("server.1=a:1:2,b:1:2", "zoo.cfg:5: server.1=a:1:2,b:1:2: "),
         (
             "server.1=${A}:1:2\nserver.2=b:1:2",
-            "\"${A}\" is not a host name: it contains '$'; write a name",
+            "\"${A}\" is not a host name: it contains '$'; use a host name",
         ),
         (
             "server.2=a:1:2",
-            "myid: myid=1: the server list has only 2; add the lines of the other servers",
+            "myid: myid=1: the membership contains only server 2; add server.N lines for the other \
+             members",
         ),
     ] {
         let refusal = place.load(&format!("{MEMBER}{lines}\n")).expect_err(lines);
@@ -56,7 +57,7 @@ fn servers_of_a_list_do_not_get_lost() {
     let settings = place.load(&format!("{MEMBER}{three}")).unwrap();
     let said = warnings(&settings);
     for (line, key, before) in [(8, "server.3", 7), (9, "syncLimit", 4)] {
-        let wanted = format!("zoo.cfg:{line}: {key}: is given on line {before} too;");
+        let wanted = format!("zoo.cfg:{line}: {key}: is also set on line {before};");
         assert!(said.contains(&wanted), "{wanted}: {said}");
     }
 }
@@ -83,7 +84,7 @@ fn dynamic_files_repeat_no_server() {
         .unwrap();
     let refusal = place.load(&main).unwrap_err();
     assert!(
-        refusal.starts_with("list:3: server.2=c:1:2: it is given twice, on line 2"),
+        refusal.starts_with("list:3: server.2=c:1:2: this key is already set to b:1:2 on line 2"),
         "{refusal}"
     );
     fs::write(place.path().join("myid"), b"\xff\xfe2\0").unwrap();
@@ -104,7 +105,7 @@ fn a_path_with_something_after_it_makes_no_directory() {
         ("@/d;", "the last character would be part of the path"),
         ("@/d\u{a0}", "d\\u{a0}\": it contains an invisible character"),
         ("~/d", "~ is not expanded here"),
-        ("$HOME/d", "variables are not replaced"),
+        ("$HOME/d", "variables are not expanded"),
     ] {
         for key in ["dataDir", "dataLogDir"] {
             let other = if key == "dataDir" { "" } else { "dataDir=@/x\n" };
@@ -117,7 +118,7 @@ fn a_path_with_something_after_it_makes_no_directory() {
     fs::create_dir_all(used.join("version-2")).unwrap();
     let settings = place.load("dataDir=@/d;\nclientPort=1\n").unwrap();
     assert_eq!(settings.data_dir, used);
-    assert!(warnings(&settings).contains("dataDir: is the directory"), "{settings:?}");
+    assert!(warnings(&settings).contains("dataDir: is used literally as"), "{settings:?}");
 }
 
 /// Goal: a path in UTF-8 is read as UTF-8; a directory that a Java server made from the same bytes
@@ -131,10 +132,13 @@ fn a_path_in_utf8_is_found() {
     fs::create_dir_all(java.join("zk-agent")).unwrap();
     let settings = place.load(text).unwrap();
     assert_eq!(settings.data_dir, java);
-    assert!(warnings(&settings).contains("as Java reads it: data is there"), "{settings:?}");
+    assert!(
+        warnings(&settings).contains("decodes it), because that directory holds data"),
+        "{settings:?}"
+    );
     fs::create_dir_all(utf8.join("version-2")).unwrap();
     let refusal = place.load(text).unwrap_err();
-    assert!(refusal.contains("hold data; move away the one"), "{refusal}");
+    assert!(refusal.contains("hold data; move away the directory"), "{refusal}");
     fs::remove_dir_all(&java).unwrap();
     assert_eq!(place.load(text).unwrap().data_dir, utf8);
     let latin1 = place.file(b"dataDir=@/donn\xe9es\nclientPort=1\n");
@@ -145,23 +149,26 @@ fn a_path_in_utf8_is_found() {
 #[test]
 fn no_plain_port_stands_in_for_tls() {
     let place = ConfigDir::new();
-    let stores = "ssl.keyStore.location: not given, and TLS needs it";
+    let stores = "ssl.keyStore.location: not set, but TLS requires it";
     for (lines, reason) in [
         ("clientPort=0\nsecureClientPort=2281\n", stores),
         ("secureClientPort=2281\n", stores),
         ("clientPort=2181\nclient.portUnification=true\n", stores),
-        ("clientPort=0\nssl.keyStore.location=/k\n", "no port takes TLS; give secureClientPort"),
-        ("clientPort=2281\nsecureClientPort=2281\n", "it is the port for clients without TLS"),
-        ("secureClientPort=2281\nssl.keyStore.location=/k\n", "trustStore.location: not given"),
+        (
+            "clientPort=0\nssl.keyStore.location=/k\n",
+            "no client port accepts TLS; set secureClientPort",
+        ),
+        (
+            "clientPort=2281\nsecureClientPort=2281\n",
+            "this port is already used for plaintext clients",
+        ),
+        ("secureClientPort=2281\nssl.keyStore.location=/k\n", "trustStore.location: not set"),
         (
             "secureClientPort=2281\nssl.keyStore.location=/none\nssl.clientAuth=none\n",
             "/none: No such file",
         ),
-        (
-            "secureClientPort=2281\nssl.clientAuth=maybe\n",
-            "not understood; give need, want or none",
-        ),
-        ("secureClientPort=2281\nssl.crl=true\n", "name a file with them: ssl.crlFile="),
+        ("secureClientPort=2281\nssl.clientAuth=maybe\n", "invalid value; use need, want or none"),
+        ("secureClientPort=2281\nssl.crl=true\n", "in a local file with ssl.crlFile="),
         ("secureClientPort=2281\nssl.enabledProtocols=TLSv1\n", "no supported protocol"),
     ] {
         let refusal = place.load(&format!("dataDir=/d\n{lines}")).expect_err(lines);
@@ -200,7 +207,7 @@ fn values_of_apaches_server_are_taken() {
     for known in ["Digest", "IP", "X509"] {
         assert_eq!(class(&format!("{known}AuthenticationProvider")), "");
     }
-    assert!(class("SASLAuthenticationProvider").contains("no client can authenticate by it"));
+    assert!(class("SASLAuthenticationProvider").contains("no client can authenticate with it"));
 }
 
 #[test]
@@ -208,9 +215,7 @@ fn members_by_apache_are_remembered() {
     let place = ConfigDir::with_myid("1");
     let lines = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\njute.maxbuffer=";
     let said = |bytes: u32| warnings(&place.load(&format!("{MEMBER}{lines}{bytes}\n")).unwrap());
-    assert!(
-        said(8_000_000).contains("zoo.cfg:8: jute.maxbuffer: members that run Apache's server")
-    );
+    assert!(said(8_000_000).contains("zoo.cfg:8: jute.maxbuffer: members that run ZooKeeper"));
     assert_eq!(said(1_048_575), "");
 }
 
@@ -256,13 +261,13 @@ fn a_file_is_checked_away_from_its_hosts() {
         "\n# not known here which server, of 4 voters and 0 observers\n",
         "\nserver.3=240.0.0.3:1:2:participant\n",
         "# warning: zoo.cfg:8: server.4: 4 voters survive no more failures than 3",
-        "# warning: myid: myid: the file is missing, and no server of the list has an address",
+        "# warning: myid: myid: the file is missing, and no server.N line matches an address",
         "# warning: zoo.cfg:9: clientPortAddress: the name zk1..invalid does not resolve",
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
     let (code, text) = check(&format!("{MEMBER}{list}server.4=240.0.0.5:1:2\n"));
-    assert_eq!((code, text.contains("server.4 is given twice")), (Some(78), true), "{text}");
+    assert_eq!((code, text.contains("server.4 is already set")), (Some(78), true), "{text}");
 }
 
 /// A server that ends with the test.

@@ -48,78 +48,67 @@ fn without_a_file_it_is_a_server_on_loopback() {
 
 /// A line after `BASE`, and its refusal.
 const REFUSED: &[(&str, &str)] = &[
-    ("tickTime=abc", "zoo.cfg:3: tickTime=abc: not a whole number; give digits only"),
-    ("tickTime=0", "zoo.cfg:3: tickTime=0: out of range; give a number from 1 to 107374182"),
+    ("tickTime=abc", "zoo.cfg:3: tickTime=abc: not a whole number; use digits only"),
+    ("tickTime=0", "zoo.cfg:3: tickTime=0: out of range; use a number from 1 to 107374182"),
     ("\n# x\ntickTme=2000", "zoo.cfg:5: tickTme=2000: no such key; did you mean tickTime?"),
-    (
-        "clientPort=70000",
-        "zoo.cfg:3: clientPort=70000: out of range; give a number from 0 to \
-          65535",
-    ),
-    (
-        "syncEnabled=yes",
-        "zoo.cfg:3: syncEnabled=yes: neither true nor false; give true or \
-          false",
-    ),
+    ("clientPort=70000", "zoo.cfg:3: clientPort=70000: out of range; use a number from 0 to 65535"),
+    ("syncEnabled=yes", "zoo.cfg:3: syncEnabled=yes: neither true nor false; use true or false"),
     (
         "snapshotSizeFactor=big",
-        "zoo.cfg:3: snapshotSizeFactor=big: not a number; give one \
-          such as 0.33",
+        "zoo.cfg:3: snapshotSizeFactor=big: not a number; use a decimal such as 0.33",
     ),
     (
         "minSessionTimeout=9\nmaxSessionTimeout=8",
-        "zoo.cfg:3: minSessionTimeout=9: the minimum timeout 9 is above the maximum 8; \
-          give minSessionTimeout <= maxSessionTimeout",
+        "zoo.cfg:3: minSessionTimeout=9: the minimum timeout 9 is above the maximum 8; make sure \
+         that minSessionTimeout <= maxSessionTimeout",
     ),
     (
         "maxSessionTimeout=8",
-        "zoo.cfg:3: maxSessionTimeout=8: the minimum timeout 6000 is above the maximum 8; \
-          give minSessionTimeout <= maxSessionTimeout",
+        "zoo.cfg:3: maxSessionTimeout=8: the minimum timeout 6000 is above the maximum 8; make \
+         sure that minSessionTimeout <= maxSessionTimeout",
     ),
     (
         "DigestAuthenticationProvider.digestAlg=ROT13",
-        "zoo.cfg:3: \
-          DigestAuthenticationProvider.digestAlg=ROT13: no such algorithm; give SHA1, MD5, \
-          SHA-256, SHA-384, SHA-512 or SHA3-256",
+        "zoo.cfg:3: DigestAuthenticationProvider.digestAlg=ROT13: no such algorithm; use SHA1, \
+         MD5, SHA-256, SHA-384, SHA-512 or SHA3-256",
     ),
     (
         "clientPortAddress=unknown..invalid",
-        "zoo.cfg:3: \
-          clientPortAddress=unknown..invalid: the name unknown..invalid does not resolve; \
-          give an address of this machine, or leave it out for all",
+        "zoo.cfg:3: clientPortAddress=unknown..invalid: the name unknown..invalid does not \
+         resolve; use an address of this host, or omit the address to listen on all interfaces",
     ),
     (
         "autopurge.purgeInterval=often",
-        "zoo.cfg:3: autopurge.purgeInterval=often: not a duration; give hours, or 30m, 12h, 1d",
+        "zoo.cfg:3: autopurge.purgeInterval=often: not a duration; use a number of hours, or a \
+         value such as 30m, 12h or 1d",
     ),
     (
         "ioThreads=0",
-        "zoo.cfg:3: ioThreads=0: not a number of threads; give auto, or a number from 1 to 64",
+        "zoo.cfg:3: ioThreads=0: invalid number of threads; use auto or a number from 1 to 64",
     ),
     (
         "agent.logLevel=loud",
-        "zoo.cfg:3: agent.logLevel=loud: no such level; give off, error, \
-          warn, info, debug or trace",
+        "zoo.cfg:3: agent.logLevel=loud: unknown log level; use off, error, warn, info, debug or \
+         trace",
     ),
     (
         "sessionRequireClientSASLAuth=true",
-        "zoo.cfg:3: sessionRequireClientSASLAuth=true: no client can authenticate by SASL; name a \
-          JAAS file with users, java.security.auth.login.config=/path, or sasl.users=/path",
+        "zoo.cfg:3: sessionRequireClientSASLAuth=true: no client can authenticate with SASL; \
+         define users with java.security.auth.login.config=/path or sasl.users=/path",
     ),
     (
         "enforce.auth.enabled=true",
-        "zoo.cfg:3: enforce.auth.enabled=true: no schemes are \
-          given; name the schemes, such as enforce.auth.schemes=digest",
+        "zoo.cfg:3: enforce.auth.enabled=true: no schemes are configured; list the schemes, as in \
+         enforce.auth.schemes=digest",
     ),
     (
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl",
-        "zoo.cfg:4: enforce.auth.schemes=digest,sasl: the scheme sasl is not available; name a JAAS \
-          file with users, java.security.auth.login.config=/path, or sasl.users=/path",
+        "zoo.cfg:4: enforce.auth.schemes=digest,sasl: the scheme sasl is not available; define \
+         users with java.security.auth.login.config=/path or sasl.users=/path",
     ),
     (
         "connection_throttle_drop_increase=2",
-        "zoo.cfg:3: connection_throttle_drop_increase=2: \
-          not a fraction; give a number from 0 to 1",
+        "zoo.cfg:3: connection_throttle_drop_increase=2: not a fraction; use a number from 0 to 1",
     ),
     (
         "server.1=a:2888",
@@ -136,7 +125,10 @@ const REFUSED: &[(&str, &str)] = &[
         "zoo.cfg: config file: line 3: \\u needs four hexadecimal digits; write \\\\ \
           for a backslash",
     ),
-    ("dataDir=", "zoo.cfg:3: dataDir=: not given; name the directory for snapshots and logs"),
+    (
+        "dataDir=",
+        "zoo.cfg:3: dataDir=: not set; set it to the directory for snapshots and transaction logs",
+    ),
 ];
 
 #[test]
@@ -171,20 +163,21 @@ fn keys_without_effect_are_named_with_the_reason() {
          4lw.commands.whitelist=ruok,nope\nauthProvider.1=org.example.Mine\n",
     );
     let expected = [
-        "4lw.commands.whitelist: no such words: nope",
-        "audit.enable: logs failures at most: agent.logLevel is below info",
-        "authProvider.1: has no effect: this class is not known here; no client can authenticate by its \
-         scheme, and ACLs that name it match no client",
+        "4lw.commands.whitelist: unknown four-letter words: nope",
+        "audit.enable: successful operations are not logged, because agent.logLevel is below info",
+        "authProvider.1: has no effect: this class is not known here; no client can authenticate \
+         with its scheme, and ACLs that name it match no client",
         "enableEagerACLCheck: has no effect yet: permissions are checked by the leader",
         "enforceQuota: is off: only the value true turns it on",
         "foo.bar: has no effect: unknown key",
         "forceSync: acknowledged writes can be lost in a power failure",
-        "metricsProvider.className: has no effect: a Java class cannot be used here; see /metrics of \
-         the admin port",
+        "metricsProvider.className: has no effect: zk-agent cannot load a Java class; use /metrics \
+         on the admin port instead",
         "serverCnxnFactory: has no effect: specific to ZooKeeper's Java implementation",
-        "skipACL: no permission is checked: every client may do everything",
-        "ssl.keyStore.location: has no effect: no port takes TLS; give secureClientPort=2281",
-        "zookeeper.snapCount: has no effect; in a file write snapCount",
+        "skipACL: ACLs are not checked, so every client has full access",
+        "ssl.keyStore.location: has no effect: no client port accepts TLS; set \
+         secureClientPort=2281",
+        "zookeeper.snapCount: has no effect; in a configuration file, write snapCount",
     ];
     let mut warnings = warnings(&settings.unwrap());
     warnings.sort();
@@ -233,7 +226,7 @@ fn a_dynamic_file_is_read() {
     let refusal = of(&format!("{key}\ninitLimit=10\nsyncLimit=5")).unwrap_err();
     assert!(refusal.starts_with("/data/myid: myid: "), "the list makes an ensemble: {refusal}");
     let both = of(&format!("{key}\nserver.1=a:2888:3888")).unwrap_err();
-    assert!(both.contains("dynamicConfigFile is given too"), "{both}");
+    assert!(both.contains("dynamicConfigFile is also set"), "{both}");
     let bad = dir.file(b"server.1=a:2888:3888\nclientPort=1\n");
     let refusal = of(&format!("dynamicConfigFile={}", bad.display())).unwrap_err();
     assert!(refusal.contains(":2: clientPort=1: unexpected key in a dynamic file"), "{refusal}");
@@ -264,9 +257,9 @@ fn a_credential_wins_over_the_file() {
 fn protection_that_cannot_work_is_named() {
     for (line, warned) in [
         ("enforce.auth.schemes=digest", "without enforce.auth.enabled=true"),
-        ("DigestAuthenticationProvider.superDigest=super:plain", "fits no login"),
-        ("X509AuthenticationProvider.superUser=CN=a, O=b", "fits no subject"),
-        ("requireClientAuthScheme=sasl", "sessionRequireClientSASLAuth=true requires"),
+        ("DigestAuthenticationProvider.superDigest=super:plain", "matches no login"),
+        ("X509AuthenticationProvider.superUser=CN=a, O=b", "matches no certificate subject"),
+        ("requireClientAuthScheme=sasl", "sessionRequireClientSASLAuth=true to require"),
         ("com.sun.net.ssl.checkRevocation=true", "set ssl.crlFile"),
     ] {
         assert!(warnings(&of(line).unwrap()).concat().contains(warned), "{line}");
@@ -277,7 +270,7 @@ fn protection_that_cannot_work_is_named() {
     let file = Some(dir.file(format!("{BASE}enforce.auth.enabled=false\n").as_bytes()));
     let overrides = vec![("zookeeper.enforce.auth.enabled".to_owned(), "true".to_owned())];
     let settings = load(&Source { file, overrides, ..Source::default() }).unwrap();
-    assert!(warnings(&settings).concat().contains("overrides an option"));
+    assert!(warnings(&settings).concat().contains("overrides a -D option"));
 }
 
 #[test]
@@ -297,7 +290,7 @@ fn the_file_wins_over_the_last_of_the_command_line() {
     let overrides = vec![("tickTime".to_owned(), "x".to_owned())];
     let source = Source { overrides, state_dir: Some("/x".into()), ..Source::default() };
     let refusal = load(&source).unwrap_err().to_string();
-    assert_eq!(refusal, "command line: tickTime=x: not a whole number; give digits only");
+    assert_eq!(refusal, "command line: tickTime=x: not a whole number; use digits only");
 }
 
 /// Goal: the settings that `check-config` prints are a file that gives the same settings.
@@ -320,7 +313,7 @@ fn an_ignored_line_is_refused_only_if_it_is_essential() {
         "-Dzookeeper.ssl.quorum.protocol=TLSv1.3",
     ] {
         let warnings = warnings(&of(line).unwrap()).concat();
-        assert!(warnings.contains("has no effect by this name"), "{line}: {warnings}");
+        assert!(warnings.contains("has no effect as written"), "{line}: {warnings}");
     }
     for line in [
         "-Dzookeeper.sessionRequireClientSASLAuth=true",
@@ -328,7 +321,7 @@ fn an_ignored_line_is_refused_only_if_it_is_essential() {
         "-Dzookeeper.ssl.quorum.protocol=TLSv1.3\nsslQuorum=true",
         "\u{feff}server.2=b:1:2",
     ] {
-        assert!(of(line).unwrap_err().contains("has no effect by this name"), "{line}");
+        assert!(of(line).unwrap_err().contains("has no effect as written"), "{line}");
     }
 }
 

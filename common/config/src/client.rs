@@ -141,9 +141,9 @@ pub fn ports(
     let mut ports = ClientPorts { address, kind, secure: None };
     if let Some(secure) = secure {
         if secure.port == plain.port {
-            let reason = "it is the port for clients without TLS";
-            let remedy = "give another number; or set client.portUnification=true for one port that \
-                          takes both, and leave this out";
+            let reason = "this port is already used for plaintext clients";
+            let remedy = "choose a different port, or remove this setting and set \
+                          client.portUnification=true to accept both on one port";
             return Err(values.refuse(SECURE.port, reason, remedy.to_owned()));
         }
         ports.secure = Some(look_up(values, SECURE, own_line, &secure)?.0);
@@ -156,7 +156,7 @@ pub fn ports(
 fn missing_port_error(values: &Values, list: &ServerList) -> Refusal {
     list.empty_file_refusal().unwrap_or_else(|| {
         let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
-        values.refuse(PLAIN.port, "missing, and there is no other port for clients", remedy)
+        values.refuse(PLAIN.port, "missing, and no other client port is configured", remedy)
     })
 }
 
@@ -169,10 +169,13 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
             continue;
         }
         if plain_port == 0 {
-            let remedy = "give secureClientPort=2281".to_owned();
-            return Err(values.refuse(key, "no port takes TLS", remedy));
+            let remedy = "set secureClientPort=2281".to_owned();
+            return Err(values.refuse(key, "no client port accepts TLS", remedy));
         }
-        values.warn(key, format!("{NO_EFFECT}: no port takes TLS; give secureClientPort=2281"));
+        values.warn(
+            key,
+            format!("{NO_EFFECT}: no client port accepts TLS; set secureClientPort=2281"),
+        );
     }
     Ok(())
 }
@@ -184,7 +187,7 @@ fn look_up(
     line: Option<&ServerLine>,
     HostPort { host, port }: &HostPort,
 ) -> Result<(SocketAddr, String), Refusal> {
-    let remedy = "give an address of this machine, or leave it out for all";
+    let remedy = "use an address of this host, or omit the address to listen on all interfaces";
     if let Some(character) = hosts::odd_character(host) {
         let reason = format!("not a host name or address: it contains {character:?}");
         return Err(values.refuse(keys.address, &reason, remedy.to_owned()));

@@ -47,7 +47,8 @@ pub fn may_pass(error: &io::Error) -> bool {
 pub fn unread(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => format!(
-            "{error}; let the server's user read it, with the packages by chgrp zk-agent and chmod g+r"
+            "{error}; let the server's user read it (for a package installation, use chgrp \
+             zk-agent and chmod g+r)"
         ),
         _ => error.to_string(),
     }
@@ -66,13 +67,16 @@ pub fn read_entries(path: &Path, label: &str) -> Result<Vec<Entry>, Refusal> {
         io::ErrorKind::NotFound => refuse("there is no such file".to_owned(), "correct its path"),
         _ => Refusal {
             may_pass: may_pass(&error),
-            ..refuse(error.to_string(), "give a readable file")
+            ..refuse(error.to_string(), "make sure that the file exists and is readable")
         },
     };
 
     let length = fs::metadata(path).map(|meta| meta.len()).map_err(read_error)?;
     if length > FILE_BYTES_MAX {
-        return Err(refuse(format!("the file is too large ({length} bytes)"), "give a zoo.cfg"));
+        return Err(refuse(
+            format!("the file is too large ({length} bytes)"),
+            "check that the path points to a configuration file",
+        ));
     }
     let bytes = fs::read(path).map_err(read_error)?;
     parse(path, label, &bytes)

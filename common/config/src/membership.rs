@@ -69,8 +69,8 @@ pub(crate) fn server_list(
         return static_list(values);
     };
     if is_server && let Some((key, _)) = static_entries(values).next() {
-        let remedy = "keep the list in one file".into();
-        return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
+        let remedy = "keep the membership in only one of the two files".into();
+        return Err(values.refuse(key, "dynamicConfigFile is also set", remedy));
     }
 
     // The file name changes with every reconfig, so the output shows the membership instead.
@@ -112,8 +112,9 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
         };
         let known = keys::is_server_list_key(&entry.key);
         if entry.key == "version" {
-            let remedy = "leave it out; the version is the end of the file's name";
-            return Err(refuse("a dynamic file has no version", remedy));
+            let remedy =
+                "remove the line, because the version is taken from the file name's suffix";
+            return Err(refuse("a dynamic file must not contain a version", remedy));
         }
         if !known {
             let remedy = "only server, group and weight are allowed here";
@@ -123,10 +124,10 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
         match earlier_entries.insert(entry.key.clone(), (entry.value.clone(), entry.line)) {
             None => list.add(&entry.key, &entry.value, origin.clone())?,
             Some((value, line)) if value == entry.value => {
-                values.warn_at(origin, &entry.key, format!("is given on line {line} too"));
+                values.warn_at(origin, &entry.key, format!("is also set on line {line}"));
             }
             Some((value, line)) => {
-                let reason = format!("it is given twice, on line {line} as {value}");
+                let reason = format!("this key is already set to {value} on line {line}");
                 return Err(refuse(&reason, "give each server, group and weight its own number"));
             }
         }
@@ -152,14 +153,14 @@ pub fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> R
         return Err(Refusal {
             origin: Origin::WholeFile(path),
             given: format!("myid={myid}"),
-            reason: format!("the server list has only {id}"),
-            remedy: "add the lines of the other servers, or correct the number".to_owned(),
+            reason: format!("the membership contains only server {id}"),
+            remedy: "add server.N lines for the other members, or correct the ID".to_owned(),
             may_pass: false,
         });
     }
     if !values.has(STANDALONE_ENABLED) {
-        let text = "is the only server of the list, so it runs standalone; add the lines \
-                    of the others, or standaloneEnabled=true if there are none";
+        let text = "is the only server listed, so it runs standalone; add the other members, or \
+                    set standaloneEnabled=true if there are none";
         values.warn_at(line.origin.clone(), &format!("server.{id}"), text);
     }
     Ok(())
@@ -173,18 +174,20 @@ pub fn is_ensemble(values: &Values, list: &ServerList) -> Result<bool, Refusal> 
     let last = list.servers.values().next_back();
     if voters == 0 && observers > 0 {
         let remedy = "add a server line without :observer";
-        return Err(last.expect("there is one").refuse("observers need voters", remedy));
+        return Err(last
+            .expect("the membership has an observer")
+            .refuse("the membership has observers but no voters", remedy));
     }
     if voters == 0 && !standalone_enabled {
-        let remedy = "add server lines, or leave it out".into();
+        let remedy = "add server.N lines, or remove this setting".into();
         let refusal = values.refuse(STANDALONE_ENABLED, "there are no server lines", remedy);
         return Err(list.empty_file_refusal().unwrap_or(refusal));
     }
     if voters == 1 && observers > 0 && standalone_enabled {
         let observer = list.servers.values().find(|line| line.member.observer);
         let reason = "a single voter is standalone and cannot have observers";
-        let remedy = "add voters, or standaloneEnabled=false";
-        return Err(observer.expect("there is one").refuse(reason, remedy));
+        let remedy = "add voters, or set standaloneEnabled=false";
+        return Err(observer.expect("the membership has an observer").refuse(reason, remedy));
     }
     Ok(voters > 1 || (voters == 1 && !standalone_enabled))
 }
@@ -199,14 +202,14 @@ pub fn check_places(list: &ServerList) -> Result<(), Refusal> {
             if let Some(other) = owners.insert(endpoint.clone(), *id) {
                 let reason =
                     format!("{}:{} is also used by server {other}", endpoint.0, endpoint.1);
-                return Err(line.refuse(&reason, "give each server ports of its own"));
+                return Err(line.refuse(&reason, "give each server its own ports"));
             }
         }
         if let Some((_, client)) = line.client
             && line.peer_endpoints().any(|(_, port)| port == client)
         {
-            let reason = "the client port is one of the ports for servers";
-            return Err(line.refuse(reason, "give it another number"));
+            let reason = "the client port is also used as the quorum or election port";
+            return Err(line.refuse(reason, "choose a different client port"));
         }
     }
     Ok(())
@@ -241,13 +244,14 @@ pub fn my_id(
         remedy: remedy.to_owned(),
         may_pass: false,
     };
-    const REMEDY: &str = "write this server's number from the server list into this file";
+    const REMEDY: &str = "write this server's ID (the N in its server.N line) to this file";
 
     let id: i64 = match (fs::read(&path), own_addresses) {
         (Err(error), Some(local_addresses)) if error.kind() == io::ErrorKind::NotFound => {
             match own_id::find(list, &local_addresses()) {
                 Ok((id, ip)) => {
-                    let text = format!("is missing: this is server {id}, by its address {ip}");
+                    let text =
+                        format!("is missing: this is server {id}, based on its address {ip}");
                     values.warn_at(Origin::WholeFile(path.clone()), "myid", text);
                     id
                 }
@@ -275,12 +279,13 @@ pub fn my_id(
     let given = format!("myid={id}");
     if !list.servers.contains_key(&id) {
         let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
-        let reason = format!("the server list has only {}", ids.join(", "));
-        return Err(refuse(&given, reason, "correct it, or add a server line"));
+        let reason = format!("the membership contains only the IDs {}", ids.join(", "));
+        return Err(refuse(&given, reason, "correct the ID, or add a server.N line for it"));
     }
     if id & 0xff == 0xff {
-        let reason = "its session ids would be mistaken for TTL markers".to_owned();
-        return Err(refuse(&given, reason, "give it a number from 1 to 254"));
+        let reason =
+            "session IDs from a server with this ID would be mistaken for TTL markers".to_owned();
+        return Err(refuse(&given, reason, "use an ID from 1 to 254"));
     }
     Ok(Some(id))
 }

@@ -21,7 +21,10 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     if let Some(rest) = name.strip_prefix("zookeeper.")
         && keys::find(rest).is_some_and(|key| key.is_strict)
     {
-        return Some(("has no effect by this name".to_owned(), format!("write {rest}")));
+        return Some((
+            "has no effect with the zookeeper. prefix".to_owned(),
+            format!("write {rest}"),
+        ));
     }
     if let Some(word) = nearest_membership_word(name) {
         let example = match word {
@@ -29,7 +32,10 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
             "group" => "group.1=1:2:3",
             _ => "weight.1=1",
         };
-        return Some((format!("no such key, but nearly {word}.N"), format!("write {example}")));
+        return Some((
+            format!("no such key, but it looks like a misspelling of {word}.N"),
+            format!("write {example}"),
+        ));
     }
 
     // A colon ends a key, so a bare `zk1:2888:3888` parses as a key and a value. The length check
@@ -38,7 +44,7 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     let line = if has_ports { format!("{name}:{value}") } else { String::new() };
     let lists_servers = value.split([' ', '\t', ',', ';', '"']).any(names_a_server);
     if lists_servers || names_a_server(&line) || name.to_ascii_lowercase().ends_with("servers") {
-        let reason = "no such key, but it seems to name servers of an ensemble";
+        let reason = "no such key, but it appears to list ensemble members";
         return Some((reason.to_owned(), SERVER_LINE_REMEDY.to_owned()));
     }
     None

@@ -55,7 +55,7 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
         [matching] => Ok(matching),
         [] => Err(NotFound {
             why: format!(
-                "the file is missing, and no server of the list has an address of this host \
+                "the file is missing, and no server.N line matches an address of this host \
                  ({}): {}",
                 comma_separated(own.iter().filter(|ip| !ip.is_loopback())),
                 descriptions.join(", ")
@@ -64,7 +64,7 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
         }),
         _ => Err(NotFound {
             why: format!(
-                "the file is missing, and more than one server of the list is on this host: {}",
+                "the file is missing, and more than one server.N line matches this host: {}",
                 comma_separated(local_members.iter().map(|(id, ip)| format!("server.{id} {ip}")))
             ),
             may_pass: false,

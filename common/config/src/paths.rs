@@ -22,24 +22,33 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
         None => text.to_owned(),
         Some(utf8) => match (has_data(&utf8), has_data(text)) {
             (true, true) => {
-                let reason = format!("both {utf8:?} and {text:?}, as Java reads it, hold data");
-                let remedy = "move away the one that does not belong to this server".to_owned();
+                let reason =
+                    format!("both {utf8:?} and {text:?} (the path as Java decodes it) hold data");
+                let remedy =
+                    "move away the directory that does not belong to this server".to_owned();
                 return Err(values.refuse(key, &reason, remedy));
             }
             (false, true) => {
-                values.warn(key, format!("is {text:?}, as Java reads it: data is there"));
+                let warning = format!(
+                    "is read as {text:?} (the path as Java decodes it), because that directory \
+                     holds data"
+                );
+                values.warn(key, warning);
                 text.to_owned()
             }
             (_, false) => utf8,
         },
     };
-    if let Some((why, remedy)) = slip(&text) {
+    if let Some((mistake, remedy)) = slip(&text) {
         // A `myid` in the directory shows that the path is intended.
         if !has_data(&text) && !Path::new(&text).join("myid").exists() {
-            let reason = format!("the directory would be {text:?}: {why}");
+            let reason = format!("the directory would be {text:?}: {mistake}");
             return Err(values.refuse(key, &reason, remedy.to_owned()));
         }
-        values.warn(key, format!("is the directory {text:?}, because it holds data, but {why}"));
+        values.warn(
+            key,
+            format!("is used literally as {text:?} because it holds data, but {mistake}"),
+        );
     }
     if Path::new(&text).is_relative() {
         values.warn(key, "is relative to the working directory");
@@ -75,29 +84,29 @@ fn has_data(path: &str) -> bool {
 pub fn slip(path: &str) -> Option<(&'static str, &'static str)> {
     const COMMENTS: [&str; 3] = [" #", " //", " ;"];
     const QUOTES: [char; 6] = ['"', '\'', '`', '\u{201c}', '\u{201d}', '\u{201e}'];
-    let unseen = |c: char| {
-        let joins = matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
-        c.is_control() || joins || (c.is_whitespace() && c != ' ')
+    let is_invisible = |c: char| {
+        let is_format = matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+        c.is_control() || is_format || (c.is_whitespace() && c != ' ')
     };
     let bytes = path.as_bytes();
     Some(if COMMENTS.iter().any(|mark| path.contains(mark)) {
         ("a comment can't follow a value", "put the comment on a line of its own")
-    } else if path.contains(unseen) {
+    } else if path.contains(is_invisible) {
         ("it contains an invisible character", "type the path again")
     } else if path.starts_with(QUOTES) || path.ends_with(QUOTES) {
-        ("quotes would be part of the path", "leave them out")
+        ("quotes would be part of the path", "remove the quotes")
     } else if path.ends_with([';', ',']) {
-        ("the last character would be part of the path", "leave it out")
+        ("the last character would be part of the path", "remove it")
     } else if path.starts_with('~') {
         ("~ is not expanded here", "write the home directory in full")
     } else if path.contains('$') || path.contains("{{") || has_windows_variable(path) {
-        ("variables are not replaced", "write the path in full")
+        ("variables are not expanded", "write the path in full")
     } else if path.starts_with(['=', ':']) {
-        ("it begins with a second = or :", "write one = between key and path")
+        ("it begins with a second = or :", "use a single = between the key and the path")
     } else if path.contains("://") {
-        ("it is a URL", "write the path alone, from the first / on")
+        ("it is a URL", "use a plain path without the URL scheme")
     } else if bytes.len() > 1 && bytes[0].is_ascii_alphabetic() && bytes[1] == b':' {
-        ("it is a Windows path", "write a path of this system, such as /var/lib/zk-agent")
+        ("it is a Windows path", "use a Unix path, such as /var/lib/zk-agent")
     } else {
         return None;
     })

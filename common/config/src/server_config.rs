@@ -105,8 +105,8 @@ impl ServerConfig {
     pub fn directories(&self) -> Result<(PathBuf, PathBuf), Refusal> {
         let values = &self.values;
         let Some(data) = self.data_dir()? else {
-            let remedy = "name the directory for snapshots and logs".into();
-            return Err(values.refuse(names::DATA_DIR, "not given", remedy));
+            let remedy = "set it to the directory for snapshots and transaction logs".into();
+            return Err(values.refuse(names::DATA_DIR, "not set", remedy));
         };
         let log = self
             .directory(names::DATA_LOG_DIR, Some(data.clone()))?

@@ -98,8 +98,8 @@ impl ServerList {
             return Ok(());
         };
         if let Some(line) = self.servers.get(&id) {
-            let reason = format!("{} has this number already ({})", line.given, line.origin);
-            return Err(refuse(reason, "give each server a number of its own"));
+            let reason = format!("{} already uses this ID ({})", line.given, line.origin);
+            return Err(refuse(reason, "give each server a unique ID"));
         }
 
         let member = self.ensemble.servers[&id].clone();
@@ -111,7 +111,7 @@ impl ServerList {
         let invalid = line.hosts().find_map(|host| Some((host, hosts::odd_character(host)?)));
         if let Some((host, invalid)) = invalid {
             let reason = format!("{host:?} is not a host name: it contains {invalid:?}");
-            return Err(refuse(reason, "write a name or an address"));
+            return Err(refuse(reason, "use a host name or an IP address"));
         }
         self.servers.insert(id, line);
         Ok(())
@@ -140,10 +140,10 @@ impl ServerList {
     pub fn complete(&mut self) -> Result<(), Refusal> {
         let Err(error) = self.ensemble.complete(&RULES) else { return Ok(()) };
         let server_id = error.key.strip_prefix("server.").and_then(|id| id.parse().ok());
-        let remedy = "correct the groups, or leave out groups and weights";
+        let remedy = "correct the groups, or remove all groups and weights";
         let line =
             server_id.and_then(|id: i64| self.servers.get(&id)).or(self.servers.values().next());
-        let line = line.expect("a list without servers has no groups");
+        let line = line.expect("an ensemble has at least one server");
         let server_key = format!("server.{}", server_id.unwrap_or(-1));
         let reason =
             if error.key == server_key { error.fault.to_string() } else { error.to_string() };
@@ -187,7 +187,7 @@ mod tests {
         }
         let refusal = list.complete().unwrap_err();
         assert_eq!(refusal.given, "server.2=b:1:2");
-        assert_eq!(refusal.reason, "votes and is in no group");
+        assert_eq!(refusal.reason, "is a voter but does not belong to a group");
     }
 
     #[test]

@@ -39,8 +39,10 @@ pub fn skip_unusable<T>(
     reduced.overrides.retain(|other| other != option);
     match skip_unusable(&reduced, load) {
         Ok((loaded, mut warnings)) => {
-            let text =
-                format!("{NO_EFFECT}: a Java option from the environment: {}", refusal.reason);
+            let text = format!(
+                "{NO_EFFECT}: this Java option from the environment is unusable: {}",
+                refusal.reason
+            );
             warnings.push(Warning { origin: refusal.origin, key, text });
             Ok((loaded, warnings))
         }

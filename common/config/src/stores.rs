@@ -68,13 +68,13 @@ pub enum MemberNameCheck {
 pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
     const VERIFICATION_KEY: &str = "ssl.quorum.hostnameVerification";
     const UNCHECKED_WARNING: &str =
-        "every certificate of a trusted issuer is accepted as a member, including those of clients";
+        "every certificate from a trusted CA is accepted as a member, even a client certificate";
     let given = values.text(QUORUM_MEMBERS).map(|text| text.trim().to_ascii_lowercase());
     match given.as_deref() {
         None | Some("") if is_off(values, VERIFICATION_KEY) => {
             values.warn(
                 VERIFICATION_KEY,
-                format!("{UNCHECKED_WARNING}; remove it, or set ssl.quorum.members=true"),
+                format!("{UNCHECKED_WARNING}; remove this setting, or set ssl.quorum.members=true"),
             );
             Ok(MemberNameCheck::Ignored)
         }
@@ -82,8 +82,8 @@ pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
             let key = "ssl.quorum.clientHostnameVerification";
             if is_off(values, key) {
                 let text = format!(
-                    "{NO_EFFECT}: certificates are compared with the server list; set \
-                            ssl.quorum.members=warn if they don't name the hosts there"
+                    "{NO_EFFECT}: certificates are checked against the server.N lines; set \
+                     ssl.quorum.members=warn if they do not name those hosts"
                 );
                 values.warn(key, text);
             }
@@ -95,8 +95,8 @@ pub fn member_name_check(values: &Values) -> Result<MemberNameCheck, Refusal> {
             Ok(MemberNameCheck::Ignored)
         }
         Some(_) => {
-            let remedy = "give true, warn or false".to_owned();
-            Err(values.refuse(QUORUM_MEMBERS, "not understood", remedy))
+            let remedy = "use true, warn or false".to_owned();
+            Err(values.refuse(QUORUM_MEMBERS, "invalid value", remedy))
         }
     }
 }

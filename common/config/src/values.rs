@@ -141,7 +141,7 @@ impl Values {
         let Some(given) = self.given.get(key) else { return self.set(key, value, origin) };
         let decides = keys::find(key).is_some_and(|key| key.decides.is_some());
         if decides && given.origin != origin && given.value != value {
-            self.warn(key, "overrides an option -D with another value");
+            self.warn(key, "overrides a -D option that has a different value");
         }
     }
 
@@ -163,7 +163,7 @@ impl Values {
     fn row(&self, key: &str) -> Key {
         let row = keys::find(key).filter(|row| row.support == Support::Honoured);
         self.asked.borrow_mut().insert(key.to_owned());
-        row.unwrap_or_else(|| panic!("{key} is read, and is not honoured in the table"))
+        row.unwrap_or_else(|| panic!("{key} was read, but the settings table does not support it"))
     }
 
     /// Returns the configured value of `key`, which may be empty, or `None` if the key is not set.
@@ -259,13 +259,13 @@ impl Values {
     /// Returns a range-checked integer setting, or `default` if the key is not set.
     pub fn int_or(&self, key: &str, default: i64) -> Result<i64, Refusal> {
         let ValueType::Int { least, most, floor } = self.row(key).value_type else {
-            panic!("{key} is no whole number in the table")
+            panic!("{key} is not declared as an integer")
         };
         let Some(text) = self.text(key) else { return Ok(default) };
         let remedy = || match (least, most) {
-            (least, i64::MAX) => format!("give {least} or more"),
-            (i64::MIN, most) => format!("give {most} or less"),
-            (least, most) => format!("give a number from {least} to {most}"),
+            (least, i64::MAX) => format!("use {least} or more"),
+            (i64::MIN, most) => format!("use {most} or less"),
+            (least, most) => format!("use a number from {least} to {most}"),
         };
         match parse_integer(text) {
             Some(number) if (least..=most).contains(&number) => Ok(number.max(floor)),
@@ -276,17 +276,17 @@ impl Values {
 
     fn default_int(&self, key: &str) -> i64 {
         let default = self.row(key).default_value().and_then(parse_integer);
-        default.unwrap_or_else(|| panic!("{key} has no number for a default"))
+        default.unwrap_or_else(|| panic!("{key} has no integer default"))
     }
 
     /// Returns a floating-point setting. A fraction must be between 0 and 1.
     pub fn decimal(&self, key: &str) -> Result<f64, Refusal> {
         let number = self.word(key).parse().unwrap_or(f64::NAN);
         if self.row(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number) {
-            return Err(self.refuse(key, "not a fraction", "give a number from 0 to 1".into()));
+            return Err(self.refuse(key, "not a fraction", "use a number from 0 to 1".into()));
         }
         if !number.is_finite() {
-            return Err(self.refuse(key, "not a number", "give one such as 0.33".into()));
+            return Err(self.refuse(key, "not a number", "use a decimal such as 0.33".into()));
         }
         Ok(number)
     }
@@ -372,11 +372,11 @@ impl Values {
                 (other, _) => other.to_string(),
             };
             if keys::is_server_list_key(key) && previous.value != current.value {
-                let reason = format!("{key} is given twice, on {location} as {}", previous.value);
-                let remedy = "give each server, group and weight a number of its own".to_owned();
+                let reason = format!("{key} is already set to {} on {location}", previous.value);
+                let remedy = "give each server, group and weight its own number".to_owned();
                 return Err(self.refuse(key, &reason, remedy));
             }
-            self.warn(key, format!("is given on {location} too; the last one counts"));
+            self.warn(key, format!("is also set on {location}; the last value applies"));
         }
         Ok(())
     }
@@ -389,17 +389,17 @@ impl Values {
             ValueType::Int { .. }
                 if parse_integer(value).is_none() && key.part != Part::Metrics =>
             {
-                return Err(self.refuse(name, "not a whole number", "give digits only".into()));
+                return Err(self.refuse(name, "not a whole number", "use digits only".into()));
             }
             ValueType::Decimal | ValueType::Fraction if value.parse::<f64>().is_err() => {
-                return Err(self.refuse(name, "not a number", "give one such as 0.33".into()));
+                return Err(self.refuse(name, "not a number", "use a decimal such as 0.33".into()));
             }
             ValueType::Flag if !is_true && !is_false => {
-                let remedy = "give true or false".into();
+                let remedy = "use true or false".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
             ValueType::Guard if !is_true && !is_false && !value.is_empty() => {
-                let remedy = "give true or false, and a comment a line of its own".into();
+                let remedy = "use true or false, and put any comment on a separate line".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
             ValueType::Switch | ValueType::Guard if !is_true && !is_false => {
@@ -426,7 +426,7 @@ impl Values {
         intended: &str,
         remedy: String,
     ) -> Result<(), Refusal> {
-        let reason = format!("{NO_EFFECT} by this name");
+        let reason = format!("{NO_EFFECT} as written");
         // No release has ever applied such a line, so the directory that it names holds no data.
         let is_directory =
             keys::find(intended).is_some_and(|key| key.decides == Some(Decides::Data));
@@ -457,7 +457,7 @@ impl Values {
         if let Some(rest) = name.strip_prefix("zookeeper.")
             && keys::find(rest).is_some()
         {
-            self.warn(name, format!("{NO_EFFECT}; in a file write {rest}"));
+            self.warn(name, format!("{NO_EFFECT}; in a configuration file, write {rest}"));
             return Ok(());
         }
         if let Some(intended) = keys::nearest(name) {
@@ -468,12 +468,12 @@ impl Values {
         let text = match (name, self.origin(name)) {
             ("requireClientAuthScheme", _) => {
                 format!(
-                    "{NO_EFFECT}: {UNKNOWN_KEY}, also to Apache's server; sessionRequireClientSASLAuth=true \
-                 requires a login"
+                    "{NO_EFFECT}: {UNKNOWN_KEY}, which ZooKeeper also ignores; set \
+                     sessionRequireClientSASLAuth=true to require authentication"
                 )
             }
             (_, Origin::CommandLine) => {
-                format!("{NO_EFFECT}, unless a JAAS file names it: {UNKNOWN_KEY}")
+                format!("{NO_EFFECT}, unless a JAAS file refers to it: {UNKNOWN_KEY}")
             }
             _ => format!("{NO_EFFECT}: {UNKNOWN_KEY}"),
         };

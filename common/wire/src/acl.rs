@@ -117,7 +117,7 @@ impl Acl {
 
     /// Appends a list of entries to `out`, preceded by their count.
     pub fn encode_list(list: &[Acl], out: &mut Vec<u8>) {
-        out.put_int(i32::try_from(list.len()).expect("a list is below 2^31"));
+        out.put_int(i32::try_from(list.len()).expect("an ACL has fewer than 2^31 entries"));
         for acl in list {
             acl.encode(out);
         }

@@ -184,9 +184,9 @@ impl Ensemble {
     /// indicates whether the same text would stop a ZooKeeper server's elections.
     pub fn parse(text: &str, rules: &Rules) -> Result<Ensemble, ConfigError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(Fault::Length.at("the text"));
+            return Err(Fault::Length.at("the membership"));
         }
-        let entries = properties::parse(text).map_err(|_| Fault::Escape.at("the text"))?;
+        let entries = properties::parse(text).map_err(|_| Fault::Escape.at("the membership"))?;
         // If a key appears more than once, the last value wins.
         let entries = entries.into_iter().map(|entry| (entry.key, entry.value));
         let entries: BTreeMap<String, String> = entries.collect();
@@ -263,7 +263,7 @@ impl Ensemble {
             1 => rules.standalone && observers > 0,
             _ => false,
         };
-        if has_too_few_voters { Err(Fault::Voters.at("the text")) } else { Ok(()) }
+        if has_too_few_voters { Err(Fault::Voters.at("the membership")) } else { Ok(()) }
     }
 
     /// Returns the IDs of the voting members.

@@ -42,7 +42,7 @@ pub fn begin(out: &mut Vec<u8>) -> usize {
 /// Finishes the frame that starts at `offset` by filling in its length.
 #[inline]
 pub fn end(out: &mut [u8], offset: usize) {
-    let length = i32::try_from(out.len() - offset - 4).expect("a frame is below 2 GiB");
+    let length = i32::try_from(out.len() - offset - 4).expect("a frame is smaller than 2 GiB");
     out[offset..offset + 4].copy_from_slice(&length.to_be_bytes());
 }
 

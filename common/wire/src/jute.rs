@@ -25,10 +25,10 @@ pub enum DecodeError {
 impl std::fmt::Display for DecodeError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            DecodeError::End { field } => write!(f, "{field}: the bytes end before the field"),
-            DecodeError::Length { field, length } => write!(f, "{field}: length {length}"),
-            DecodeError::Null { field } => write!(f, "{field}: null"),
-            DecodeError::Value { field, value } => write!(f, "{field}: value {value}"),
+            DecodeError::End { field } => write!(f, "{field}: unexpected end of input"),
+            DecodeError::Length { field, length } => write!(f, "{field}: invalid length {length}"),
+            DecodeError::Null { field } => write!(f, "{field}: must not be null"),
+            DecodeError::Value { field, value } => write!(f, "{field}: invalid value {value}"),
         }
     }
 }
@@ -242,7 +242,7 @@ impl Writer for Vec<u8> {
         match value {
             None => self.put_int(-1),
             Some(bytes) => {
-                self.put_int(i32::try_from(bytes.len()).expect("a buffer is below 2 GiB"));
+                self.put_int(i32::try_from(bytes.len()).expect("a buffer is smaller than 2 GiB"));
                 self.extend_from_slice(bytes);
             }
         }
@@ -265,7 +265,7 @@ impl Writer for Vec<u8> {
     }
 
     fn put_strings<S: AsRef<str>>(&mut self, values: &[S]) {
-        self.put_int(i32::try_from(values.len()).expect("a vector is below 2^31"));
+        self.put_int(i32::try_from(values.len()).expect("a vector has fewer than 2^31 elements"));
         for value in values {
             self.put_string(value.as_ref());
         }
@@ -280,7 +280,7 @@ fn put_cesu(out: &mut Vec<u8>, value: &str) {
         let units = c.encode_utf16(&mut units);
         if let [unit] = units {
             let mut buffer = [0u8; 4];
-            let c = char::from_u32(u32::from(*unit)).expect("one unit is one char");
+            let c = char::from_u32(u32::from(*unit)).expect("the code unit is not a surrogate");
             out.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes());
             continue;
         }
@@ -290,7 +290,7 @@ fn put_cesu(out: &mut Vec<u8>, value: &str) {
             out.push(0x80 | (unit & 0x3f) as u8);
         }
     }
-    let length = i32::try_from(out.len() - start - 4).expect("a string is below 2 GiB");
+    let length = i32::try_from(out.len() - start - 4).expect("a string is smaller than 2 GiB");
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 

@@ -23,8 +23,12 @@ impl std::fmt::Display for PathError {
             PathError::Relative => write!(f, "the path does not start with /"),
             PathError::TrailingSlash => write!(f, "the path ends with /"),
             PathError::EmptyComponent => write!(f, "the path has an empty component (//)"),
-            PathError::RelativeComponent => write!(f, "the path has a component . or .."),
-            PathError::Character(c) => write!(f, "the path holds U+{:04X}", u32::from(*c)),
+            PathError::RelativeComponent => {
+                write!(f, "the path has a relative component (. or ..)")
+            }
+            PathError::Character(c) => {
+                write!(f, "the path contains the forbidden character U+{:04X}", u32::from(*c))
+            }
         }
     }
 }

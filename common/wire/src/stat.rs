@@ -122,10 +122,11 @@ impl StatPersisted {
     #[inline]
     pub fn from_bytes(bytes: &[u8; StatPersisted::BYTES]) -> StatPersisted {
         let long = |offset: usize| {
-            i64::from_be_bytes(*bytes[offset..].first_chunk().expect("eight bytes"))
+            i64::from_be_bytes(*bytes[offset..].first_chunk().expect("the field is in bounds"))
         };
-        let int =
-            |offset: usize| i32::from_be_bytes(*bytes[offset..].first_chunk().expect("four bytes"));
+        let int = |offset: usize| {
+            i32::from_be_bytes(*bytes[offset..].first_chunk().expect("the field is in bounds"))
+        };
         StatPersisted {
             czxid: long(0),
             mzxid: long(8),

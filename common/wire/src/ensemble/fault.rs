@@ -69,25 +69,25 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Fault::Length => "is longer than a notification can be",
-            Fault::Escape => "holds a \\u without four hexadecimal digits",
-            Fault::Key => "is not a key of a dynamic configuration",
-            Fault::Sid => "names a server by something other than a number from 0",
+            Fault::Length => "is too long for an election notification",
+            Fault::Escape => "contains a \\u escape without four hexadecimal digits",
+            Fault::Key => "is not a valid key in a dynamic configuration",
+            Fault::Sid => "has a server ID that is not a non-negative integer",
             Fault::Form => "does not have the form host:port:port[:role][;[host:]port]",
             Fault::Port => "has a port that is not a number",
             Fault::PortRange => "has a port outside 0 to 65535",
             Fault::SamePorts => "has the same port for quorum and election",
-            Fault::SameHost => "names a port of a host twice",
+            Fault::SameHost => "uses the same host and port twice",
             Fault::SeveralAddresses => "has several addresses, but multiAddress.enabled is off",
             Fault::Role => "has a role that is neither participant nor observer",
             Fault::RolesDiffer => "has addresses with different roles",
-            Fault::Group => "is not a list of server ids such as 1:2:3",
+            Fault::Group => "is not a list of server IDs such as 1:2:3",
             Fault::TwoGroups => "names a server that is in another group",
-            Fault::NoGroup => "votes and is in no group",
+            Fault::NoGroup => "is a voter but does not belong to a group",
             Fault::NoVoter => "is not a voter and has no weight",
             Fault::Weight => "has a weight that is not a number from 0 to 4294967295",
-            Fault::Version => "is not a hexadecimal number from 0",
-            Fault::Voters => "has too few voters for standaloneEnabled as it is set",
+            Fault::Version => "is not a non-negative hexadecimal number",
+            Fault::Voters => "has too few voters for the current standaloneEnabled setting",
         })
     }
 }

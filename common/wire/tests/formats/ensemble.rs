@@ -172,7 +172,7 @@ fn errors_name_the_key_in_bounds() {
     let error = Ensemble::parse(&format!("{key}=1"), &RULES).unwrap_err();
     assert_eq!(
         error.to_string(),
-        format!("{} is not a key of a dynamic configuration", &key[..64])
+        format!("{} is not a valid key in a dynamic configuration", &key[..64])
     );
     let long = "#".repeat(zk_wire::ensemble::TEXT_BYTES_MAX + 1);
     assert_eq!(parse(&long), Err(Fault::Length));

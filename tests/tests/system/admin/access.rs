@@ -310,7 +310,7 @@ fn https_takes_certificates_as_identities() {
     let only_tls = Server::start(files.secure(options(&["admin.forceHttps=true"])).0);
     assert_eq!(Admin::of(&only_tls).get("/commands/ruok").status, 400);
     let refusal = Server::refusal(options(&["admin.forceHttps=true"]));
-    assert!(refusal.contains("keyStore.location: not given, and HTTPS"), "{refusal}");
+    assert!(refusal.contains("keyStore.location: not set, but HTTPS"), "{refusal}");
 }
 
 #[test]

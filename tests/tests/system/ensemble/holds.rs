@@ -362,5 +362,5 @@ fn a_removed_user_closes_the_connections() {
     server.terminate();
     server.restart();
     assert_eq!(conn.receive_or_end(), None);
-    server.wait_line("a user of SASL was removed");
+    server.wait_line("a SASL user was removed");
 }

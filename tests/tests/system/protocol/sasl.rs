@@ -311,7 +311,7 @@ fn super_and_anyone_are_let_in_by_acls() {
 fn md5_can_be_forbidden() {
     let options = with_users(Options::new(Kind::Ours)).property("zookeeper.fips-mode", "true");
     let output = Server::refusal(options);
-    assert!(output.contains("fips-mode=true: clients authenticate by DIGEST-MD5"), "{output}");
+    assert!(output.contains("fips-mode=true: clients authenticate with DIGEST-MD5"), "{output}");
 }
 
 /// J16, ours: users of a file of their own, which a reload takes while clients are connected.

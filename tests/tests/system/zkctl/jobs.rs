@@ -323,7 +323,7 @@ fn root_needs_no_certificate_and_no_login() {
         0,
     );
     hosts.ends(4, "sed -i s/@4.pem/@1.pem/ zoo.cfg", 0);
-    has(hosts.job(4, &format!("{join} false"), 10), "and the server list has 127.0.0.4");
+    has(hosts.job(4, &format!("{join} false"), 10), "but the membership lists 127.0.0.4");
     hosts.ends(4, "sed -i s/@1.pem/@4.pem/ zoo.cfg", 0);
     has(hosts.job(4, &format!("{join} false"), 6), "zkctl cluster admit 127.0.0.4");
     hosts.job(4, &format!("{join} 'cd ../1; shift; ZKCTL_SERVERS=@1:$PORT sh -c'"), 0);

@@ -144,7 +144,7 @@ fn mistakes_with_the_server() {
         (base.replace("clientPortAddress=127.0.0.1", ""), 78, &["add clientPort=2181"]),
         (format!("{base}{port}tickTime=2s"), 78, &["tickTime=2s", "digits"]),
         (format!("{base}{port}{members}server.2=zk2"), 78, &["as in server.1=zk1:2888:3888"]),
-        (format!("{base}{port}{members}server.2=127.0.0.1:3:4"), 78, &["myid", "server's number"]),
+        (format!("{base}{port}{members}server.2=127.0.0.1:3:4"), 78, &["myid", "server's ID"]),
     ] {
         std::fs::write(home.path().join("zoo.cfg"), settings).unwrap();
         names(&run(&["--config", "zoo.cfg"]), exit, words);
