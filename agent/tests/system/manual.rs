@@ -36,11 +36,11 @@ fn row(key: &Key, name: &str, about: &str) -> String {
         Preset::Value(text) | Preset::Derived(text) => text,
     };
     let range = match key.value_type {
-        ValueType::Int { least, most, .. } if least > i64::MIN => {
-            if most < i64::from(i32::MAX) {
-                format!(" Range: {least} to {most}.")
+        ValueType::Int { min, max, .. } if min > i64::MIN => {
+            if max < i64::from(i32::MAX) {
+                format!(" Range: {min} to {max}.")
             } else {
-                format!(" Minimum: {least}.")
+                format!(" Minimum: {min}.")
             }
         }
         _ => String::new(),

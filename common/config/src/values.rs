@@ -232,7 +232,7 @@ impl Values {
             return (key.default_value().map(str::to_owned), false);
         };
         let value = match (key.value_type, parse_integer(value)) {
-            (ValueType::Int { least, floor, .. }, Some(number)) if number >= least => {
+            (ValueType::Int { min, floor, .. }, Some(number)) if number >= min => {
                 number.max(floor).to_string()
             }
             _ if key.is_boolean() => value.eq_ignore_ascii_case("true").to_string(),
@@ -246,10 +246,10 @@ impl Values {
         self.int_or(key, self.default_int(key))
     }
 
-    /// Returns an integer setting. As in ZooKeeper, a value below `least` selects the default.
-    pub fn int_from(&self, key: &str, least: i64) -> Result<i64, Refusal> {
+    /// Returns an integer setting. As in ZooKeeper, a value below `min` selects the default.
+    pub fn int_from(&self, key: &str, min: i64) -> Result<i64, Refusal> {
         let number = self.int(key)?;
-        if number >= least {
+        if number >= min {
             return Ok(number);
         }
         self.settle(key, self.default_int(key));
@@ -258,17 +258,17 @@ impl Values {
 
     /// Returns a range-checked integer setting, or `default` if the key is not set.
     pub fn int_or(&self, key: &str, default: i64) -> Result<i64, Refusal> {
-        let ValueType::Int { least, most, floor } = self.row(key).value_type else {
+        let ValueType::Int { min, max, floor } = self.row(key).value_type else {
             panic!("{key} is not declared as an integer")
         };
         let Some(text) = self.text(key) else { return Ok(default) };
-        let remedy = || match (least, most) {
-            (least, i64::MAX) => format!("use {least} or more"),
-            (i64::MIN, most) => format!("use {most} or less"),
-            (least, most) => format!("use a number from {least} to {most}"),
+        let remedy = || match (min, max) {
+            (min, i64::MAX) => format!("use {min} or more"),
+            (i64::MIN, max) => format!("use {max} or less"),
+            (min, max) => format!("use a number from {min} to {max}"),
         };
         match parse_integer(text) {
-            Some(number) if (least..=most).contains(&number) => Ok(number.max(floor)),
+            Some(number) if (min..=max).contains(&number) => Ok(number.max(floor)),
             Some(_) => Err(self.refuse(key, "out of range", remedy())),
             None => Err(self.refuse(key, "not a whole number", remedy())),
         }

@@ -17,8 +17,8 @@ pub enum ValueType {
     Secret,
     /// An integer in the range `min..=max`. Values below `floor` are raised to `floor`.
     Int {
-        least: i64,
-        most: i64,
+        min: i64,
+        max: i64,
         floor: i64,
     },
     Decimal,
@@ -163,9 +163,9 @@ pub const fn secret(name: &'static str) -> Key {
 }
 
 pub const fn int(name: &'static str, range: RangeInclusive<i64>) -> Key {
-    let least = *range.start();
-    let most = *range.end();
-    key(name, ValueType::Int { least, most, floor: least }, Preset::None)
+    let min = *range.start();
+    let max = *range.end();
+    key(name, ValueType::Int { min, max, floor: min }, Preset::None)
 }
 
 pub const fn long(name: &'static str) -> Key {
@@ -194,8 +194,8 @@ pub const fn guard(name: &'static str) -> Key {
 
 impl Key {
     pub(super) const fn at_least(self, floor: i64) -> Key {
-        let ValueType::Int { least, most, .. } = self.value_type else { panic!("not a number") };
-        Key { value_type: ValueType::Int { least, most, floor }, ..self }
+        let ValueType::Int { min, max, .. } = self.value_type else { panic!("not a number") };
+        Key { value_type: ValueType::Int { min, max, floor }, ..self }
     }
 
     pub(super) const fn default(self, value: &'static str) -> Key {
