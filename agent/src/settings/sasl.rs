@@ -607,4 +607,19 @@ mod tests {
         assert!(warned.contains("its sections are: Client"), "{warned}");
         assert!(warned.contains("superUser: has no effect"), "{warned}");
     }
+
+    #[test]
+    fn a_missing_krb5_conf_is_skipped_with_a_warning() {
+        let dir = tempfile::tempdir().unwrap();
+        let missing = dir.path().join("krb5.conf");
+        let mut values = Values::default();
+        values.set(KRB5_CONF, missing.to_str().unwrap(), Origin::CommandLine);
+
+        assert!(use_krb5_conf(&values).is_ok());
+        assert_ne!(std::env::var_os("KRB5_CONFIG"), Some(missing.into_os_string()));
+        let warnings = values.take_warnings();
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert_eq!(warnings[0].key, KRB5_CONF);
+        assert!(warnings[0].text.contains("$KRB5_CONFIG or /etc/krb5.conf"), "{warnings:?}");
+    }
 }
