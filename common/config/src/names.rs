@@ -20,6 +20,9 @@ pub const KRB5_CONF: &str = declared("java.security.krb5.conf");
 pub const QUORUM_MEMBERS: &str = declared("ssl.quorum.members");
 pub const SASL_USERS: &str = declared("sasl.users");
 
+/// The keys that each require every client to authenticate.
+pub const LOGIN_REQUIREMENTS: [&str; 2] = [REQUIRE_SASL, ENFORCE_AUTH];
+
 const fn declared(name: &'static str) -> &'static str {
     let mut sections = SECTIONS;
     while let [section, later_sections @ ..] = sections {

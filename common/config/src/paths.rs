@@ -5,10 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::stored_data::{AGENT_SUBDIRECTORY, ZOOKEEPER_SUBDIRECTORY};
 use crate::values::{Refusal, Values};
 
 /// The subdirectories that hold a database: Apache's and ours.
-const DATABASES: [&str; 2] = ["version-2", "zk-agent"];
+const DATABASES: [&str; 2] = [ZOOKEEPER_SUBDIRECTORY, AGENT_SUBDIRECTORY];
 
 /// The directory that a key names; none when it isn't given or empty.
 ///

@@ -11,6 +11,7 @@ use crate::client::{self, ClientEndpoints};
 use crate::membership::{self, DynamicSearch};
 use crate::servers::ServerList;
 use crate::source::Source;
+use crate::stored_data::DirectoryRole;
 use crate::values::{Origin, Refusal, Values};
 use crate::{files, keys, names, paths, shared_options};
 
@@ -77,16 +78,20 @@ impl ServerConfig {
     /// See [`paths::directory`].
     pub fn data_dir(&self) -> Result<Option<PathBuf>, Refusal> {
         let default = if self.source.file.is_none() { self.source.state_dir.clone() } else { None };
-        self.directory(names::DATA_DIR, default)
+        self.directory(DirectoryRole::Data, default)
     }
 
-    fn directory(&self, key: &str, default: Option<PathBuf>) -> Result<Option<PathBuf>, Refusal> {
-        Ok(match (paths::directory(&self.values, key)?, default) {
+    fn directory(
+        &self,
+        role: DirectoryRole,
+        default: Option<PathBuf>,
+    ) -> Result<Option<PathBuf>, Refusal> {
+        Ok(match (paths::directory(&self.values, role.key())?, default) {
             (Some(named), Some(default))
                 if shared_options::hides_data(
                     &self.values,
                     &self.source,
-                    key,
+                    role,
                     &named,
                     &default,
                 ) =>
@@ -107,9 +112,8 @@ impl ServerConfig {
             let remedy = "name the directory for snapshots and logs".into();
             return Err(values.refuse(names::DATA_DIR, "not given", remedy));
         };
-        let log = self
-            .directory(names::DATA_LOG_DIR, Some(data.clone()))?
-            .unwrap_or_else(|| data.clone());
+        let log =
+            self.directory(DirectoryRole::Log, Some(data.clone()))?.unwrap_or_else(|| data.clone());
         values.settle(names::DATA_DIR, data.display());
         values.settle(names::DATA_LOG_DIR, log.display());
         Ok((data, log))
@@ -150,6 +154,6 @@ impl ServerConfig {
 
     /// Whether every client must authenticate.
     pub fn requires_login(&self) -> bool {
-        self.values.flag(names::REQUIRE_SASL) || self.values.flag(names::ENFORCE_AUTH)
+        names::LOGIN_REQUIREMENTS.iter().any(|key| self.values.flag(key))
     }
 }

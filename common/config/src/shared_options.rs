@@ -10,7 +10,7 @@ use zk_wire::tool_output::NO_EFFECT;
 
 use crate::keys;
 use crate::source::Source;
-use crate::stored_data::StoredData;
+use crate::stored_data::{DirectoryRole, StoredData};
 use crate::values::{Origin, Refusal, Values, Warning};
 
 /// Calls `load`, and retries without each shared option that it refuses. Returns one warning for
@@ -53,19 +53,20 @@ pub fn skip_unusable<T>(
     }
 }
 
-/// Returns whether a shared option for `key` points to `named`, although the data is in `default`.
+/// Returns whether a shared option for `role` points to `named`, although the data is in `default`.
 /// If so, adds a warning.
 pub fn hides_data(
     values: &Values,
     source: &Source,
-    key: &str,
+    role: DirectoryRole,
     named: &Path,
     default: &Path,
 ) -> bool {
+    let key = role.key();
     let applied = source.overrides.iter().rfind(|(name, _)| keys::key_in(name) == key);
     let hides = values.origin(key) == Origin::CommandLine
         && applied.is_some_and(|option| source.shared_options.contains(option))
-        && StoredData::of(key, default) > StoredData::of(key, named);
+        && StoredData::of(role, default) > StoredData::of(role, named);
     if hides {
         values.warn(key, format!("{NO_EFFECT}: the data is in {}", default.display()));
     }

@@ -5,6 +5,36 @@
 
 use std::path::Path;
 
+use crate::names;
+
+/// The subdirectory of the data directory and the log directory that zk-agent uses.
+pub const AGENT_SUBDIRECTORY: &str = "zk-agent";
+/// The corresponding subdirectory of ZooKeeper.
+pub const ZOOKEEPER_SUBDIRECTORY: &str = "version-2";
+/// The file name prefix of zk-agent's log segments.
+pub const AGENT_LOG_PREFIX: &str = "log-";
+/// The file name prefix of ZooKeeper's log files.
+const ZOOKEEPER_LOG_PREFIX: &str = "log.";
+/// The file that a running server locks.
+pub const LOCK_FILE: &str = "lock";
+
+/// What a server uses a directory for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DirectoryRole {
+    Data,
+    Log,
+}
+
+impl DirectoryRole {
+    /// Returns the configuration key that sets the directory.
+    pub fn key(self) -> &'static str {
+        match self {
+            DirectoryRole::Data => names::DATA_DIR,
+            DirectoryRole::Log => names::DATA_LOG_DIR,
+        }
+    }
+}
+
 /// What a directory holds, ordered by precedence. zk-agent's files supersede imported ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredData {
@@ -14,12 +44,14 @@ pub enum StoredData {
 }
 
 impl StoredData {
-    /// Inspects `directory` as a value of `key`, which is `dataDir` or `dataLogDir`.
-    pub fn of(key: &str, directory: &Path) -> StoredData {
-        // A startup that was refused leaves a lock file behind.
-        let is_data = |name: &str| match key {
-            "dataLogDir" => name.starts_with("log-") || name.starts_with("log."),
-            _ => name != "lock",
+    /// Looks in `directory` for the files that belong to `role`.
+    pub fn of(role: DirectoryRole, directory: &Path) -> StoredData {
+        let is_data = |name: &str| match role {
+            // A startup that was refused leaves a lock file behind.
+            DirectoryRole::Data => name != LOCK_FILE,
+            DirectoryRole::Log => {
+                name.starts_with(AGENT_LOG_PREFIX) || name.starts_with(ZOOKEEPER_LOG_PREFIX)
+            }
         };
         let has_data = |subdirectory: &str| {
             let path = directory.join(subdirectory);
@@ -27,9 +59,9 @@ impl StoredData {
             let Ok(entries) = path.read_dir() else { return path.exists() };
             entries.flatten().any(|entry| is_data(&entry.file_name().to_string_lossy()))
         };
-        if has_data("zk-agent") {
+        if has_data(AGENT_SUBDIRECTORY) {
             StoredData::ZkAgent
-        } else if has_data("version-2") {
+        } else if has_data(ZOOKEEPER_SUBDIRECTORY) {
             StoredData::ZooKeeper
         } else {
             StoredData::None

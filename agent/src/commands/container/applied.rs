@@ -6,9 +6,6 @@ use zk_config::{ServerConfig, names};
 use super::Variables;
 use crate::settings::keys::{self, Decides};
 
-/// Keys by which a login is required.
-pub const LOGIN_KEYS: [&str; 2] = [names::REQUIRE_SASL, names::ENFORCE_AUTH];
-
 /// A configuration file, and the Java options that the server itself reads.
 pub struct AppliedSettings {
     config: ServerConfig,
@@ -24,6 +21,10 @@ impl AppliedSettings {
 
     pub fn value(&self, key: &str) -> Option<&str> {
         self.config.values().given(key).filter(|it| !it.is_empty())
+    }
+
+    pub fn requires_login(&self) -> bool {
+        self.config.requires_login()
     }
 
     /// Returns whether any of `keys` has a value other than `false`.

@@ -5,12 +5,12 @@
 
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::StoredData;
+use zk_config::stored_data::{DirectoryRole, StoredData};
 
 use super::images::Asked;
 use super::refused;
 use super::secure::value;
-use super::volumes::{LAYOUTS, MountedVolumes, has_variable};
+use super::volumes::{LAYOUTS, MountedVolumes, has_variable, variable_suffix};
 use crate::settings::paths;
 
 /// Returns the data directory and the log directory.
@@ -18,26 +18,27 @@ use crate::settings::paths;
 /// # Errors
 /// If a path is malformed, or if the server would start empty next to existing data.
 pub fn choose(asked: &mut Asked) -> Result<[PathBuf; 2], String> {
-    let data = choose_one(asked, "dataDir", "DATA_DIR", "/data")?;
-    let log = choose_one(asked, "dataLogDir", "DATA_LOG_DIR", "/datalog")?;
+    let data = choose_one(asked, DirectoryRole::Data, "/data")?;
+    let log = choose_one(asked, DirectoryRole::Log, "/datalog")?;
     let [data, log] = match MountedVolumes::find() {
         Some(volumes) => volumes.apply(asked, [data, log])?,
         None => [data, log],
     };
-    if !has_variable(asked, "DATA_DIR") {
+    if !has_variable(asked, DirectoryRole::Data) {
         check_other_volumes(&data, &LAYOUTS.map(|[_, other, _]| Path::new(other)))?;
     }
     Ok([data, log])
 }
 
-/// Chooses the value of `key` from the variables whose names end in `suffix`.
+/// Chooses one directory from the variables that can set it.
 pub fn choose_one(
     asked: &mut Asked,
-    key: &str,
-    suffix: &str,
+    role: DirectoryRole,
     default: &str,
 ) -> Result<PathBuf, String> {
-    let stored = |path: &str| StoredData::of(key, Path::new(path));
+    let key = role.key();
+    let suffix = variable_suffix(role);
+    let stored = |path: &str| StoredData::of(role, Path::new(path));
     let official = format!("ZOO_{suffix}");
     let confluent = format!("ZOOKEEPER_{suffix}");
     let original = asked.variables.get(&official).map_or(default, |it| it.trim()).to_owned();
@@ -87,7 +88,8 @@ pub fn choose_one(
 
 /// A server that starts empty next to another image's volume would seem to have lost everything.
 pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
-    let has_data = |directory: &Path| StoredData::of("dataDir", directory) != StoredData::None;
+    let has_data =
+        |directory: &Path| StoredData::of(DirectoryRole::Data, directory) != StoredData::None;
     let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
         return Ok(());
     };

@@ -5,7 +5,9 @@
 use std::fs;
 use std::path::Path;
 
-use super::applied::{AppliedSettings, LOGIN_KEYS};
+use zk_config::names;
+
+use super::applied::AppliedSettings;
 use super::images::Asked;
 use super::{Setting, Variables, list, refused, secure, servers, unknown};
 
@@ -18,7 +20,7 @@ pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
     unknown::check(asked, &has, false)?;
     if let Some((variable, _)) = secure::requires_login(&asked.variables)?
         && !secure::is_on(&asked.variables, secure::SASL)?
-        && !has.enables_any(&LOGIN_KEYS)
+        && !has.requires_login()
     {
         let remedy = format!("set ${}=yes with its users, or leave it out", secure::SASL);
         return Err(refused(variable, "", "it is off, and no login is required", &remedy));
@@ -62,8 +64,8 @@ pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String>
     if let Some((variable, may_be_off)) = secure::requires_login(variables)? {
         let is_decided =
             |key: &&str| has.enables_any(&[key]) || may_be_off && has.value(key).is_some();
-        if !LOGIN_KEYS.iter().any(is_decided) {
-            return refusal(variable, LOGIN_KEYS[0]);
+        if !names::LOGIN_REQUIREMENTS.iter().any(is_decided) {
+            return refusal(variable, names::REQUIRE_SASL);
         }
     }
     let asked = Asked::by(variables, &[])?;

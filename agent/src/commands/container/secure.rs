@@ -347,10 +347,15 @@ pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String
 /// Whether a switch is on. A typo must not leave a server without protection.
 pub fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
+    parse_switch(&text).ok_or_else(|| refused(name, &text, "neither yes nor no", "give yes or no"))
+}
+
+/// Parses the value of a switch. An empty value means off.
+pub fn parse_switch(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
-        "yes" | "true" | "1" | "on" => Ok(true),
-        "no" | "false" | "0" | "off" | "" => Ok(false),
-        _ => Err(refused(name, &text, "neither yes nor no", "give yes or no")),
+        "yes" | "true" | "1" | "on" => Some(true),
+        "no" | "false" | "0" | "off" | "" => Some(false),
+        _ => None,
     }
 }
 

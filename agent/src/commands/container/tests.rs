@@ -1,5 +1,7 @@
 //! Variables become settings on a volume.
 
+use zk_config::stored_data::DirectoryRole;
+
 use super::*;
 
 const THREE: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 \
@@ -399,16 +401,16 @@ fn a_variable_is_refused_only_while_the_server_lacks_what_it_asks_for() {
 
 #[test]
 fn confluents_directories_never_hide_existing_data() {
-    for (key, suffix, file) in
-        [("dataDir", "DATA_DIR", "identity"), ("dataLogDir", "DATA_LOG_DIR", "log-1")]
-    {
+    for (role, suffix, file) in [
+        (DirectoryRole::Data, "DATA_DIR", "identity"),
+        (DirectoryRole::Log, "DATA_LOG_DIR", "log-1"),
+    ] {
         let volume = Volume::new();
         let [default, named] = ["default", "named"].map(|it| volume.0.path().join(it));
         let choose = || {
             let variables = [(format!("ZOOKEEPER_{suffix}"), named.display().to_string())];
             let mut asked = Asked::by(&variables.into(), &[]).unwrap();
-            let chosen =
-                directories::choose_one(&mut asked, key, suffix, default.to_str().unwrap());
+            let chosen = directories::choose_one(&mut asked, role, default.to_str().unwrap());
             (chosen.unwrap(), asked.remarks.len())
         };
         assert_eq!(choose(), (named.clone(), 0));

@@ -5,9 +5,10 @@
 
 use std::path::Path;
 
-use zk_config::stored_data::StoredData;
+use zk_config::names;
+use zk_config::stored_data::{DirectoryRole, StoredData};
 
-use super::applied::{AppliedSettings, LOGIN_KEYS};
+use super::applied::AppliedSettings;
 use super::images::{Asked, letters};
 use super::{refused, secure};
 use crate::settings::keys::{self, distance};
@@ -28,7 +29,7 @@ const RELAXING_WORDS: &str = "SKIP ALLOW DISABLE DISABLED INSECURE NO DEBUG";
 /// A message that names the variable, but not its value.
 pub fn check(asked: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
-    let is_new = StoredData::of("dataDir", data_dir) == StoredData::None;
+    let is_new = StoredData::of(DirectoryRole::Data, data_dir) == StoredData::None;
     let has_members = if is_mounted {
         applied.has_members()
     } else {
@@ -101,10 +102,8 @@ impl UnknownVariable<'_> {
 
     /// Returns the key of a protection that this variable asks for and the server does not have.
     fn missing_protection(&self, applied: &AppliedSettings) -> Option<&'static str> {
-        let is_off = ["no", "false", "0", "off", "none", "disabled"]
-            .contains(&&*self.value.to_ascii_lowercase());
         let switch = match (self.has_word(TLS_WORDS), self.has_word("QUORUM PEER")) {
-            _ if is_off => return None,
+            _ if self.as_switch() == Some(false) => return None,
             (true, true) => secure::PEER_TLS,
             (true, false) => secure::TLS,
             _ if !self.has_word(LOGIN_WORDS) && !self.resembles(secure::SASL) => return None,
@@ -126,8 +125,8 @@ impl UnknownVariable<'_> {
         }
         let (_, enabling_keys) = secure::SWITCHED_KEYS.iter().find(|(name, _)| *name == switch)?;
         match switch {
-            secure::SASL if applied.enables_any(&LOGIN_KEYS) => None,
-            secure::SASL if is_required => Some(LOGIN_KEYS[0]),
+            secure::SASL if applied.requires_login() => None,
+            secure::SASL if is_required => Some(names::REQUIRE_SASL),
             _ => (!applied.enables_any(enabling_keys)).then_some(enabling_keys[0]),
         }
     }
@@ -141,8 +140,16 @@ impl UnknownVariable<'_> {
     }
 
     fn is_on(&self) -> bool {
-        ["yes", "true", "1", "on", "enable", "enabled", "required"]
-            .contains(&&*self.value.to_ascii_lowercase())
+        self.as_switch() == Some(true)
+    }
+
+    /// Other programs accept more words for a switch than the known variables do.
+    fn as_switch(&self) -> Option<bool> {
+        match self.value.to_ascii_lowercase().as_str() {
+            "enable" | "enabled" | "required" => Some(true),
+            "none" | "disabled" => Some(false),
+            other => secure::parse_switch(other),
+        }
     }
 
     fn has_word(&self, words: &str) -> bool {

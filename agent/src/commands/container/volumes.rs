@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::StoredData;
+use zk_config::stored_data::{DirectoryRole, StoredData};
 
 use super::images::Asked;
 use crate::disk::directory::aside::log_dir_of;
@@ -52,9 +52,9 @@ impl MountedVolumes {
         asked: &mut Asked,
         [mut data, mut log]: [PathBuf; 2],
     ) -> Result<[PathBuf; 2], String> {
-        let is_log_named = is_named(asked, "dataLogDir", "DATA_LOG_DIR");
+        let is_log_named = is_named(asked, DirectoryRole::Log);
         let is_new = stored(&data) == StoredData::None && (is_log_named || !has_log(&log));
-        if is_new && !is_named(asked, "dataDir", "DATA_DIR") {
+        if is_new && !is_named(asked, DirectoryRole::Data) {
             let [_, confluent_data, confluent_log] = LAYOUTS[0];
             data = self.data.clone().ok_or_else(|| {
                 format!("{confluent_log} is on a volume, but {confluent_data} is not; mount it too, or set $ZOO_DATA_DIR")
@@ -94,24 +94,33 @@ impl MountedVolumes {
 }
 
 fn stored(directory: &Path) -> StoredData {
-    StoredData::of("dataDir", directory)
+    StoredData::of(DirectoryRole::Data, directory)
 }
 
 fn has_log(directory: &Path) -> bool {
-    StoredData::of("dataLogDir", directory) != StoredData::None
+    StoredData::of(DirectoryRole::Log, directory) != StoredData::None
 }
 
-/// Returns whether a variable whose name ends in `suffix` sets a directory.
-pub fn has_variable(asked: &Asked, suffix: &str) -> bool {
+/// Returns the name of the directory's variable, without the prefix that depends on the image.
+pub fn variable_suffix(role: DirectoryRole) -> &'static str {
+    match role {
+        DirectoryRole::Data => "DATA_DIR",
+        DirectoryRole::Log => "DATA_LOG_DIR",
+    }
+}
+
+/// Returns whether a variable sets the directory.
+pub fn has_variable(asked: &Asked, role: DirectoryRole) -> bool {
     asked.variables.keys().any(|name| {
         let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
-        rest.is_some_and(|it| it.strip_suffix("_FILE").unwrap_or(it) == suffix)
+        rest.is_some_and(|it| it.strip_suffix("_FILE").unwrap_or(it) == variable_suffix(role))
     })
 }
 
-fn is_named(asked: &Asked, key: &str, suffix: &str) -> bool {
+fn is_named(asked: &Asked, role: DirectoryRole) -> bool {
+    let key = role.key();
     let extra = asked.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
-    has_variable(asked, suffix)
+    has_variable(asked, role)
         || asked.value_of(key).is_some()
         || extra.split_whitespace().any(|it| it.split('=').next() == Some(key))
 }
