@@ -89,7 +89,7 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
     }
     match start::run(&line::source(config.clone(), overrides)) {
         Ok(()) => config.filter(|_| container::restarts()).map_or(ExitCode::SUCCESS, |config| {
-            let error = container::execute_again(&config, &[]);
+            let error = container::execute_again(&config);
             logging::say(&format!("cannot start again: {error}"));
             ExitCode::FAILURE
         }),
@@ -113,8 +113,10 @@ fn run_contained() -> ExitCode {
     match container::prepare(&variables, &container::Host::here()) {
         Ok(prepared) => {
             prepared.remarks.iter().for_each(|remark| logging::say(remark));
-            if let Some(error) = container::hide_passwords(&variables, &prepared.config) {
-                logging::say(&format!("the variables with passwords stay visible: {error}"));
+            if let Some(error) = container::adjust_environment(&variables, &prepared) {
+                logging::say(&format!(
+                    "cannot change the environment, so any passwords in it stay visible: {error}"
+                ));
             }
             run(Some(prepared.config), Vec::new())
         }

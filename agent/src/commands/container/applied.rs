@@ -1,5 +1,9 @@
 //! The settings that the server will run with, for comparison with what the variables ask for.
 
+use std::path::{Path, PathBuf};
+
+use zk_config::client::ClientEndpoints;
+use zk_config::membership::{DynamicSearch, stored_id};
 use zk_config::source::Source;
 use zk_config::{ServerConfig, names};
 
@@ -14,9 +18,25 @@ pub struct AppliedSettings {
 impl AppliedSettings {
     /// Returns `None` for a file that the server will refuse at startup.
     pub fn of(text: &[u8], variables: &Variables) -> Option<AppliedSettings> {
-        let options = keys::options(|name| variables.get(name).cloned().unwrap_or_default());
-        let source = Source { overrides: options, ..Source::default() };
-        Some(AppliedSettings { config: ServerConfig::parse(&source, text).ok()? })
+        Some(AppliedSettings { config: ServerConfig::parse(&java_options(variables), text).ok()? })
+    }
+
+    /// Returns `None` for a file that is unreadable, or that the server will refuse at startup.
+    pub fn read(file: &Path, variables: &Variables) -> Option<AppliedSettings> {
+        let source = Source { file: Some(file.to_owned()), ..java_options(variables) };
+        Some(AppliedSettings { config: ServerConfig::read(&source).ok()? })
+    }
+
+    /// Returns the data directory and the log directory, if they are valid.
+    pub fn directories(&self) -> Option<[PathBuf; 2]> {
+        self.config.directories().ok().map(Into::into)
+    }
+
+    /// Returns this server's client ports, if they are valid.
+    pub fn client_endpoints(&self) -> Option<ClientEndpoints> {
+        let members = self.config.members(DynamicSearch::Server).ok()?;
+        let id = stored_id(&self.config.data_dir().ok()??);
+        self.config.client_endpoints(&members, id).ok()
     }
 
     pub fn value(&self, key: &str) -> Option<&str> {
@@ -48,8 +68,23 @@ impl AppliedSettings {
                 .any(|key| key.name.starts_with("admin.") && self.value(key.name).is_some())
     }
 
+    /// Returns whether the settings list several servers, or refer to a dynamic file.
+    pub fn is_ensemble(&self) -> bool {
+        let values = self.config.values();
+        values.has(names::DYNAMIC_CONFIG_FILE) || values.with_prefix("server.").len() > 1
+    }
+
     pub fn has_members(&self) -> bool {
         let values = self.config.values();
         values.has(names::DYNAMIC_CONFIG_FILE) || !values.with_prefix("server.").is_empty()
+    }
+}
+
+fn java_options(variables: &Variables) -> Source {
+    let variable = |name: &str| variables.get(name).cloned().unwrap_or_default();
+    Source {
+        overrides: keys::options(variable),
+        shared_options: keys::shared_options(variable),
+        ..Source::default()
     }
 }

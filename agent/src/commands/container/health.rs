@@ -1,23 +1,22 @@
 //! `zk-agent container health`: runs `zkctl health` against the server of this container.
 //!
-//! A TLS port may require a client certificate, so a TLS-only server is checked over its Unix socket,
-//! if it has one.
+//! A TLS port may require a client certificate, so a TLS-only server is checked over its Unix
+//! socket.
 
 use std::env;
 use std::io::Error;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use zk_config::ServerConfig;
-use zk_config::client::ClientEndpoints;
-use zk_config::membership::{DynamicSearch, stored_id};
-
+use super::applied::AppliedSettings;
 use super::images::Asked;
 use super::{GENERATED_FILE, Variables, conf_dir, directories};
-use crate::settings::{Source, keys};
 
 const SOCKET: &str = "health.sock";
+
+/// The variable for the directory in which the server creates its Unix sockets.
+pub const RUNTIME_DIRECTORY: &str = "RUNTIME_DIRECTORY";
 
 /// Replaces this process with `zkctl health`. Returns only if that fails.
 pub fn execute_health_check(variables: &Variables) -> Error {
@@ -38,8 +37,11 @@ pub fn target_options(variables: &Variables) -> Option<[String; 2]> {
     {
         return None;
     }
-    let Some(plain) = endpoints(variables, &config_file(variables)?)?.plain else {
-        let socket = Path::new(variables.get("RUNTIME_DIRECTORY")?).join(SOCKET);
+    let applied = AppliedSettings::read(&config_file(variables)?, variables)?;
+    let Some(plain) = applied.client_endpoints()?.plain else {
+        let directory = configured_runtime_directory(variables)
+            .or_else(|| fallback_runtime_directory(&applied, variables))?;
+        let socket = directory.join(SOCKET);
         return Some(["--admin".to_owned(), socket.display().to_string()]);
     };
     let server = match plain.host.as_str() {
@@ -59,10 +61,23 @@ fn config_file(variables: &Variables) -> Option<PathBuf> {
     Some(data.join(GENERATED_FILE))
 }
 
-fn endpoints(variables: &Variables, file: &Path) -> Option<ClientEndpoints> {
-    let overrides = keys::options(|name| variables.get(name).cloned().unwrap_or_default());
-    let source = Source { file: Some(file.to_owned()), overrides, ..Source::default() };
-    let config = ServerConfig::read(&source).ok()?;
-    let members = config.members(DynamicSearch::Server).ok()?;
-    config.client_endpoints(&members, stored_id(&config.data_dir().ok()??)).ok()
+/// Returns a directory for the sockets of a TLS-only server that has no runtime directory.
+///
+/// The data directory is writable even with a read-only root file system. So is `/dev/shm`, but all
+/// containers of a pod share it, and would gain access to the admin socket.
+pub fn fallback_runtime_directory(
+    applied: &AppliedSettings,
+    variables: &Variables,
+) -> Option<PathBuf> {
+    if configured_runtime_directory(variables).is_some()
+        || applied.client_endpoints()?.plain.is_some()
+    {
+        return None;
+    }
+    let [data, _] = applied.directories()?;
+    Some(data.join("run"))
+}
+
+fn configured_runtime_directory(variables: &Variables) -> Option<PathBuf> {
+    env::split_paths(variables.get(RUNTIME_DIRECTORY).filter(|it| !it.is_empty())?).next()
 }

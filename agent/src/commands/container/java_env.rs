@@ -5,32 +5,30 @@
 use std::fs;
 use std::path::Path;
 
-use super::Variables;
 use super::applied::AppliedSettings;
 use crate::settings::keys::{self, key_in};
 
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
 
-/// Compares the scripts in `directory` with the file `config`, and returns a warning for each.
+/// Compares the scripts in `directory` with the settings, and returns a warning for each.
 ///
 /// # Errors
-/// If a script is unreadable, or sets a protection that the server would lack.
-pub fn check(
-    directory: &Path,
-    config: &Path,
-    variables: &Variables,
-) -> Result<Vec<String>, String> {
-    let applied = fs::read(config).ok().and_then(|text| AppliedSettings::of(&text, variables));
-    let Some(applied) = applied else { return Ok(Vec::new()) };
+/// If a script sets a protection that the server would lack.
+pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
     for script in SCRIPTS.iter().map(|name| directory.join(name)).filter(|it| it.is_file()) {
         let name = script.display();
-        let bytes = fs::read(&script).map_err(|error| {
-            format!(
-                "cannot check {name} for security settings: {error}; make it readable, or remove it"
-            )
-        })?;
+        let bytes = match fs::read(&script) {
+            Ok(bytes) => bytes,
+            // ZooKeeper also starts without a script that its user cannot read.
+            Err(error) => {
+                warnings.push(format!(
+                    "cannot read {name}: {error}; if it has security settings, {REMEDY}"
+                ));
+                continue;
+            }
+        };
         let words = server_words(&String::from_utf8_lossy(&bytes));
         let mut ignored = Vec::new();
         for (option, value) in keys::defined(&words) {

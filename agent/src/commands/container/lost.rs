@@ -2,7 +2,6 @@
 //!
 //! That happens beside a mounted zoo.cfg, and to Confluent's Java options without its other variables.
 
-use std::fs;
 use std::path::Path;
 
 use zk_config::names;
@@ -10,6 +9,7 @@ use zk_config::names;
 use super::applied::AppliedSettings;
 use super::images::Asked;
 use super::{Setting, Variables, list, refused, secure, servers, unknown};
+use crate::settings::keys;
 
 /// Checks the settings that were written from the variables.
 ///
@@ -47,11 +47,7 @@ pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
 ///
 /// # Errors
 /// A line for the operator.
-pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String> {
-    let Some(has) = fs::read(config).ok().and_then(|text| AppliedSettings::of(&text, variables))
-    else {
-        return Ok(());
-    };
+pub fn check_mounted(has: &AppliedSettings, variables: &Variables) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
         Err(refused(variable, "", &reason, "set that up in the file, or leave this out"))
@@ -69,7 +65,7 @@ pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String>
         }
     }
     let asked = Asked::by(variables, &[])?;
-    unknown::check(&asked, &has, true)?;
+    unknown::check(&asked, has, true)?;
     let get = |name: &str| asked.variables.get(name).map_or("", |it| it.trim());
     let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|it| it.split_once('='));
     let extra: Vec<_> = extra.map(|(key, it)| Setting::new(key, it, "ZOO_CFG_EXTRA")).collect();
@@ -85,4 +81,32 @@ pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String>
         return refusal(&format!("{name}_SERVERS"), "server.N");
     }
     Ok(())
+}
+
+/// Checks a `zoo.cfg` in a directory that the server does not read, and returns a warning for it.
+///
+/// # Errors
+/// If the file has members or a protection that the server would lack.
+pub fn check_unused_file(
+    directory: &Path,
+    applied: &AppliedSettings,
+) -> Result<Option<String>, String> {
+    let file = directory.join("zoo.cfg");
+    if !file.is_file() {
+        return Ok(None);
+    }
+    let name = file.display();
+    let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
+    let lost = AppliedSettings::read(&file, &Variables::new()).and_then(|unused| {
+        if unused.is_ensemble() && !applied.is_ensemble() {
+            return Some("server.N");
+        }
+        keys::all()
+            .map(|key| key.name)
+            .find(|key| unused.value(key).is_some_and(|value| applied.lacks(key, value)))
+    });
+    match lost {
+        Some(key) => Err(format!("{name} sets {key}, but the server does not read it; {remedy}")),
+        None => Ok(Some(format!("{name} has no effect; {remedy}"))),
+    }
 }

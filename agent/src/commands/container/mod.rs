@@ -2,14 +2,14 @@
 //! from the official ZooKeeper image, Bitnami's and Confluent's.
 //!
 //! Reads the environment, the files that it names, and the host's name and addresses. Writes only
-//! `conf/zoo.cfg`, password files beside it, and `myid`, all in the data directory. A `zoo.cfg` in
-//! the configuration directory overrides all variables but the id. An error about a value names its variable.
+//! `conf/zoo.cfg`, password files beside it, `myid` and `run/`, all in the data directory.
+//! A `zoo.cfg` in the configuration directory overrides all variables but the id. An error about a
+//! value names its variable.
 //!
 //! The file is rewritten at each start, so that a changed variable takes effect on an existing
 //! volume. Only a membership that reconfigs have made is kept.
 
 mod variables;
-mod passwords;
 mod servers;
 mod secure;
 mod list;
@@ -22,27 +22,30 @@ mod unknown;
 mod lost;
 mod java_env;
 mod health;
+mod passwords;
 mod voters;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use zk_config::membership::stored_id;
+use zk_config::stored_data::AGENT_SUBDIRECTORY;
 use zk_core::members::LENIENT;
 use zk_wire::ensemble::Server;
 use zk_wire::properties::Document;
 
 use crate::disk::files::{self, create_dirs, io_error};
 use crate::settings::files::without_mark;
+use crate::settings::keys;
 use crate::settings::load::load_bytes;
 use crate::settings::values::{Origin, Refusal};
-use crate::settings::{Source, keys, offline};
+use applied::AppliedSettings;
 pub use health::execute_health_check;
 use images::Asked;
 pub use list::{follow_list, restarts};
-pub use passwords::{execute_again, hide_passwords};
+pub use passwords::{adjust_environment, execute_again};
 pub use voters::await_list;
 
 /// The environment variables.
@@ -50,6 +53,9 @@ pub type Variables = BTreeMap<String, String>;
 
 /// The default directory of a mounted configuration file.
 const CONF_DIR: &str = "/conf";
+
+/// The configuration directory of Bitnami's image.
+const BITNAMI_CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
 
 /// The generated configuration file, relative to the data directory.
 const GENERATED_FILE: &str = "conf/zoo.cfg";
@@ -73,9 +79,15 @@ pub struct Prepared {
     pub config: PathBuf,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
+    /// The directory for the server's sockets, if it must be added to the environment.
+    runtime_directory: Option<PathBuf>,
 }
 
 impl Prepared {
+    fn new(config: PathBuf, remarks: Vec<String>) -> Prepared {
+        Prepared { config, remarks, runtime_directory: None }
+    }
+
     fn with_remark(mut self, remark: String) -> Prepared {
         self.remarks.push(remark);
         self
@@ -207,16 +219,40 @@ fn read(path: &Path) -> Option<String> {
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let directory = conf_dir(variables);
     let mounted = directory.join("zoo.cfg");
-    let mut prepared = if mounted.is_file() {
-        use_mounted(mounted, variables)?
+    let is_mounted = mounted.is_file();
+    let mut prepared = if is_mounted {
+        let remarks = images::beside_a_file(variables, &mounted);
+        Prepared::new(mounted, remarks)
     } else {
         generate(variables, host, &[])?
     };
-    prepared.remarks.extend(java_env::check(directory, &prepared.config, variables)?);
-    let source = Source { file: Some(prepared.config.clone()), ..Source::default() };
-    if let Ok(settings) = offline::load(&source, false) {
-        ownership::check(&settings.data_dir)?;
-        ownership::check(&settings.log_dir)?;
+    // The server itself reports an invalid file, invalid directories and a missing ID.
+    let Some(applied) = AppliedSettings::read(&prepared.config, variables) else {
+        return Ok(prepared);
+    };
+    if is_mounted {
+        lost::check_mounted(&applied, variables)?;
+    } else {
+        prepared.remarks.extend(lost::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
+    }
+    for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
+        prepared.remarks.extend(java_env::check(scripts, &applied)?);
+    }
+    let Some([data, log]) = applied.directories() else { return Ok(prepared) };
+    for used in BTreeSet::from([&data, &log]) {
+        ownership::check(used)?;
+        prepared.remarks.extend(volumes::missing_volume_warning(used));
+    }
+    if is_mounted {
+        prepared.remarks.extend(write_first_id(&data, variables).err());
+    }
+    if let Some(runtime) = health::fallback_runtime_directory(&applied, variables) {
+        match create_dirs(&runtime) {
+            Ok(()) => prepared.runtime_directory = Some(runtime),
+            Err(error) => {
+                prepared.remarks.push(failed(&runtime, health::RUNTIME_DIRECTORY, &error))
+            }
+        }
     }
     Ok(prepared)
 }
@@ -224,14 +260,6 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
 fn conf_dir(variables: &Variables) -> &Path {
     let named = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
     Path::new(named.unwrap_or(CONF_DIR))
-}
-
-fn use_mounted(config: PathBuf, variables: &Variables) -> Result<Prepared, String> {
-    lost::check_mounted(&config, variables)?;
-    let mut remarks = images::beside_a_file(variables, &config);
-    // A server that needs an ID and has none reports that at startup.
-    remarks.extend(write_id_beside(&config, variables).err());
-    Ok(Prepared { config, remarks })
 }
 
 /// Generates the configuration file from the variables, without the `rejected` settings.
@@ -300,7 +328,7 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     if before.as_deref() != Some(&text) {
         write_settings(&config, &text)?;
     }
-    Ok(Prepared { config, remarks: [asked.remarks, secure.remarks].concat() })
+    Ok(Prepared::new(config, [asked.remarks, secure.remarks].concat()))
 }
 
 /// Confluent's image opens only the ports that are named.
@@ -333,18 +361,15 @@ fn unusable_confluent_id(given: &Variables, asked: &Asked, data: &Path) -> Optio
 }
 
 /// Gives a new data directory of a mounted file its `myid`, as the official image does.
-fn write_id_beside(config: &Path, variables: &Variables) -> Result<(), String> {
-    let source = Source { file: Some(config.to_owned()), ..Source::default() };
-    // The start reports what is wrong with the file.
-    let Ok(data) = offline::load(&source, false).map(|it| it.data_dir) else { return Ok(()) };
+fn write_first_id(data: &Path, variables: &Variables) -> Result<(), String> {
     let path = data.join("myid");
-    if path.exists() || data.join("zk-agent").exists() {
+    if path.exists() || data.join(AGENT_SUBDIRECTORY).exists() {
         return Ok(());
     }
     let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
     let other = get("ZOO_SERVER_ID").or(get(CONFLUENT_ID));
     let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
-    let written = create_dirs(&data).and_then(|()| write_text(&path, &format!("{id}\n")));
+    let written = create_dirs(data).and_then(|()| write_text(&path, &format!("{id}\n")));
     written.map_err(|error| failed(&path, "ZOO_MY_ID", &error))
 }
 

@@ -5,13 +5,14 @@ use std::path::Path;
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, getegid, geteuid};
+use zk_config::stored_data::AGENT_SUBDIRECTORY;
 
 /// Checks that the server may create its files in a data or log directory.
 ///
 /// # Errors
 /// A message with the owner and the remedy.
 pub fn check(directory: &Path) -> Result<(), String> {
-    let files = directory.join("zk-agent");
+    let files = directory.join(AGENT_SUBDIRECTORY);
     let Some(existing) = files.ancestors().find(|it| it.exists()) else { return Ok(()) };
     match remedy(existing) {
         Some(remedy) if access(existing, AccessFlags::W_OK) == Err(Errno::EACCES) => {
@@ -23,22 +24,36 @@ pub fn check(directory: &Path) -> Result<(), String> {
 
 /// Returns the remedy if `path`, or its nearest existing parent, belongs to another user.
 pub fn remedy(path: &Path) -> Option<String> {
-    remedy_for(path, geteuid().as_raw(), getegid().as_raw())
-}
-
-fn remedy_for(path: &Path, user: u32, group: u32) -> Option<String> {
     // If only the root directory exists, no volume is mounted.
     let mut parents = path.ancestors().filter(|it| it.parent().is_some());
     let (existing, metadata) = parents.find_map(|it| Some((it, it.metadata().ok()?)))?;
-    let owner = metadata.uid();
-    (owner != user).then(|| {
-        format!(
-            "{} belongs to user {owner}, but the container runs as user {user}; run \
-             `chown -R {user}:{group}` on the volume, or add `user: \"{owner}:{}\"` to the service",
-            existing.display(),
-            metadata.gid()
-        )
-    })
+    let owner = UserAndGroup { user: metadata.uid(), group: metadata.gid() };
+    let server = UserAndGroup { user: geteuid().as_raw(), group: getegid().as_raw() };
+    remedy_for(existing, owner, server)
+}
+
+#[derive(Clone, Copy)]
+struct UserAndGroup {
+    user: u32,
+    group: u32,
+}
+
+fn remedy_for(path: &Path, owner: UserAndGroup, server: UserAndGroup) -> Option<String> {
+    let UserAndGroup { user, group } = server;
+    if owner.user == user {
+        return None;
+    }
+    let chown = format!(
+        "{} belongs to user {}, but the container runs as user {user}; run \
+         `chown -R {user}:{group}` on the volume",
+        path.display(),
+        owner.user
+    );
+    // Running the server as root would drop a protection.
+    if owner.user == 0 {
+        return Some(chown);
+    }
+    Some(format!("{chown}, or add `user: \"{}:{}\"` to the service", owner.user, owner.group))
 }
 
 #[cfg(test)]
@@ -46,13 +61,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_remedy_names_both_users() {
-        let volume = tempfile::tempdir().unwrap();
-        let path = volume.path().join("data/conf");
-        let owner = geteuid().as_raw();
-        assert_eq!(remedy_for(&path, owner, 7), None);
-        let remedy = remedy_for(&path, owner + 1, 7).unwrap();
-        assert!(remedy.contains(&format!("chown -R {}:7", owner + 1)), "{remedy}");
-        assert!(remedy.contains(&format!("user: \"{owner}:")), "{remedy}");
+    fn the_remedy_suggests_running_as_the_owner_unless_that_is_root() {
+        let server = UserAndGroup { user: 1000, group: 7 };
+        let owned_by = |user| remedy_for(Path::new("/v"), UserAndGroup { user, group: 0 }, server);
+        assert_eq!(owned_by(1000), None);
+        assert!(owned_by(1001).unwrap().contains("user: \"1001:0\""));
+        assert!(owned_by(0).unwrap().ends_with("`chown -R 1000:7` on the volume"));
     }
 }

@@ -1,7 +1,7 @@
-//! Removes variables with passwords from the process's environment.
+//! Executes the server again in order to change its environment.
 //!
-//! Its user can read the initial environment of a process. Once the settings are written, these
-//! variables are not needed, so the process executes itself again without them.
+//! Its user can read the initial environment of a process, so variables with passwords are removed
+//! once the settings are written. A TLS-only server also gets a runtime directory this way.
 
 use std::io::Error;
 use std::os::unix::process::CommandExt;
@@ -10,28 +10,42 @@ use std::process::Command;
 
 use zk_wire::properties::is_secret;
 
-use super::Variables;
+use super::health::RUNTIME_DIRECTORY;
+use super::{Prepared, Variables};
 
-/// Executes this program again with `config` if a variable holds a password. Returns `None` if none
-/// does, or the error of `exec`.
-pub fn hide_passwords(variables: &Variables, config: &Path) -> Option<Error> {
+/// Executes this program again if its environment has to change. Returns `None` if it does not, or
+/// the error of `exec`.
+pub fn adjust_environment(variables: &Variables, prepared: &Prepared) -> Option<Error> {
     let names = secrets(variables);
-    (!names.is_empty()).then(|| execute_again(config, &names))
-}
-
-/// Replaces this process by a server with `config`, without the variables `names`.
-pub fn execute_again(config: &Path, names: &[&str]) -> Error {
-    // Use the real path: the kernel names a process after its last part.
-    let program = match std::env::current_exe() {
-        Ok(program) => program,
-        Err(error) => return error,
+    if names.is_empty() && prepared.runtime_directory.is_none() {
+        return None;
+    }
+    let mut command = match server_command(&prepared.config) {
+        Ok(command) => command,
+        Err(error) => return Some(error),
     };
-    let mut command = Command::new(program);
-    command.arg("--config").arg(config);
     for name in names {
         command.env_remove(name);
     }
-    command.exec()
+    if let Some(directory) = &prepared.runtime_directory {
+        command.env(RUNTIME_DIRECTORY, directory);
+    }
+    Some(command.exec())
+}
+
+/// Replaces this process by a server with `config`.
+pub fn execute_again(config: &Path) -> Error {
+    match server_command(config) {
+        Ok(mut command) => command.exec(),
+        Err(error) => error,
+    }
+}
+
+fn server_command(config: &Path) -> Result<Command, Error> {
+    // Use the real path: the kernel names a process after its last part.
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg("--config").arg(config);
+    Ok(command)
 }
 
 /// The variables of the container that hold a password, by their name or as a line of the settings.

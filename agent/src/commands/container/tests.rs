@@ -496,6 +496,19 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
 }
 
 #[test]
+fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
+    let volume = Volume::new();
+    let applied = AppliedSettings::of(b"dataDir=/d\n", &Variables::new()).unwrap();
+    let check = |text: &str| {
+        fs::write(volume.0.path().join("zoo.cfg"), text).unwrap();
+        lost::check_unused_file(volume.0.path(), &applied)
+    };
+    assert!(check("tickTime=500\n").unwrap().unwrap().contains("has no effect"));
+    assert!(check("sessionRequireClientSASLAuth=true\n").unwrap_err().contains("ZOO_CONF_DIR="));
+    assert!(check(&THREE.replace(' ', "\n")).unwrap_err().contains("server.N"));
+}
+
+#[test]
 fn the_health_check_follows_the_configured_port() {
     let volume = Volume::new();
     let mut variables = Variables::new();
@@ -506,6 +519,7 @@ fn the_health_check_follows_the_configured_port() {
     assert_eq!(health::target_options(&variables).unwrap(), ["--servers", "localhost:22181"]);
     volume.store("c/zoo.cfg");
     fs::write(volume.0.path().join("c/zoo.cfg"), "dataDir=/d\nsecureClientPort=2281\n").unwrap();
+    assert_eq!(health::target_options(&variables).unwrap(), ["--admin", "/d/run/health.sock"]);
     variables.insert("RUNTIME_DIRECTORY".to_owned(), "/run".to_owned());
     assert_eq!(health::target_options(&variables).unwrap(), ["--admin", "/run/health.sock"]);
     variables.insert("ZKCTL_SERVERS".to_owned(), "localhost:7".to_owned());

@@ -23,17 +23,14 @@ pub struct MountedVolumes {
 impl MountedVolumes {
     /// Inspects the mounts of this process.
     pub fn find() -> Option<MountedVolumes> {
-        Self::parse(&String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?))
+        Self::parse(&read_mountinfo()?)
     }
 
     fn parse(mountinfo: &str) -> Option<MountedVolumes> {
         let layouts = LAYOUTS.into_iter().map(|[top, data, log]| {
             let mounted = |directory: &str| {
-                let mut points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4));
-                points
-                    .any(|it| {
-                        Path::new(it).starts_with(top) && Path::new(directory).starts_with(it)
-                    })
+                mount_points(mountinfo)
+                    .any(|it| it.starts_with(top) && Path::new(directory).starts_with(it))
                     .then(|| PathBuf::from(directory))
             };
             MountedVolumes { data: mounted(data), log: mounted(log) }
@@ -91,6 +88,30 @@ impl MountedVolumes {
         }
         Ok([data, log])
     }
+}
+
+/// Warns of a directory that the image provides as a mount point, if nothing is mounted there.
+pub fn missing_volume_warning(directory: &Path) -> Option<String> {
+    lacks_volume(directory, &read_mountinfo()?).then(|| {
+        format!(
+            "{} is not on a volume; mount one there, or its data is lost when the container is \
+             removed",
+            directory.display()
+        )
+    })
+}
+
+fn lacks_volume(directory: &Path, mountinfo: &str) -> bool {
+    LAYOUTS.iter().any(|[top, ..]| directory.starts_with(top))
+        && !mount_points(mountinfo).any(|it| it != Path::new("/") && directory.starts_with(it))
+}
+
+fn read_mountinfo() -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?).into_owned())
+}
+
+fn mount_points(mountinfo: &str) -> impl Iterator<Item = &Path> {
+    mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new)
 }
 
 fn stored(directory: &Path) -> StoredData {
@@ -151,6 +172,13 @@ mod tests {
         assert_eq!(choose(&["data/zk-agent/identity"], true).unwrap(), "data datalog");
         assert_eq!(choose(&["datalog/version-2/log.1"], true).unwrap(), "data datalog");
         assert!(choose(&["d/version-2/snapshot.0"], false).is_err());
+    }
+
+    #[test]
+    fn the_root_file_system_is_not_a_volume() {
+        let mountinfo = "1 0 0:1 / / rw\n2 1 8:1 /v /var/lib/zookeeper/data rw\n";
+        assert!(lacks_volume(Path::new("/var/lib/zookeeper/log"), mountinfo));
+        assert!(!lacks_volume(Path::new("/var/lib/zookeeper/data"), mountinfo));
     }
 
     #[test]
