@@ -11,7 +11,7 @@ image:
 imagePullSecrets: []
 
 # The name of a new ensemble, if this chart is a dependency of another chart. Default: the name of the release.
-fullnameOverride: ""
+ensembleName: ""
 
 clusterDomain: cluster.local
 

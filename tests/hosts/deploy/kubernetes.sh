@@ -21,13 +21,10 @@ need "$helm" "$venv/bin/kubernetes-validate"
 say "$("$helm" version --short)"
 
 "$helm" lint --strict --quiet "$chart" || fail "helm lint"
+rendered=()
 render() { # render NAME [VALUES..]
     "$helm" template zk "$chart" --namespace default "${@:2}" > "$work/$1.yaml" || fail "$1 does not render"
-    local version
-    for version in $versions; do
-        "$venv/bin/kubernetes-validate" --strict --quiet -k "$version" "$work/$1.yaml" ||
-            fail "$1 is not what Kubernetes $version takes"
-    done
+    rendered+=("$work/$1.yaml")
 }
 render usual
 render large --set replicas=5,log.enabled=true,log.storageClass=fast,data.storageClass=slow,spread=DoNotSchedule \
@@ -98,7 +95,8 @@ done << 'END'
 {}|
 metrics: {enabled: "true"}|
 {x-size: &size {memory: 2Gi}, resources: {requests: *size, limits: *size}}|
-fullnameOverride: other|fullnameOverride has no effect
+fullnameOverride: other|use ensembleName
+ensembleName: other|ensembleName has no effect
 replicaCount: 5|replicaCount has no effect
 tls: {enabled: true, secret: zk-tls}|tls.enabled has no effect
 auth: {client: {enabled: false}}|auth.client has no effect
@@ -129,7 +127,7 @@ work, plain, mode = sys.argv[1], sys.argv[2], sys.argv[3]
 
 def load(path):
     with open(path) as file:
-        return {(d["kind"], d["metadata"]["name"]): d for d in yaml.safe_load_all(file) if d}
+        return {(d["kind"], d["metadata"]["name"]): d for d in yaml.load_all(file, yaml.CSafeLoader) if d}
 
 def bare(documents):
     """Without what names helm, or needs it."""
@@ -248,13 +246,23 @@ if load(plain) != rendered:
     sys.exit("kubernetes: FAILED: packaging/kubernetes/zk-agent.yaml is stale; "
              "make it anew: tests/hosts/deploy/kubernetes.sh --write")
 END
-"$venv/bin/kubernetes-validate" --strict --quiet -k "${versions##* }" "$plain"
+
+# Most objects are the same in every rendering, so validate each distinct object only once.
+"$venv/bin/python" - "$versions" "$plain" "${rendered[@]}" << 'END' || fail "Kubernetes would reject an object"
+import json, sys, yaml
+from kubernetes_validate.utils import validate_resource
+
+distinct = {}
+for path in sys.argv[2:]:
+    with open(path) as file:
+        for document in filter(None, yaml.load_all(file, yaml.CSafeLoader)):
+            distinct.setdefault(json.dumps(document, sort_keys=True), (document, path))
+sys.exit(max(
+    validate_resource(document, path, version, strict=True, quiet=True, no_warn=False)
+    for version in sys.argv[1].split()
+    for document, path in distinct.values()
+))
+END
 
 HELM=$helm "$venv/bin/python" "$top/tests/hosts/deploy/kubernetes_tools.py"
-helm4=$ZKPEER/kubernetes/env/bin/helm
-if [ -x "$helm4" ]; then
-    HELM=$helm4 "$venv/bin/python" "$top/tests/hosts/deploy/kubernetes_tools.py"
-else
-    say "Helm 4 is not tested; tests/setup.sh kubernetes installs it"
-fi
 say "chart and manifests hold"

@@ -1,4 +1,4 @@
-"""Renders the chart as Flux, Argo CD, a parent chart and an upgrade do. kubernetes.sh runs this with each $HELM."""
+"""Renders the chart as Flux, Argo CD, a parent chart and an upgrade do. $HELM names the program."""
 
 import json
 import os
@@ -68,20 +68,21 @@ class ChartTests(unittest.TestCase):
 
     def test_two_dependencies_share_no_name_or_selector(self) -> None:
         self.use_parent("a", "b")
-        objects = self.render("a.fullnameOverride=one,b.fullnameOverride=two,a.backup.schedule=@daily,a.backup.claim=c")
+        objects = self.render("a.ensembleName=one,b.ensembleName=two,a.backup.schedule=@daily,a.backup.claim=c")
         self.assertEqual(set(objects["StatefulSet"]), {"one", "two"})
         self.assertNotRegex(json.dumps(objects), r"\bzk\b(?!-agent)")
         self.assertRaisesRegex(RenderError, "two ensembles are named zk", self.render)
-        self.assertRaisesRegex(RenderError, "lowercase", self.render, "a.fullnameOverride=One")
+        self.assertRaisesRegex(RenderError, "lowercase", self.render, "a.ensembleName=One")
 
     def test_existing_ensembles_keep_their_names(self) -> None:
-        direct = self.render("fullnameOverride=ignored")["StatefulSet"]["zk"]["spec"]
+        direct = self.render("ensembleName=ignored")["StatefulSet"]["zk"]["spec"]
         self.use_parent("a")
         installed = self.render()
         self.assertEqual(installed["StatefulSet"]["zk"]["spec"], direct)
+        self.assertEqual(self.render("a.fullnameOverride=ignored"), installed)
         self.pretend_installed(installed)
         self.use_parent("a", "b")
-        upgraded = self.render("a.fullnameOverride=one,b.fullnameOverride=two")
+        upgraded = self.render("a.ensembleName=one,b.ensembleName=two")
         self.assertEqual(upgraded["StatefulSet"]["zk"]["spec"], direct)
         self.pretend_installed(upgraded)
         self.assertEqual(set(self.render()["StatefulSet"]), {"zk", "two"})

@@ -1,21 +1,24 @@
 {{- /*
 The name of the ensemble, from which all object names and selectors derive. A new name would mean new, empty volumes,
 so a running ensemble keeps its name. The result is cached in the context, to query the cluster only once.
+
+The value is not called fullnameOverride, because released charts ignore that value. `helm template` cannot see a running
+ensemble, so it would rename every ensemble whose values happen to contain one.
 */ -}}
 {{- define "zk.name" -}}
-{{- if not (hasKey . "ensembleName") -}}
+{{- if not (hasKey . "cachedName") -}}
 {{- $name := .Release.Name -}}
 {{- if contains "/charts/" .Template.BasePath -}}
 {{- $name = include "zk.dependencyName" . -}}
 {{- end -}}
-{{- $_ := set . "ensembleName" $name -}}
+{{- $_ := set . "cachedName" $name -}}
 {{- end -}}
-{{- .ensembleName -}}
+{{- .cachedName -}}
 {{- end }}
 
 {{- /* .Chart.Name is the dependency's alias, so the chart label distinguishes the ensembles of one release. */ -}}
 {{- define "zk.dependencyName" -}}
-{{- $requested := .Values.fullnameOverride | default .Release.Name | toString -}}
+{{- $requested := .Values.ensembleName | default .Release.Name | toString -}}
 {{- $chartPattern := printf `^%s-v?[0-9]+\.` (regexQuoteMeta .Chart.Name) -}}
 {{- $running := list -}}
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
@@ -28,12 +31,12 @@ so a running ensemble keeps its name. The result is cached in the context, to qu
 {{- if has $requested $running -}}
 {{- $requested -}}
 {{- else if gt (len $running) 1 -}}
-{{- fail (printf "fullnameOverride: cannot tell whether %s is new or renames one of %s; keep the name, or give a new dependency its own alias" $requested (join ", " $running)) -}}
+{{- fail (printf "ensembleName: cannot tell whether %s is new or renames one of %s; keep the name, or give a new dependency its own alias" $requested (join ", " $running)) -}}
 {{- else if $running -}}
 {{- first $running -}}
 {{- else if or (eq $requested .Release.Name) (regexMatch "^[a-z]([-a-z0-9]{0,43}[a-z0-9])?$" $requested) -}}
 {{- $requested -}}
 {{- else -}}
-{{- fail (printf "fullnameOverride=%s: use at most 45 lowercase letters, digits and hyphens, starting with a letter" $requested) -}}
+{{- fail (printf "ensembleName=%s: use at most 45 lowercase letters, digits and hyphens, starting with a letter" $requested) -}}
 {{- end -}}
 {{- end }}

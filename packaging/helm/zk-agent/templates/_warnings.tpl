@@ -6,7 +6,7 @@
     "restore" "metrics" "data" "log" "resources" "maxUnavailable" "handOver" "terminationGracePeriod"
     "networkPolicy" "service" "spread" "zoneSpread" "serviceAccountName" "nodeSelector" "tolerations"
     "podAnnotations" "podLabels" "affinity" "priorityClassName" "podSecurityContext" "securityContext"
-    "assignedUser" "runVolume" "extraEnv" "extraVolumes" "extraVolumeMounts" "fullnameOverride" "jobPodLabels"
+    "assignedUser" "runVolume" "extraEnv" "extraVolumes" "extraVolumeMounts" "ensembleName" "jobPodLabels"
     "jobPodAnnotations")
   "image" (list "repository" "tag" "pullPolicy")
   "tls" (list "secret" "certificate" "ca" "port" "clientAuth" "plain" "quorum")
@@ -34,11 +34,12 @@
 {{- range $section, $keys := include "zk.unknownValues" . | fromJson }}
 {{- range $keys }}
 WARNING: {{ list $section . | compact | join "." }} has no effect, because the chart has no such value.
+{{- if eq . "fullnameOverride" }} To name a new dependency, use ensembleName.{{ end }}
 {{- end }}
 {{- end }}
 
-{{- if and .Values.fullnameOverride (ne (toString .Values.fullnameOverride) (include "zk.name" .)) }}
-WARNING: fullnameOverride has no effect, because it only names a new ensemble that is a dependency of another chart.
+{{- if and .Values.ensembleName (ne (toString .Values.ensembleName) (include "zk.name" .)) }}
+WARNING: ensembleName has no effect, because it only names a new ensemble that is a dependency of another chart.
 {{- end }}
 
 {{- range $section := list "log" "metrics" "networkPolicy" }}

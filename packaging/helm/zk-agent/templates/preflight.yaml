@@ -4,7 +4,7 @@
 {{- /* All charts of a release share the .Release map, so each ensemble records its name there. */ -}}
 {{- $key := print "zk-agent/" $name -}}
 {{- if hasKey .Release $key -}}
-{{- fail (printf "two ensembles are named %s; give each dependency its own alias and fullnameOverride" $name) -}}
+{{- fail (printf "two ensembles are named %s; give each dependency its own alias and ensembleName" $name) -}}
 {{- end -}}
 {{- $_ := set .Release $key true -}}
 
