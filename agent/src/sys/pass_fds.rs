@@ -16,8 +16,12 @@ const PER_MESSAGE_MAX: usize = 253;
 /// Descriptors in one pair. With the default size of its buffer it takes 278 messages.
 const PER_PAIR_MAX: usize = 50_000;
 
-/// Sends copies of the descriptors into pairs of sockets, and returns the receiving ends. The copies stay
-/// open until they are received, or the last descriptor of their end is closed.
+/// Sends copies of the descriptors into pairs of sockets, and returns both ends of each pair. The
+/// copies stay open until they are received, or the last descriptor of their receiving end is
+/// closed.
+///
+/// Closing the sending end would make the receiving end hang up, and systemd before version 246
+/// discards a stored descriptor that hangs up.
 ///
 /// # Errors
 /// When the kernel refuses a pair or a message.
@@ -32,7 +36,7 @@ pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
             sendmsg::<()>(sender.as_raw_fd(), &bytes, &rights, MsgFlags::empty(), None)?;
             first += message.len() as u32;
         }
-        ends.push(end);
+        ends.extend([sender, end]);
     }
     Ok(ends)
 }
@@ -120,6 +124,19 @@ mod tests {
         UnixStream::from(taken.remove(PER_MESSAGE_MAX)).read_to_string(&mut text).unwrap();
         assert_eq!(text, "meanwhile");
         assert!(unpark(&ends).unwrap().is_empty(), "they are taken once");
+    }
+
+    #[test]
+    fn no_end_hangs_up() {
+        use std::os::fd::AsFd;
+
+        use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+
+        let null = File::open("/dev/null").unwrap();
+        for end in &park(&[null.as_raw_fd()]).unwrap() {
+            let mut polled = [PollFd::new(end.as_fd(), PollFlags::empty())];
+            assert_eq!(poll(&mut polled, PollTimeout::ZERO), Ok(0));
+        }
     }
 
     #[test]
