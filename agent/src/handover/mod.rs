@@ -1,7 +1,7 @@
 //! Carries the connections of clients from a stopping process to the next one.
 //!
-//! The service manager keeps two things meanwhile. `state` is a sealed file in memory. `connection` is the
-//! end of a pair of sockets in which the clients' sockets wait: systemd compares each descriptor that it
+//! The service manager keeps two things meanwhile. `state` is a sealed file in memory. `connection` is
+//! a pair of sockets in which the clients' sockets wait: systemd compares each descriptor that it
 //! stores with all earlier ones, so it gets none of them directly.
 //!
 //! Nothing here shuts a socket down. Whatever goes wrong, the last descriptor of a connection is closed,
@@ -104,6 +104,13 @@ impl Arrived {
             conns
         })?;
         Ok(Arrived { state, loaded, keeper, count })
+    }
+
+    /// Closes all connections and logs the reason.
+    pub fn discard(self, reason: &str) {
+        drop(self.loaded);
+        drop(self.keeper.join().expect("a panic aborts the process"));
+        warn(self.count, reason);
     }
 
     /// The data of the directory with this id is loaded.

@@ -178,19 +178,27 @@ impl PassedSockets {
         if let Some(at) = self.sockets.iter().position(fits) {
             return Listener::passed(self.sockets.remove(at).1, Some(backlog));
         }
-        // An unwanted kept socket may block the wanted address. Closing it here is not enough,
-        // because the service manager still holds it.
+        // An unwanted kept socket may block the wanted address.
         self.sockets.retain(|(other, fd)| {
             let in_the_way = other.starts_with(KEPT)
                 && (other.strip_prefix(KEPT) == Some(name)
                     || address_of(fd).is_some_and(|address| address.port() == wanted.port()));
             if in_the_way {
-                // This stops the listening in all processes; it may have stopped already.
-                let _ = shutdown(fd.as_raw_fd(), Shutdown::Both);
+                stop_listening(fd);
             }
             !in_the_way
         });
         Listener::bind(wanted, backlog)
+    }
+
+    /// Closes all kept listeners, so that their ports are opened again. Returns their number.
+    pub fn close_kept(&mut self) -> usize {
+        let mut count = 0;
+        for (_, fd) in self.sockets.extract_if(.., |(name, _)| name.starts_with(KEPT)) {
+            stop_listening(&fd);
+            count += 1;
+        }
+        count
     }
 
     /// The names of the kept sockets, which the service manager may drop once those in use are
@@ -204,6 +212,12 @@ impl PassedSockets {
         let units = self.sockets.iter().filter(|(name, _)| !name.starts_with(KEPT));
         units.map(|(name, fd)| (name.as_str(), address_of(fd)))
     }
+}
+
+/// Frees a listener's address. Closing it is not enough, because the service manager also holds it.
+fn stop_listening(fd: &OwnedFd) {
+    // It may have stopped already.
+    let _ = shutdown(fd.as_raw_fd(), Shutdown::Both);
 }
 
 fn listens(fd: &OwnedFd) -> bool {
@@ -267,6 +281,15 @@ mod tests {
         let _client = std::net::TcpStream::connect(address).unwrap();
         assert!(listener.accept(0).unwrap().is_some(), "nobody else takes it");
         drop(held);
+    }
+
+    #[test]
+    fn closing_the_kept_sockets_spares_socket_units() {
+        let sockets = ["kept-client", "kept-quorum", "kept-election", "secure"].map(listening);
+        let copies = sockets.iter().map(|(name, fd, _)| (name.clone(), fd.try_clone().unwrap()));
+        let mut passed = PassedSockets::new(copies.collect()).unwrap();
+        assert_eq!(passed.close_kept(), 3);
+        assert_eq!(sockets.map(|(_, fd, _)| listens(&fd)), [false, false, false, true]);
     }
 
     #[test]

@@ -5,4 +5,5 @@ pub mod logging;
 pub mod audit;
 pub mod systemd;
 pub mod memory;
+pub mod network_restrictions;
 pub mod reload_result;

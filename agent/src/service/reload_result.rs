@@ -14,8 +14,7 @@ pub type Outcome = Result<Vec<String>, String>;
 
 /// The path of the result; `None` without `$RUNTIME_DIRECTORY`.
 pub fn file() -> Option<PathBuf> {
-    let list = std::env::var_os("RUNTIME_DIRECTORY").filter(|list| !list.is_empty())?;
-    Some(std::env::split_paths(&list).next()?.join("reload"))
+    Some(super::systemd::runtime_directory()?.join("reload"))
 }
 
 /// Stores the result of this process's reload number `count`.

@@ -4,6 +4,7 @@
 //! no reason to fail.
 
 use std::os::fd::BorrowedFd;
+use std::path::PathBuf;
 
 use sd_notify::NotifyState;
 
@@ -99,7 +100,7 @@ impl Systemd {
     /// When the message cannot be sent.
     pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) -> std::io::Result<()> {
         if self.listens && !fds.is_empty() {
-            // The manager would drop a descriptor that hangs up, as the end of a pair does.
+            // The manager would drop a descriptor that hangs up.
             let states =
                 [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
             sd_notify::notify_with_fds(&states, fds)?;
@@ -208,6 +209,12 @@ impl Progress<'_> {
             self.systemd.long_step(&line);
         }
     }
+}
+
+/// Returns the first directory in `$RUNTIME_DIRECTORY`, if the variable is set.
+pub fn runtime_directory() -> Option<PathBuf> {
+    let list = std::env::var_os("RUNTIME_DIRECTORY").filter(|list| !list.is_empty())?;
+    std::env::split_paths(&list).next()
 }
 
 /// Triggers the watchdog at once, after a panic in any thread.

@@ -192,7 +192,8 @@ pub fn assemble(
     let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
     let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
     let handed_over = std::mem::take(&mut passed.handed_over);
-    let arrived = Arrived::take(handed_over, &Admission::of(&settings), descriptors);
+    let mut arrived = Arrived::take(handed_over, &Admission::of(&settings), descriptors);
+    ports::apply_restrictions(&mut passed, &mut arrived);
     // Before recovery, which may take long, so that a port in use is reported at once.
     let ports = open_ports(&settings, &mut passed)?;
     let (address, secure_address) = (ports.main.address(), ports.secure_address());

@@ -7,14 +7,33 @@ use mio::Poll;
 
 use super::{Failure, system};
 use crate::admin::port::{self, Listening};
+use crate::handover::Arrived;
 use crate::log_events::SOCKET_UNUSED;
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::clients::Handshakes;
 use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
+use crate::service::network_restrictions::NetworkRestrictions;
 use crate::service::systemd::Systemd;
 use crate::settings::own_id::own_addresses;
 use crate::settings::{PeerSettings, PortKind, Settings};
 use crate::worker::Wake;
+
+/// Closes the previous process's sockets if the unit's network restrictions have changed.
+pub(super) fn apply_restrictions(passed: &mut PassedSockets, arrived: &mut Option<Arrived>) {
+    let Some(restrictions) = NetworkRestrictions::from_environment() else { return };
+    if !restrictions.have_changed() {
+        return;
+    }
+    let reason = "the unit's network restrictions have changed or cannot apply to kept sockets";
+    if let Some(connections) = arrived.take() {
+        connections.discard(reason);
+    }
+    let listeners = passed.close_kept();
+    if listeners > 0 {
+        log::info!("sockets: reopening listeners={listeners} reason={reason:?}");
+    }
+    restrictions.record();
+}
 
 /// Opens the ports for clients: with TLS, without, or both.
 pub(super) fn open_ports(
