@@ -8,6 +8,7 @@
 //! | [`clients::conn::OUTPUT_SOFT_BYTES`] queued for a client | 1 MiB | its requests are not read |
 //! | [`clients::conn::OUTPUT_HARD_BYTES`] queued before one more reply | 16 MiB | closed, session lives |
 //! | [`clients::OUTPUT_TOTAL_BYTES`] queued for all | 1 GiB | clients above 1 MiB are closed |
+//! | unread replies of all, with socket buffers | 1/4 of a memory limit | requests wait, then slow readers are closed |
 //! | [`clients::INPUT_TOTAL_BYTES`] of unfinished frames | 256 MiB | a client that needs more is closed |
 //! | [`clients::client_port::OVERSIZED_BYTES_MAX`] of a frame | 64 MiB | closed |
 //! | [`clients::REQUESTS_PER_TURN_MAX`] of a client in a turn | 1024 | the others go first |

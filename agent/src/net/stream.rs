@@ -3,6 +3,7 @@
 //! The one place that handles readiness, short reads and the orderly end of TLS. It never blocks.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::os::fd::AsFd;
 
 use mio::event::Event;
 use mio::net::TcpStream;
@@ -206,6 +207,12 @@ impl Stream {
             let _ = sealed.flush(&mut self.socket);
         }
     }
+}
+
+/// Makes the next close send a reset, which discards unsent data and notifies the peer at once.
+pub fn reset_on_close(socket: &impl AsFd) {
+    let linger = libc::linger { l_onoff: 1, l_linger: 0 };
+    let _ = setsockopt(socket, sockopt::Linger, &linger);
 }
 
 /// `WouldBlock` means that the socket is full; any other error ends the connection.

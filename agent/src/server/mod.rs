@@ -164,6 +164,7 @@ impl Server {
         }
         self.flush_peers();
         self.clients.table.flush_dirty();
+        self.clients.table.check_budget(self.now.mono_ms);
         self.notify_manager();
         self.operators.meters.end_turn(&mut self.core.replica, &self.clients.table, self.now);
         self.answer_query();
@@ -262,10 +263,12 @@ impl Server {
     }
 
     /// While the log or the leader is far behind, no client is served: its requests would only wait.
+    /// The same applies while there is no memory for more replies.
     fn may_serve(&self) -> bool {
         let bytes_max = self.memory.queue_bytes();
         self.disk.queued_bytes() < self.log_queued_bytes_max()
             && self.peers.as_ref().is_none_or(|peers| peers.links.bytes_for_leader() < bytes_max)
+            && !self.clients.table.is_budget_exhausted()
             && !self.manager.is_stopping()
     }
 

@@ -153,6 +153,7 @@ impl Server {
     fn fit_memory(&mut self) {
         let (bounds, config) = (self.memory.read(), self.core.replica.config());
         self.clients.table.bound(bounds.output_bytes, bounds.input_bytes);
+        self.clients.table.bound_sockets(self.memory.socket_bounds());
         if let Some(peers) = &mut self.peers {
             // A learner is sent the txns in memory at once, and the pending ones after them.
             peers.links.bound(2 * (config.history_pinned_bytes_max + config.request_bytes_max));

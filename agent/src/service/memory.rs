@@ -22,6 +22,12 @@ const SCARCE_TENTHS: u64 = 9;
 const QUEUES_MIN: usize = 32 << 20;
 /// Bytes that a server needs whatever its data; at most half of the limit is set aside for them.
 const BASE_BYTES: u64 = 32 << 20;
+/// Under a memory limit, a socket accepts no more output while this many bytes await transmission.
+pub const SOCKET_UNSENT_BYTES_MAX: u32 = 128 << 10;
+/// The smallest receive buffer of a client's socket. It equals the kernel's default initial size.
+const RECEIVE_BUFFER_BYTES_MIN: usize = 128 << 10;
+/// If the memory limit allows receive buffers of this size, the kernel sizes them automatically.
+const RECEIVE_BUFFER_BYTES_MAX: usize = 4 << 20;
 
 /// A limit and the file that sets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +57,26 @@ impl Bounds {
         Bounds {
             output_bytes: share(4, OUTPUT_TOTAL_BYTES),
             input_bytes: share(16, INPUT_TOTAL_BYTES),
+        }
+    }
+}
+
+/// The bounds that include kernel socket buffers, which cgroup v2 charges to the memory limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SocketBounds {
+    /// The unread replies of all clients, in the server's queues and in the kernel together.
+    pub unread_bytes: usize,
+    /// The receive buffer of each client, or `None` to let the kernel size it.
+    pub receive_buffer_bytes: Option<usize>,
+}
+
+impl SocketBounds {
+    fn of(limit: &Limit) -> SocketBounds {
+        let bytes = usize::try_from(limit.bytes).unwrap_or(usize::MAX);
+        let receive = (bytes / 1024).max(RECEIVE_BUFFER_BYTES_MIN);
+        SocketBounds {
+            unread_bytes: bytes / 4,
+            receive_buffer_bytes: (receive < RECEIVE_BUFFER_BYTES_MAX).then_some(receive),
         }
     }
 }
@@ -203,6 +229,11 @@ impl Watch {
     /// Bytes of txns that may wait in one place: to be committed, logged or sent to the leader.
     pub fn queue_bytes(&self) -> usize {
         self.limit.as_ref().map_or(usize::MAX, |limit| (limit.bytes / 64) as usize)
+    }
+
+    /// Returns the bounds for client sockets, or `None` without a memory limit.
+    pub fn socket_bounds(&self) -> Option<SocketBounds> {
+        self.limit.as_ref().map(SocketBounds::of)
     }
 
     /// Logs a tree that is near its limit.

@@ -13,4 +13,5 @@ pub mod process;
 pub mod signal;
 pub mod listen_fds;
 pub mod pass_fds;
+pub mod socket_memory;
 pub mod socket_owner;

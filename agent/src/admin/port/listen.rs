@@ -28,11 +28,12 @@ use crate::net::certificates::{Certificates, InUse};
 use crate::net::listen::Ipv4Wildcard;
 use crate::net::log_limit::LogLimit;
 use crate::net::stream::Stream;
-use crate::service::reload_result;
+use crate::service::{memory, reload_result};
 use crate::settings::admin::HttpPort;
 use crate::settings::{PortKind, Settings};
 use crate::sys::clock;
 use crate::sys::file::lower_thread_priority;
+use crate::sys::socket_memory::limit_unsent;
 use crate::worker::Wake;
 
 /// Steps of `nice` below the loop.
@@ -176,7 +177,11 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
 }
 
 fn bind(port: &HttpPort, offer: Offer) -> io::Result<Listener> {
-    let listener = Listener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
+    let mut listener = Listener::open(port.address, Ipv4Wildcard::AlsoIpv6, None)?;
+    if memory::limit().is_some() {
+        // The port remains usable without this limit.
+        let _ = limit_unsent(listener.source(), memory::SOCKET_UNSENT_BYTES_MAX);
+    }
     let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
     let page = if offer == Offer::Metrics { "metrics" } else { "console/" };
     log::info!("admin: listening url={scheme}://{}/{page}", listener.address());

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use zk_core::refusal::Cause;
 
 use super::Clients;
-use crate::net::clients::conn::Place;
+use crate::net::clients::conn::{Conn, Place};
 use crate::net::clients::io_thread::Order;
+use crate::net::stream::reset_on_close;
 
 /// Clients that have hung up and are closed in one turn. Thousands at once would keep the others waiting.
 const PARTING_PER_TURN: usize = 64;
@@ -38,8 +39,21 @@ impl Clients {
         self.make_dirty(slot);
     }
 
+    /// Prevents the kernel from keeping a client's unread output for minutes after the close.
+    pub(super) fn discard_output_on_close(&mut self, slot: u32) {
+        let Some(conn) = self.get_mut(slot) else { return };
+        if let Some(stream) = conn.place.stream() {
+            reset_on_close(stream.socket());
+        } else if let Some(threads) = &mut self.threads {
+            threads.order(slot, Order::ResetOnClose);
+        }
+    }
+
     /// Ends a connection at once; what was queued for it is lost.
     pub fn drop_now(&mut self, slot: u32) {
+        if self.budget.is_limited() && self.get(slot).is_some_and(Conn::has_unsent) {
+            self.discard_output_on_close(slot);
+        }
         let Some(mut conn) = self.slots.get_mut(slot as usize).and_then(Option::take) else {
             return;
         };
@@ -107,9 +121,10 @@ impl Clients {
         }
     }
 
-    /// When [`Clients::expire`] or [`Clients::take_unread`] has something to do, `Now::mono_ms`.
+    /// When [`Clients::expire`], [`Clients::take_unread`] or [`Clients::check_budget`] is due,
+    /// `Now::mono_ms`.
     pub fn deadline_ms(&self) -> Option<i64> {
         let expiry = self.deadlines.front().map(|&(deadline, ..)| deadline);
-        expiry.into_iter().chain(self.held.deadline_ms()).min()
+        expiry.into_iter().chain(self.held.deadline_ms()).chain(self.budget.deadline_ms()).min()
     }
 }

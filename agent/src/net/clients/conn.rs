@@ -5,10 +5,9 @@
 //! announced length.
 
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
+use std::os::fd::{AsRawFd, RawFd};
 
 use mio::net::TcpStream;
-use nix::sys::socket::{setsockopt, sockopt};
 
 use crate::net::clients::client_port::Framing;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
@@ -165,6 +164,10 @@ pub struct Conn {
     pub paused_checks: u8,
     /// The largest piece of its output since that was last short.
     pub largest_bytes: u32,
+    /// Its socket, only for measuring memory. A network thread may have closed it already.
+    pub raw_socket: RawFd,
+    /// Under a memory limit, how much output it may have left unread. The value saturates.
+    pub unread_estimate_bytes: u16,
 }
 
 impl Conn {
@@ -177,6 +180,7 @@ impl Conn {
         keepalive: bool,
     ) -> Conn {
         Conn {
+            raw_socket: socket.as_raw_fd(),
             place: Place::Loop(Stream::new(socket, keepalive)),
             entry: Entry::Done,
             peer,
@@ -202,6 +206,7 @@ impl Conn {
             was_oversized: false,
             paused_checks: 0,
             largest_bytes: 0,
+            unread_estimate_bytes: 0,
         }
     }
 
@@ -246,12 +251,6 @@ impl Conn {
     pub fn has_unsent(&self) -> bool {
         !self.queue.is_empty() || self.unsent() >= SENT_BYTES_MIN
     }
-}
-
-/// Makes the next close send a reset, so that a refused client notices at once.
-pub fn reset_on_close(socket: &impl AsFd) {
-    let linger = libc::linger { l_onoff: 1, l_linger: 0 };
-    let _ = setsockopt(socket, sockopt::Linger, &linger);
 }
 
 #[cfg(test)]

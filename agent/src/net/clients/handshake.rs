@@ -18,9 +18,9 @@ use super::Clients;
 use super::origin::{Origins, Verdict};
 use crate::net::certificates::InUse;
 use crate::net::clients::client_port::{BadLength, NO_TLS};
-use crate::net::clients::conn::{Conn, Entry, reset_on_close};
+use crate::net::clients::conn::{Conn, Entry};
 use crate::net::log_limit::LogLimit;
-use crate::net::stream::{Shaken, Stream};
+use crate::net::stream::{Shaken, Stream, reset_on_close};
 use crate::settings::{PortKind, SecureSettings};
 use crate::worker::{Pool, Wake};
 

@@ -18,7 +18,7 @@ use mio::{Events, Interest, Poll, Token, Waker};
 
 use crate::net::clients::mailbox::{Bell, Mail, Mailbox};
 use crate::net::clients::queue::{Queue, Sent};
-use crate::net::stream::{Readiness, Stream};
+use crate::net::stream::{Readiness, Stream, reset_on_close};
 use crate::worker::wake_of;
 
 /// Bytes of a client that are read before the loop has used them.
@@ -45,6 +45,8 @@ pub enum Order {
     Credit(u32, usize),
     /// Close the socket when everything is sent, and report that.
     Close(u32),
+    /// Make the kernel discard unsent output when the socket is closed.
+    ResetOnClose(u32),
     /// Close it now, without a report.
     Drop(u32),
     /// Report when all sockets have been read.
@@ -242,6 +244,11 @@ impl IoThread {
                     if let Some(socket) = self.socket(seat) {
                         socket.closing = true;
                         self.send(seat, &[]);
+                    }
+                }
+                Order::ResetOnClose(seat) => {
+                    if let Some(socket) = self.socket(seat) {
+                        reset_on_close(socket.stream.socket());
                     }
                 }
                 Order::Drop(seat) => _ = self.remove(seat),

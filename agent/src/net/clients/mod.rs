@@ -18,6 +18,7 @@ mod threads;
 mod handshake;
 mod held;
 mod close;
+mod budget;
 mod output;
 mod restart;
 
@@ -29,11 +30,12 @@ use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
 use crate::net::clients::batch::Batch;
-use crate::net::clients::conn::{Conn, Entry, Place, READ_DIRECT_BYTES, reset_on_close};
+use crate::net::clients::conn::{Conn, Entry, Place, READ_DIRECT_BYTES};
 use crate::net::clients::io_thread::ClientId;
 use crate::net::clients::queue::Spares;
 use crate::net::clients::refusals::Refusals;
 use crate::net::ports::Arrival;
+use crate::net::stream::reset_on_close;
 use crate::settings::{ClientLimits, PortKind};
 
 pub use counters::Counters;
@@ -73,6 +75,7 @@ pub struct Clients {
     /// Other clients with queued output, and those that are to be closed.
     later: VecDeque<ClientId>,
     held: held::Held,
+    budget: budget::OutputBudget,
     /// With the address, if the connection has ended before the core closed it.
     gone: Vec<(u32, Option<SocketAddr>)>,
     /// Deadlines for the handshake or the last flush: time, slot, generation. Sorted, because all
@@ -115,6 +118,7 @@ impl Clients {
             dirty: Vec::new(),
             later: VecDeque::new(),
             held: held::Held::default(),
+            budget: budget::OutputBudget::default(),
             gone: Vec::new(),
             deadlines: VecDeque::new(),
             // The kernel provides the pages at first use, so an idle server pays for none.
@@ -211,6 +215,7 @@ impl Clients {
             return None;
         }
         self.generation = self.generation.wrapping_add(1);
+        self.budget.limit_buffers(&socket);
         let keepalive = self.limits.tcp_keepalive;
         let mut conn = Conn::new(socket, peer, self.generation, now.wall_ms, keepalive);
         conn.entry = match kind {
@@ -469,7 +474,7 @@ impl Clients {
     /// Whether a client's requests may be handled now.
     #[inline]
     pub fn is_served(&self, slot: u32) -> bool {
-        self.get(slot).is_some_and(Conn::is_served)
+        !self.is_budget_exhausted() && self.get(slot).is_some_and(Conn::is_served)
     }
 
     /// Frees the memory that the tables needed for clients that have left.

@@ -48,6 +48,7 @@ impl Clients {
                 self.drop_now(slot);
             }
         }
+        self.charge_output(slot, bytes.len());
     }
 
     /// Queues bytes for a client; they leave at [`Clients::flush_dirty`].
@@ -74,6 +75,7 @@ impl Clients {
         self.counters.bytes_sent += bytes.len() as u64;
         self.output_bytes += bytes.len();
         self.make_dirty(slot);
+        self.charge_output(slot, bytes.len());
     }
 
     /// The memory that building the answer to a four-letter word may take, in bytes.

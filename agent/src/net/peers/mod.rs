@@ -26,10 +26,9 @@ use mio::{Interest, Registry, Token};
 use zk_core::{PeerId, Port};
 
 use crate::net::Listener;
-use crate::net::clients::conn::reset_on_close;
 use crate::net::log_limit::LogLimit;
 use crate::net::resolver::Resolver;
-use crate::net::stream::Stream;
+use crate::net::stream::{Stream, reset_on_close};
 use crate::settings::PeerSettings;
 use crate::worker::Wake;
 use authenticate::Authenticator;

@@ -1,0 +1,299 @@
+//! Keeps unread replies within their share of the memory limit, including kernel socket buffers.
+//!
+//! When the budget is exhausted, the server handles no requests until clients have read some of
+//! their replies. If that takes too long, it disconnects the clients with the most unread data.
+//! Their sessions survive. A server without a memory limit has no budget and measures nothing.
+
+use std::cmp::Reverse;
+use std::os::fd::AsFd;
+
+use nix::sys::socket::{setsockopt, sockopt};
+use zk_core::refusal::Cause;
+
+use super::Clients;
+use super::io_thread::ClientId;
+use super::threads::find;
+use crate::service::memory::{SOCKET_UNSENT_BYTES_MAX, SocketBounds};
+use crate::sys::socket_memory;
+
+/// A socket is measured only if it may hold this many bytes, so small replies need no system call.
+const TRACKED_BYTES_MIN: u16 = 16 << 10;
+/// A measurement is due after this many more clients are tracked, which keeps each one short.
+const NEWLY_TRACKED_MAX: usize = 256;
+/// A measurement is also due after this fraction of the budget has been sent.
+const STEPS_PER_BUDGET: usize = 16;
+/// The time between two measurements while the budget is exhausted.
+const CHECK_INTERVAL_MS: i64 = 5;
+/// Clients are disconnected after this many checks. Counting checks instead of time avoids
+/// blaming clients for a stall of the server.
+const CHECKS_MAX: u32 = 50;
+/// The lower limit that applies for [`OVERLOAD_MS`] after a disconnection. Without it, a large
+/// number of slow readers would delay all other clients for many seconds.
+const OVERLOAD_CHECKS_MAX: u32 = 4;
+const OVERLOAD_MS: i64 = 1000;
+/// With network threads, a reply passes through the loop's queue, a mailbox and the thread's queue.
+/// The allocator cannot reuse memory between them, so the budget is divided by this number.
+const COPIES_WITH_THREADS: usize = 3;
+
+/// The accounting of unread replies under a memory limit.
+#[derive(Debug, Default)]
+pub(super) struct OutputBudget {
+    /// `None` without a memory limit.
+    bounds: Option<SocketBounds>,
+    /// Every client whose `unread_estimate_bytes` has reached [`TRACKED_BYTES_MIN`].
+    tracked: Vec<TrackedClient>,
+    /// The number of clients that remained tracked after the last measurement.
+    still_tracked: usize,
+    /// Bytes sent to all clients since the last measurement.
+    unmeasured_bytes: usize,
+    is_exhausted: bool,
+    /// Consecutive checks that have found the budget exhausted.
+    failed_checks: u32,
+    next_check_ms: i64,
+    overloaded_until_ms: i64,
+}
+
+/// A client's unread replies at the last measurement.
+#[derive(Clone, Copy, Debug)]
+struct TrackedClient {
+    id: ClientId,
+    queued_bytes: usize,
+    kernel_bytes: usize,
+}
+
+impl OutputBudget {
+    /// Returns when [`Clients::check_budget`] is due.
+    pub fn deadline_ms(&self) -> Option<i64> {
+        self.is_exhausted.then_some(self.next_check_ms)
+    }
+
+    /// Returns whether the server has a memory limit.
+    pub fn is_limited(&self) -> bool {
+        self.bounds.is_some()
+    }
+
+    /// Limits the kernel buffers of a client's socket. The socket remains usable if that fails.
+    pub fn limit_buffers(&self, socket: &impl AsFd) {
+        let Some(bounds) = self.bounds else { return };
+        let _ = socket_memory::limit_unsent(socket, SOCKET_UNSENT_BYTES_MAX);
+        if let Some(bytes) = bounds.receive_buffer_bytes {
+            // The kernel doubles the value.
+            let _ = setsockopt(socket, sockopt::RcvBuf, &(bytes / 2));
+        }
+    }
+}
+
+impl Clients {
+    /// Applies a new memory limit. Sockets on network threads keep their buffer sizes.
+    pub fn bound_sockets(&mut self, mut bounds: Option<SocketBounds>) {
+        if let Some(bounds) = &mut bounds
+            && self.threads.is_some()
+        {
+            bounds.unread_bytes /= COPIES_WITH_THREADS;
+        }
+        if self.budget.bounds == bounds {
+            return;
+        }
+        self.budget.bounds = bounds;
+        self.budget.is_exhausted = false;
+        for stream in self.slots.iter_mut().flatten().filter_map(|conn| conn.place.stream()) {
+            self.budget.limit_buffers(stream.socket());
+        }
+    }
+
+    /// Returns whether all requests must wait until clients have read some of their replies.
+    #[inline]
+    pub fn is_budget_exhausted(&self) -> bool {
+        self.budget.is_exhausted
+    }
+
+    /// Resumes serving if enough replies were read, or else eventually disconnects slow readers.
+    #[inline]
+    pub fn check_budget(&mut self, now_ms: i64) {
+        let Some(bounds) = self.budget.bounds else { return };
+        if self.budget.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
+            return;
+        }
+        self.budget.next_check_ms = now_ms + CHECK_INTERVAL_MS;
+        self.budget.failed_checks += 1;
+        let unread_bytes = self.measure_unread(bounds);
+        let is_overloaded = now_ms < self.budget.overloaded_until_ms;
+        let checks_max = if is_overloaded { OVERLOAD_CHECKS_MAX } else { CHECKS_MAX };
+        if self.budget.failed_checks > checks_max {
+            self.budget.overloaded_until_ms = now_ms + OVERLOAD_MS;
+            self.disconnect_slow_readers(unread_bytes - bounds.unread_bytes / 2);
+        }
+    }
+
+    /// Accounts for output that was just queued or written. This may disconnect any client.
+    #[inline]
+    pub(super) fn charge_output(&mut self, slot: u32, bytes: usize) {
+        if let Some(bounds) = self.budget.bounds {
+            self.track_output(slot, bytes, bounds);
+        }
+    }
+
+    fn track_output(&mut self, slot: u32, bytes: usize, bounds: SocketBounds) {
+        let Some(conn) = self.get_mut(slot) else { return };
+        let previous = conn.unread_estimate_bytes;
+        conn.unread_estimate_bytes = previous.saturating_add(bytes.try_into().unwrap_or(u16::MAX));
+        if previous < TRACKED_BYTES_MIN && conn.unread_estimate_bytes >= TRACKED_BYTES_MIN {
+            let id = (slot, conn.generation);
+            self.budget.tracked.push(TrackedClient { id, queued_bytes: 0, kernel_bytes: 0 });
+        }
+        self.budget.unmeasured_bytes += bytes;
+        let is_due = self.budget.unmeasured_bytes >= bounds.unread_bytes / STEPS_PER_BUDGET
+            || self.budget.tracked.len() >= 2 * self.budget.still_tracked + NEWLY_TRACKED_MAX;
+        if is_due {
+            // Watch events and replies to earlier requests arrive even while no request is read.
+            let unread_bytes = self.measure_unread(bounds);
+            if unread_bytes > 2 * bounds.unread_bytes {
+                self.disconnect_slow_readers(unread_bytes - bounds.unread_bytes);
+            }
+        }
+    }
+
+    /// Returns the bytes that count toward the budget, and records whether it is exhausted.
+    fn measure_unread(&mut self, bounds: SocketBounds) -> usize {
+        let (_, queued_bytes) = self.buffered_bytes();
+        let budget = &mut self.budget;
+        budget.tracked.retain_mut(|client| {
+            let Some(conn) = find(&mut self.slots, client.id) else { return false };
+            client.queued_bytes = conn.unsent();
+            client.kernel_bytes = socket_memory::send_queue_bytes(conn.raw_socket).unwrap_or(0);
+            if !conn.has_unsent() {
+                conn.unread_estimate_bytes = client.kernel_bytes.try_into().unwrap_or(u16::MAX);
+            }
+            conn.unread_estimate_bytes >= TRACKED_BYTES_MIN
+        });
+        let kernel_bytes: usize = budget.tracked.iter().map(|client| client.kernel_bytes).sum();
+        // A single reply, such as a huge child list, must be deliverable whatever its size.
+        let longest_queue = budget.tracked.iter().map(|client| client.queued_bytes).max();
+        let exempt_bytes = longest_queue.unwrap_or(0).saturating_sub(bounds.unread_bytes / 2);
+        let unread_bytes = queued_bytes.saturating_sub(exempt_bytes) + kernel_bytes;
+
+        budget.still_tracked = budget.tracked.len();
+        budget.unmeasured_bytes = 0;
+        budget.is_exhausted =
+            unread_bytes + bounds.unread_bytes / STEPS_PER_BUDGET > bounds.unread_bytes;
+        if !budget.is_exhausted {
+            budget.failed_checks = 0;
+        }
+        unread_bytes
+    }
+
+    /// Disconnects the clients with the most unread data until `excess_bytes` are freed.
+    #[cold]
+    fn disconnect_slow_readers(&mut self, mut excess_bytes: usize) {
+        let mut candidates = self.budget.tracked.clone();
+        // A client with an empty socket has read everything that it could, so it comes last.
+        candidates.sort_by_key(|client| {
+            (client.kernel_bytes == 0, Reverse(client.queued_bytes + client.kernel_bytes))
+        });
+        for TrackedClient { id: (slot, _), queued_bytes, kernel_bytes } in candidates {
+            if excess_bytes == 0 {
+                break;
+            }
+            let bytes = queued_bytes + kernel_bytes;
+            excess_bytes = excess_bytes.saturating_sub(bytes);
+            self.counters.output_overflows += 1;
+            let reason = format_args!(
+                "it has not read {bytes} bytes of replies, and unread replies have used up their \
+                 share of the memory limit"
+            );
+            self.note_refusal(slot, Cause::Overflow, reason);
+            self.discard_output_on_close(slot);
+            self.drop_now(slot);
+        }
+        self.budget.failed_checks = 0;
+        if let Some(threads) = &mut self.threads {
+            threads.post();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::settings::{PortKind, Source, load};
+
+    const BOUNDS: SocketBounds = SocketBounds { unread_bytes: 1 << 20, receive_buffer_bytes: None };
+    const REPLY_BYTES: usize = 64 << 10;
+
+    /// Returns a table of 24 clients, and their ends of the connections.
+    fn connect(bounds: Option<SocketBounds>) -> (Clients, Vec<TcpStream>) {
+        let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
+        let limits = load(&Source { overrides, ..Source::default() }).unwrap().limits;
+        let mut clients = Clients::new(limits, 100);
+        clients.bound_sockets(bounds);
+        let poll = mio::Poll::new().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        // With a small window, almost all of a reply stays in the sender's socket.
+        setsockopt(&listener, sockopt::RcvBuf, &4096).unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut readers = Vec::new();
+        for _ in 0..24 {
+            let socket = mio::net::TcpStream::connect(address).unwrap();
+            setsockopt(&socket, sockopt::SndBuf, &(2 * REPLY_BYTES)).unwrap();
+            readers.push(listener.accept().unwrap().0);
+            let arrival = (socket, address, PortKind::Plain);
+            clients.admit(arrival, poll.registry(), Default::default(), 0).unwrap();
+        }
+        (clients, readers)
+    }
+
+    /// Sends replies that fit into the sockets, so that only kernel memory exceeds the budget.
+    fn fill_sockets(clients: &mut Clients) {
+        for slot in 0..20 {
+            clients.send_now(slot, &vec![0; REPLY_BYTES]);
+        }
+        assert!(!clients.has_output());
+    }
+
+    fn run_checks(clients: &mut Clients) {
+        for check in 0..2 * i64::from(CHECKS_MAX) {
+            clients.check_budget(check * CHECK_INTERVAL_MS);
+        }
+    }
+
+    #[test]
+    fn only_as_many_slow_readers_as_necessary_are_disconnected() {
+        let (mut clients, _readers) = connect(Some(BOUNDS));
+        fill_sockets(&mut clients);
+        assert!(!clients.is_served(23));
+        assert_eq!(clients.count(), 24, "readers get time to catch up");
+        run_checks(&mut clients);
+        assert!((20..24).all(|slot| clients.is_served(slot)));
+        assert!((5..20).contains(&clients.count()), "{}", clients.count());
+    }
+
+    #[test]
+    fn readers_that_catch_up_stay_connected() {
+        let (mut clients, mut readers) = connect(Some(BOUNDS));
+        fill_sockets(&mut clients);
+        assert!(clients.is_budget_exhausted());
+        for reader in &mut readers[..20] {
+            reader.read_exact(&mut vec![0; REPLY_BYTES]).unwrap();
+        }
+        run_checks(&mut clients);
+        assert!((0..24).all(|slot| clients.is_served(slot)));
+    }
+
+    #[test]
+    fn a_single_reply_may_exceed_the_budget() {
+        let (mut clients, _readers) = connect(Some(BOUNDS));
+        clients.send_now(0, &vec![0; 4 * BOUNDS.unread_bytes]);
+        run_checks(&mut clients);
+        assert_eq!(clients.count(), 24);
+    }
+
+    #[test]
+    fn nothing_is_tracked_without_a_memory_limit() {
+        let (mut clients, _readers) = connect(None);
+        fill_sockets(&mut clients);
+        assert!(clients.budget.tracked.is_empty());
+    }
+}
