@@ -2,12 +2,14 @@
 //!
 //! That happens beside a mounted zoo.cfg, and to Confluent's Java options without its other variables.
 
-use std::fs;
 use std::path::Path;
 
-use super::applied::{AppliedSettings, LOGIN_KEYS};
+use zk_config::names;
+
+use super::applied::AppliedSettings;
 use super::images::Asked;
 use super::{Setting, Variables, list, refused, secure, servers, unknown};
+use crate::settings::keys;
 
 /// Checks the settings that were written from the variables.
 ///
@@ -18,7 +20,7 @@ pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
     unknown::check(asked, &has, false)?;
     if let Some((variable, _)) = secure::requires_login(&asked.variables)?
         && !secure::is_on(&asked.variables, secure::SASL)?
-        && !has.enables_any(&LOGIN_KEYS)
+        && !has.requires_login()
     {
         let remedy = format!("set ${}=yes with its users, or leave it out", secure::SASL);
         return Err(refused(variable, "", "it is off, and no login is required", &remedy));
@@ -45,11 +47,7 @@ pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
 ///
 /// # Errors
 /// A line for the operator.
-pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String> {
-    let Some(has) = fs::read(config).ok().and_then(|text| AppliedSettings::of(&text, variables))
-    else {
-        return Ok(());
-    };
+pub fn check_mounted(has: &AppliedSettings, variables: &Variables) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
         Err(refused(variable, "", &reason, "set that up in the file, or leave this out"))
@@ -62,12 +60,12 @@ pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String>
     if let Some((variable, may_be_off)) = secure::requires_login(variables)? {
         let is_decided =
             |key: &&str| has.enables_any(&[key]) || may_be_off && has.value(key).is_some();
-        if !LOGIN_KEYS.iter().any(is_decided) {
-            return refusal(variable, LOGIN_KEYS[0]);
+        if !names::LOGIN_REQUIREMENTS.iter().any(is_decided) {
+            return refusal(variable, names::REQUIRE_SASL);
         }
     }
     let asked = Asked::by(variables, &[])?;
-    unknown::check(&asked, &has, true)?;
+    unknown::check(&asked, has, true)?;
     let get = |name: &str| asked.variables.get(name).map_or("", |it| it.trim());
     let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|it| it.split_once('='));
     let extra: Vec<_> = extra.map(|(key, it)| Setting::new(key, it, "ZOO_CFG_EXTRA")).collect();
@@ -83,4 +81,32 @@ pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String>
         return refusal(&format!("{name}_SERVERS"), "server.N");
     }
     Ok(())
+}
+
+/// Checks a `zoo.cfg` in a directory that the server does not read, and returns a warning for it.
+///
+/// # Errors
+/// If the file has members or a protection that the server would lack.
+pub fn check_unused_file(
+    directory: &Path,
+    applied: &AppliedSettings,
+) -> Result<Option<String>, String> {
+    let file = directory.join("zoo.cfg");
+    if !file.is_file() {
+        return Ok(None);
+    }
+    let name = file.display();
+    let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
+    let lost = AppliedSettings::read(&file, &Variables::new()).and_then(|unused| {
+        if unused.is_ensemble() && !applied.is_ensemble() {
+            return Some("server.N");
+        }
+        keys::all()
+            .map(|key| key.name)
+            .find(|key| unused.value(key).is_some_and(|value| applied.lacks(key, value)))
+    });
+    match lost {
+        Some(key) => Err(format!("{name} sets {key}, but the server does not read it; {remedy}")),
+        None => Ok(Some(format!("{name} has no effect; {remedy}"))),
+    }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::StoredData;
+use zk_config::stored_data::{DirectoryRole, StoredData};
 
 use super::images::Asked;
 use crate::disk::directory::aside::log_dir_of;
@@ -23,17 +23,14 @@ pub struct MountedVolumes {
 impl MountedVolumes {
     /// Inspects the mounts of this process.
     pub fn find() -> Option<MountedVolumes> {
-        Self::parse(&String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?))
+        Self::parse(&read_mountinfo()?)
     }
 
     fn parse(mountinfo: &str) -> Option<MountedVolumes> {
         let layouts = LAYOUTS.into_iter().map(|[top, data, log]| {
             let mounted = |directory: &str| {
-                let mut points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4));
-                points
-                    .any(|it| {
-                        Path::new(it).starts_with(top) && Path::new(directory).starts_with(it)
-                    })
+                mount_points(mountinfo)
+                    .any(|it| it.starts_with(top) && Path::new(directory).starts_with(it))
                     .then(|| PathBuf::from(directory))
             };
             MountedVolumes { data: mounted(data), log: mounted(log) }
@@ -52,9 +49,9 @@ impl MountedVolumes {
         asked: &mut Asked,
         [mut data, mut log]: [PathBuf; 2],
     ) -> Result<[PathBuf; 2], String> {
-        let is_log_named = is_named(asked, "dataLogDir", "DATA_LOG_DIR");
+        let is_log_named = is_named(asked, DirectoryRole::Log);
         let is_new = stored(&data) == StoredData::None && (is_log_named || !has_log(&log));
-        if is_new && !is_named(asked, "dataDir", "DATA_DIR") {
+        if is_new && !is_named(asked, DirectoryRole::Data) {
             let [_, confluent_data, confluent_log] = LAYOUTS[0];
             data = self.data.clone().ok_or_else(|| {
                 format!("{confluent_log} is on a volume, but {confluent_data} is not; mount it too, or set $ZOO_DATA_DIR")
@@ -93,25 +90,58 @@ impl MountedVolumes {
     }
 }
 
-fn stored(directory: &Path) -> StoredData {
-    StoredData::of("dataDir", directory)
-}
-
-fn has_log(directory: &Path) -> bool {
-    StoredData::of("dataLogDir", directory) != StoredData::None
-}
-
-/// Returns whether a variable whose name ends in `suffix` sets a directory.
-pub fn has_variable(asked: &Asked, suffix: &str) -> bool {
-    asked.variables.keys().any(|name| {
-        let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
-        rest.is_some_and(|it| it.strip_suffix("_FILE").unwrap_or(it) == suffix)
+/// Warns of a directory that the image provides as a mount point, if nothing is mounted there.
+pub fn missing_volume_warning(directory: &Path) -> Option<String> {
+    lacks_volume(directory, &read_mountinfo()?).then(|| {
+        format!(
+            "{} is not on a volume; mount one there, or its data is lost when the container is \
+             removed",
+            directory.display()
+        )
     })
 }
 
-fn is_named(asked: &Asked, key: &str, suffix: &str) -> bool {
+fn lacks_volume(directory: &Path, mountinfo: &str) -> bool {
+    LAYOUTS.iter().any(|[top, ..]| directory.starts_with(top))
+        && !mount_points(mountinfo).any(|it| it != Path::new("/") && directory.starts_with(it))
+}
+
+fn read_mountinfo() -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?).into_owned())
+}
+
+fn mount_points(mountinfo: &str) -> impl Iterator<Item = &Path> {
+    mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new)
+}
+
+fn stored(directory: &Path) -> StoredData {
+    StoredData::of(DirectoryRole::Data, directory)
+}
+
+fn has_log(directory: &Path) -> bool {
+    StoredData::of(DirectoryRole::Log, directory) != StoredData::None
+}
+
+/// Returns the name of the directory's variable, without the prefix that depends on the image.
+pub fn variable_suffix(role: DirectoryRole) -> &'static str {
+    match role {
+        DirectoryRole::Data => "DATA_DIR",
+        DirectoryRole::Log => "DATA_LOG_DIR",
+    }
+}
+
+/// Returns whether a variable sets the directory.
+pub fn has_variable(asked: &Asked, role: DirectoryRole) -> bool {
+    asked.variables.keys().any(|name| {
+        let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
+        rest.is_some_and(|it| it.strip_suffix("_FILE").unwrap_or(it) == variable_suffix(role))
+    })
+}
+
+fn is_named(asked: &Asked, role: DirectoryRole) -> bool {
+    let key = role.key();
     let extra = asked.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
-    has_variable(asked, suffix)
+    has_variable(asked, role)
         || asked.value_of(key).is_some()
         || extra.split_whitespace().any(|it| it.split('=').next() == Some(key))
 }
@@ -142,6 +172,13 @@ mod tests {
         assert_eq!(choose(&["data/zk-agent/identity"], true).unwrap(), "data datalog");
         assert_eq!(choose(&["datalog/version-2/log.1"], true).unwrap(), "data datalog");
         assert!(choose(&["d/version-2/snapshot.0"], false).is_err());
+    }
+
+    #[test]
+    fn the_root_file_system_is_not_a_volume() {
+        let mountinfo = "1 0 0:1 / / rw\n2 1 8:1 /v /var/lib/zookeeper/data rw\n";
+        assert!(lacks_volume(Path::new("/var/lib/zookeeper/log"), mountinfo));
+        assert!(!lacks_volume(Path::new("/var/lib/zookeeper/data"), mountinfo));
     }
 
     #[test]
