@@ -88,11 +88,14 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
         return ExitCode::FAILURE;
     }
     match start::run(&settings_source(config.clone(), overrides)) {
-        Ok(()) => config.filter(|_| container::restarts()).map_or(ExitCode::SUCCESS, |config| {
-            let error = container::execute_again(&config);
-            logging::say(&format!("cannot start again: {error}"));
-            ExitCode::FAILURE
-        }),
+        Ok(()) => match config {
+            Some(config) if container::restarts() => {
+                let error = container::execute_again(&config);
+                logging::say(&format!("cannot start again: {error}"));
+                ExitCode::FAILURE
+            }
+            _ => ExitCode::SUCCESS,
+        },
         Err(failure) => {
             logging::log_failure(&failure.to_string(), failure.exit_code());
             ExitCode::from(failure.exit_code() as u8)
@@ -112,7 +115,9 @@ fn run_in_container() -> ExitCode {
     let variables = environment();
     match container::prepare(&variables, &container::Host::here()) {
         Ok(prepared) => {
-            prepared.remarks.iter().for_each(|remark| logging::say(remark));
+            for remark in &prepared.remarks {
+                logging::say(remark);
+            }
             if let Some(error) = container::adjust_environment(&variables, &prepared) {
                 logging::say(&format!(
                     "cannot change the environment, so any passwords in it stay visible: {error}"
