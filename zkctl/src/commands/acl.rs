@@ -42,7 +42,15 @@ pub struct SetAcl {
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
     /// Change the ACL only if it still has this version
-    #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = crate::tree::znode::version)]
+    #[arg(
+        short = 'v',
+        long,
+        default_value_t = -1,
+        value_name = "VERSION",
+        hide_default_value = true,
+        allow_negative_numbers = true,
+        value_parser = crate::tree::znode::version
+    )]
     pub version: i32,
     /// Print the updated metadata (stat)
     #[arg(short = 's', long, conflicts_with = "recursive")]
@@ -70,6 +78,7 @@ pub fn run(ctx: &mut Context<'_>, command: &AclCommand) -> Result<()> {
 pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
+
     if args.recursive {
         let mut rows = Vec::new();
         for path in walk::paths(&conn, &path)? {
@@ -79,6 +88,7 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
         }
         return ctx.printer.rows(&["path", "acl"], rows);
     }
+
     let (acl, stat) = conn.get_acl(&path)?;
     if ctx.printer.json() {
         let mut object = Map::new();
@@ -87,6 +97,7 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
         object.insert("aversion".to_owned(), json!(stat.aversion));
         return ctx.printer.value(&Value::Object(object));
     }
+
     ctx.printer.list(acl.iter().map(|acl| json!(acl_text::entry(acl))).collect())?;
     if args.stat { crate::tree::znode::print_stat(ctx, &stat) } else { Ok(()) }
 }
@@ -98,14 +109,16 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     let conn = ctx.conn()?;
     if !args.recursive {
         let stat = conn.set_acl(&path, &acl, args.version)?;
-        return match args.stat || ctx.printer.json() {
-            true => crate::tree::znode::print_stat(ctx, &stat),
-            false => Ok(()),
-        };
+        if args.stat || ctx.printer.json() {
+            crate::tree::znode::print_stat(ctx, &stat)?;
+        }
+        return Ok(());
     }
+
     if args.version != -1 {
         return Err(Failure::usage("acl set: -v and -R exclude each other; leave out -v"));
     }
+
     let paths = walk::paths(&conn, &path)?;
     let progress = Progress::start(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
     let mut changed = 0;
@@ -120,19 +133,20 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
         progress.add(1);
     }
     drop(progress);
-    match ctx.printer.json() {
-        true => ctx.printer.value(&json!({ "changed": changed })),
-        false => Ok(()),
+
+    if ctx.printer.json() {
+        ctx.printer.value(&json!({ "changed": changed }))?;
     }
+    Ok(())
 }
 
 /// whoami
 pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
-    let list = ctx.conn()?.who_am_i()?;
-    if ctx.target.sasl.is_some() && list.iter().all(|(scheme, _)| scheme != "sasl") {
+    let identities = ctx.conn()?.who_am_i()?;
+    if ctx.target.sasl.is_some() && identities.iter().all(|(scheme, _)| scheme != "sasl") {
         remark("not logged in: the server has no users; run zkctl user add there, and restart it");
     }
-    let rows = list.into_iter().map(|(scheme, user)| vec![json!(scheme), json!(user)]);
+    let rows = identities.into_iter().map(|(scheme, user)| vec![json!(scheme), json!(user)]);
     ctx.printer.rows(&["scheme", "user"], rows.collect())
 }
 

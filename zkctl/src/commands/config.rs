@@ -21,7 +21,7 @@ pub struct Config {
 }
 
 /// The addresses for clients without TLS, where one is named.
-fn clients(config: &Option<Ensemble>) -> Vec<String> {
+fn client_addresses(config: &Option<Ensemble>) -> Vec<String> {
     let Some(config) = config else { return Vec::new() };
     config.servers.values().filter_map(plain).collect()
 }
@@ -30,17 +30,18 @@ pub fn config(ctx: &mut Context<'_>, args: &Config) -> Result<()> {
     let conn = ctx.conn()?;
     let (data, stat) = conn.get(CONFIG, false)?;
     let data = data.unwrap_or_default();
-    let text = match args.clients {
-        false => String::from_utf8_lossy(&data).into_owned(),
-        true => {
-            let config = parse_config(&data)?;
-            let version = config.as_ref().map(|config| format!("{:x}", config.version));
-            format!("{} {}", version.unwrap_or_default(), clients(&config).join(","))
-        }
+    let text = if args.clients {
+        let config = parse_config(&data)?;
+        let version = config.as_ref().map(|config| format!("{:x}", config.version));
+        format!("{} {}", version.unwrap_or_default(), client_addresses(&config).join(","))
+    } else {
+        String::from_utf8_lossy(&data).into_owned()
     };
-    match ctx.printer.json() {
-        true => ctx.printer.value(&json!({ "config": text }))?,
-        false => ctx.printer.line(&text)?,
+
+    if ctx.printer.json() {
+        ctx.printer.value(&json!({ "config": text }))?;
+    } else {
+        ctx.printer.line(&text)?;
     }
     if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
 }
@@ -54,7 +55,7 @@ mod tests {
         let text = "server.1=a:1:2:participant;0.0.0.0:2181\nserver.2=b:1:2:observer;c:99\n\
             server.3=d:1:2:participant\nversion=1f";
         let config = parse_config(text.as_bytes()).unwrap();
-        assert_eq!(clients(&config), ["a:2181", "c:99"]);
+        assert_eq!(client_addresses(&config), ["a:2181", "c:99"]);
         assert_eq!(config.unwrap().version, 0x1f);
         assert_eq!(parse_config(b"").unwrap(), None);
         assert!(parse_config(b"server.x=y").is_err());

@@ -7,7 +7,8 @@ use crate::tree::copy::{Copy, close_other, other, print_counts, survey, transfer
 pub fn cp(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let from = ctx.conn()?;
     let to = other(ctx, args.to_servers.as_ref())?;
-    let counts = transfer(ctx, &from, &to, args, survey(ctx, &from, args)?.0)?;
+    let (counters, _) = survey(ctx, &from, args)?;
+    let counts = transfer(ctx, &from, &to, args, counters)?;
     close_other(args.to_servers.as_ref(), to)?;
     print_counts(ctx, counts)
 }

@@ -36,7 +36,13 @@ pub struct Create {
     pub container: bool,
     /// Delete the znode once it has no children and has been unchanged for this long, such as 5s. A
     /// bare number means milliseconds
-    #[arg(short = 't', long, value_name = "TIME", value_parser = duration::millis, conflicts_with_all = ["ephemeral", "container"])]
+    #[arg(
+        short = 't',
+        long,
+        value_name = "TIME",
+        value_parser = duration::millis,
+        conflicts_with_all = ["ephemeral", "container"]
+    )]
     pub ttl: Option<i64>,
     /// Create missing parents as empty persistent znodes
     #[arg(short = 'p', long)]
@@ -69,13 +75,14 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     };
     // No data means empty data: many readers do not expect null.
     let data = args.data.read(ctx.cwd.is_some())?.unwrap_or_default();
+
     let conn = ctx.conn()?;
     if args.parents {
         create_parents(&conn, &path)?;
     }
-    let made = conn.create(&path, Some(&data), &acl, args.mode())?;
+    let created = conn.create(&path, Some(&data), &acl, args.mode())?;
     if args.ephemeral && ctx.cwd.is_none() {
-        remark(&format!("{made} is ephemeral and ends with this command; zkctl shell keeps it"));
+        remark(&format!("{created} is ephemeral and ends with this command; zkctl shell keeps it"));
     }
-    ctx.printer.list(vec![json!(made)])
+    ctx.printer.list(vec![json!(created)])
 }

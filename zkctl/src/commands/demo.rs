@@ -20,17 +20,17 @@ use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask_plain};
 
 /// Time limit for a clean shutdown.
-const END: Duration = Duration::from_secs(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time limit for one answer.
-const ANSWER: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The ports for TLS and the admin ports lie this far above the client ports, if those are free.
-const SECURE_ABOVE: u16 = 100;
-const ADMIN_ABOVE: u16 = 10_000;
+const TLS_PORT_OFFSET: u16 = 100;
+const ADMIN_PORT_OFFSET: u16 = 10_000;
 
 /// The folder of the certificates.
-const TLS: &str = "tls";
+const TLS_DIR: &str = "tls";
 
 /// Starts, stops and shows an ensemble on this machine.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -119,24 +119,25 @@ impl DemoDir {
 
     /// The servers that are configured in the directory.
     fn nodes(&self) -> Result<Vec<Node>> {
-        let top = self.folder()?;
+        let root = self.folder()?;
         let mut nodes = Vec::new();
         for id in 1.. {
-            let folder = top.join(id.to_string());
+            let folder = root.join(id.to_string());
             let config = folder.join("zoo.cfg");
             if !config.is_file() {
                 break;
             }
+
             let text = read(&config)?;
-            let own = format!("server.{id}=");
+            let own_prefix = format!("server.{id}=");
             let client = text.lines().find_map(|line| match line.strip_prefix("clientPort=") {
                 Some(port) => Some(format!("127.0.0.1:{port}")),
-                None => Some(line.strip_prefix(&own)?.rsplit_once(';')?.1.to_owned()),
+                None => Some(line.strip_prefix(&own_prefix)?.rsplit_once(';')?.1.to_owned()),
             });
             let address = client.ok_or_else(|| {
-                let what =
-                    format!("{}: no client port; remove {}", config.display(), top.display());
-                Failure::new(exit::FAILED, what)
+                let message =
+                    format!("{}: no client port; remove {}", config.display(), root.display());
+                Failure::new(exit::FAILED, message)
             })?;
             let port = |key| {
                 text.lines()
@@ -163,7 +164,7 @@ impl Node {
     }
 
     fn mode(&self) -> Option<ServerMode> {
-        match ask_plain(&self.address, "srvr", ANSWER) {
+        match ask_plain(&self.address, "srvr", RESPONSE_TIMEOUT) {
             Answer::Text(text) => ServerStatus::parse(&text).mode,
             _ => None,
         }
@@ -179,28 +180,33 @@ impl Node {
     }
 
     /// The last line of the server's log, for an error.
-    fn last_words(&self) -> String {
+    fn last_log_line(&self) -> String {
         let text = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
         text.lines().last().unwrap_or("its log is empty").to_owned()
     }
 }
 
 /// The settings of `count` servers, each with its own ports.
-fn settings(count: usize, port: u16, has_tls: bool, top: &Path) -> Result<Vec<String>> {
-    let row = |above: u16| {
-        (0..count as u16)
-            .map(move |at| port.checked_add(above + at).filter(|_| port > 0).unwrap_or(0))
-    };
-    let wished: Vec<u16> = [0, SECURE_ABOVE, ADMIN_ABOVE].into_iter().flat_map(row).collect();
-    let (ports, others) = free_ports(&wished, count * 2)?;
+fn generate_configs(count: usize, port: u16, has_tls: bool, root: &Path) -> Result<Vec<String>> {
+    // Port 0 stands for any free port.
+    let mut preferred = Vec::new();
+    for offset in [0, TLS_PORT_OFFSET, ADMIN_PORT_OFFSET] {
+        for index in 0..count as u16 {
+            let candidate = port.checked_add(offset + index).unwrap_or(0);
+            preferred.push(if port == 0 { 0 } else { candidate });
+        }
+    }
+    let (ports, peer_ports) = free_ports(&preferred, count * 2)?;
     let [clients, secure, admin] = [0, 1, 2].map(|row| &ports[row * count..]);
+
     let servers: Vec<String> = (0..count)
-        .map(|at| {
-            let (quorum, election) = (others[2 * at], others[2 * at + 1]);
+        .map(|index| {
+            let quorum = peer_ports[2 * index];
+            let election = peer_ports[2 * index + 1];
             format!(
                 "server.{}=127.0.0.1:{quorum}:{election}:participant;127.0.0.1:{}\n",
-                at + 1,
-                clients[at]
+                index + 1,
+                clients[index]
             )
         })
         .collect();
@@ -208,35 +214,37 @@ fn settings(count: usize, port: u16, has_tls: bool, top: &Path) -> Result<Vec<St
         1 => format!("clientPort={}\nclientPortAddress=127.0.0.1\n", clients[0]),
         _ => servers.concat(),
     };
-    let each = (0..count).map(|at| {
+
+    let configs = (0..count).map(|index| {
         let mut text = format!(
             "{HEADING}\ndataDir={}\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
              4lw.commands.whitelist=*\nadmin.enableServer=true\nadmin.serverPort={}\n{members}",
-            top.join((at + 1).to_string()).join("data").display(),
-            admin[at]
+            root.join((index + 1).to_string()).join("data").display(),
+            admin[index]
         );
         if has_tls {
             text += &format!(
                 "secureClientPort={}\nsecureClientPortAddress=127.0.0.1\nsslQuorum={}\n",
-                secure[at],
+                secure[index],
                 count > 1
             );
-            for family in ["ssl", "ssl.quorum"].iter().take(count) {
+            let families: &[&str] = if count > 1 { &["ssl", "ssl.quorum"] } else { &["ssl"] };
+            for family in families {
                 for (store, file) in [("keyStore", "localhost"), ("trustStore", "ca")] {
                     text += &format!(
                         "{family}.{store}.location={}/{file}.pem\n",
-                        top.join(TLS).display()
+                        root.join(TLS_DIR).display()
                     );
                 }
             }
         }
         text
     });
-    Ok(each.collect())
+    Ok(configs.collect())
 }
 
 /// Writes the files of a new demo, or compares the options with the existing one.
-fn prepare(args: &Up, top: &Path) -> Result<()> {
+fn prepare(args: &Up, root: &Path) -> Result<()> {
     let nodes = args.dir.nodes()?;
     if let Some(first) = nodes.first() {
         let tls = if first.secure.is_some() { "with" } else { "without" };
@@ -252,75 +260,79 @@ fn prepare(args: &Up, top: &Path) -> Result<()> {
         }
         return Ok(());
     }
+
     if args.tls {
-        folder(top)?;
-        tls::for_localhost(&top.join(TLS))?;
+        folder(root)?;
+        tls::for_localhost(&root.join(TLS_DIR))?;
     }
-    for (id, text) in
-        (1..).zip(settings(args.servers.unwrap_or(3).into(), args.port, args.tls, top)?)
-    {
-        let here = top.join(format!("{id}"));
-        folder(&here.join("data"))?;
-        write(&here.join("data/myid"), &format!("{id}\n"))?;
-        write(&here.join("zoo.cfg"), &text)?;
+    let configs = generate_configs(args.servers.unwrap_or(3).into(), args.port, args.tls, root)?;
+    for (id, text) in (1..).zip(configs) {
+        let server_dir = root.join(format!("{id}"));
+        folder(&server_dir.join("data"))?;
+        write(&server_dir.join("data/myid"), &format!("{id}\n"))?;
+        write(&server_dir.join("zoo.cfg"), &text)?;
     }
     Ok(())
 }
 
 fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
-    let (agent, top) = (agent()?, args.dir.folder()?);
-    prepare(args, &top)?;
+    let agent = agent()?;
+    let root = args.dir.folder()?;
+    prepare(args, &root)?;
     let nodes = args.dir.nodes()?;
     for node in nodes.iter().filter(|node| node.process().is_none()) {
         node.start(&agent)?;
     }
+
     let limit = ctx.limit.unwrap_or(Duration::from_secs(60));
-    let mut fallen = None;
-    let all = wait_for(limit, || {
-        fallen = nodes.iter().find(|node| node.process().is_none());
-        fallen.is_some() || ctx.go_on().is_err() || nodes.iter().all(|node| node.mode().is_some())
+    let mut exited = None;
+    let is_ready = wait_for(limit, || {
+        exited = nodes.iter().find(|node| node.process().is_none());
+        exited.is_some() || ctx.go_on().is_err() || nodes.iter().all(|node| node.mode().is_some())
     });
     ctx.go_on()?;
-    if let Some(node) = fallen {
-        let what = format!("demo: server {} has exited: {}", node.id, node.last_words());
-        return Err(Failure::new(exit::FAILED, what));
+
+    if let Some(node) = exited {
+        let message = format!("demo: server {} has exited: {}", node.id, node.last_log_line());
+        return Err(Failure::new(exit::FAILED, message));
     }
-    if !all {
-        let what = format!(
+    if !is_ready {
+        let message = format!(
             "demo: not all servers serve after {} s; see zkctl demo status",
             limit.as_secs()
         );
-        return Err(Failure::new(exit::TIMEOUT, what));
+        return Err(Failure::new(exit::TIMEOUT, message));
     }
+
     show(ctx, &nodes)?;
     if !ctx.printer.json() {
-        let dir = args
-            .dir
-            .dir
-            .as_ref()
-            .map(|_| format!(" --dir {}", sh_quoted(&top.to_string_lossy())))
-            .unwrap_or_default();
+        let dir = if args.dir.dir.is_some() {
+            format!(" --dir {}", sh_quoted(&root.to_string_lossy()))
+        } else {
+            String::new()
+        };
         eprintln!("zkctl: point zkctl at it with: eval \"$(zkctl demo env{dir})\"");
         if let Some(url) = &nodes[0].admin {
             eprintln!("zkctl: the console is at {url}/console/, the metrics at {url}/metrics");
         }
         eprintln!(
             "zkctl: stop it with: zkctl demo down{dir}; data and logs are in {}",
-            top.display()
+            root.display()
         );
     }
     Ok(())
 }
 
-fn none_yet() -> Failure {
+fn no_demo_error() -> Failure {
     Failure::new(exit::NO, "demo: there is none; run zkctl demo up")
 }
 
 fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
-    let (nodes, tls) = (dir.nodes()?, dir.folder()?.join(TLS));
-    let has_tls = nodes.first().ok_or_else(none_yet)?.secure.is_some();
-    let list = |of: fn(&Node) -> Option<&str>| {
-        Some(nodes.iter().map(of).collect::<Option<Vec<_>>>()?.join(","))
+    let nodes = dir.nodes()?;
+    let tls = dir.folder()?.join(TLS_DIR);
+    let has_tls = nodes.first().ok_or_else(no_demo_error)?.secure.is_some();
+    let list = |field: fn(&Node) -> Option<&str>| {
+        Some(nodes.iter().map(field).collect::<Option<Vec<_>>>()?.join(","))
     };
     let file = |name| has_tls.then(|| tls.join(name).display().to_string());
     let variables = [
@@ -330,34 +342,46 @@ fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
         ("ZKCTL_CERT", file("client.pem")),
         ("ZKCTL_CONTEXT", None),
     ];
+
     if ctx.printer.json() {
         return ctx
             .printer
             .value(&variables.into_iter().map(|(name, value)| (name, json!(value))).collect());
     }
-    variables.into_iter().try_for_each(|(name, value)| match value {
-        Some(value) => ctx.printer.line(&format!("export {name}={}", sh_quoted(&value))),
-        None => ctx.printer.line(&format!("unset {name}")),
-    })
+    for (name, value) in variables {
+        match value {
+            Some(value) => ctx.printer.line(&format!("export {name}={}", sh_quoted(&value)))?,
+            None => ctx.printer.line(&format!("unset {name}"))?,
+        }
+    }
+    Ok(())
 }
 
 fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
     let nodes = args.dir.nodes()?;
-    nodes.first().ok_or_else(none_yet)?;
-    let is_meant = |node: &&Node| {
-        node.id.to_string() == args.server || node.mode().is_some_and(|it| it.name() == args.server)
+    if nodes.is_empty() {
+        return Err(no_demo_error());
+    }
+
+    let is_target = |node: &&Node| {
+        node.id.to_string() == args.server
+            || node.mode().is_some_and(|mode| mode.name() == args.server)
     };
-    let process = nodes.iter().find(is_meant).and_then(Node::process).ok_or_else(|| {
-        let what = format!("demo kill {}: no such server runs; give leader, follower or an id of zkctl demo status", args.server);
-        Failure::new(exit::NO, what)
+    let process = nodes.iter().find(is_target).and_then(Node::process).ok_or_else(|| {
+let message = format!(
+            "demo kill {}: no such server runs; give leader, follower or an id of zkctl demo status",
+args.server);
+        Failure::new(exit::NO, message)
     })?;
     process.kill();
-    let left: Vec<&Node> = nodes.iter().filter(|node| node.process().is_some()).collect();
-    let has_quorum = 2 * left.len() > nodes.len();
-    wait_for(ctx.limit.unwrap_or(END), || {
-        let modes: Vec<ServerMode> = left.iter().filter_map(|node| node.mode()).collect();
-        let is_led = modes.len() == left.len() && modes.contains(&ServerMode::Leader);
-        ctx.go_on().is_err() || if has_quorum { is_led } else { modes.is_empty() }
+
+    let running: Vec<&Node> = nodes.iter().filter(|node| node.process().is_some()).collect();
+    let has_quorum = 2 * running.len() > nodes.len();
+    wait_for(ctx.limit.unwrap_or(SHUTDOWN_TIMEOUT), || {
+        let modes: Vec<ServerMode> = running.iter().filter_map(|node| node.mode()).collect();
+        let has_leader = modes.len() == running.len() && modes.contains(&ServerMode::Leader);
+        let has_settled = if has_quorum { has_leader } else { modes.is_empty() };
+        ctx.go_on().is_err() || has_settled
     });
     ctx.go_on()?;
     show(ctx, &nodes)
@@ -381,20 +405,22 @@ fn down(args: &Down) -> Result<()> {
     // Stop all at once: one by one, each would wait for the others to keep a quorum.
     std::thread::scope(|scope| {
         for process in nodes.iter().filter_map(Node::process) {
-            scope.spawn(move || process.end(END));
+            scope.spawn(move || process.end(SHUTDOWN_TIMEOUT));
         }
     });
     if let Some(node) = nodes.iter().find(|node| node.process().is_some()) {
-        let what = format!("demo: server {} does not stop; see {}", node.id, node.folder.display());
-        return Err(Failure::new(exit::FAILED, what));
+        let message =
+            format!("demo: server {} does not stop; see {}", node.id, node.folder.display());
+        return Err(Failure::new(exit::FAILED, message));
     }
+
     if args.purge {
         // Remove only the servers' directories: the parent may contain the user's files.
         for node in &nodes {
-            std::fs::remove_dir_all(&node.folder).map_err(|e| of_file(&node.folder, &e))?;
+            std::fs::remove_dir_all(&node.folder).map_err(|error| of_file(&node.folder, &error))?;
         }
         if nodes.first().is_some_and(|node| node.secure.is_some()) {
-            let tls = args.dir.folder()?.join(TLS);
+            let tls = args.dir.folder()?.join(TLS_DIR);
             std::fs::remove_dir_all(&tls).map_err(|error| of_file(&tls, &error))?;
         }
     }
@@ -410,12 +436,11 @@ pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
         DemoCommand::Status(dir) => {
             let nodes = dir.nodes()?;
             show(ctx, &nodes)?;
-            match nodes.iter().all(|node| node.mode().is_some()) && !nodes.is_empty() {
-                true => Ok(()),
-                false => {
-                    Err(Failure::new(exit::NO, "demo: not all servers serve; run zkctl demo up"))
-                }
+            if nodes.is_empty() || nodes.iter().any(|node| node.mode().is_none()) {
+                let message = "demo: not all servers serve; run zkctl demo up";
+                return Err(Failure::new(exit::NO, message));
             }
+            Ok(())
         }
     }
 }
@@ -426,11 +451,11 @@ mod tests {
 
     #[test]
     fn settings_name_all_servers_at_different_ports() {
-        let all = settings(3, 0, false, Path::new("/d")).unwrap();
+        let all = generate_configs(3, 0, false, Path::new("/d")).unwrap();
         assert_eq!(all.len(), 3);
         assert!(all[2].contains("dataDir=/d/3/data\n"), "{}", all[2]);
         assert_eq!(all[0].matches(":participant;127.0.0.1:").count(), 3, "{}", all[0]);
-        let alone = settings(1, 0, false, Path::new("/d")).unwrap();
+        let alone = generate_configs(1, 0, false, Path::new("/d")).unwrap();
         assert!(alone[0].contains("clientPort=") && !alone[0].contains("server."));
     }
 }

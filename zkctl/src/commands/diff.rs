@@ -25,18 +25,20 @@ pub struct Diff {
 }
 
 pub fn diff(ctx: &mut Context<'_>, args: &Diff) -> Result<()> {
-    let (left, right) = (ctx.path(&args.left)?, ctx.path(&args.right)?);
-    let one = ctx.conn()?;
-    let two = other(ctx, args.to_servers.as_ref())?;
-    let old = side(ctx, &one, &left, args.acl, args.ephemerals)?;
-    let found = differences(ctx, old, (&two, &right), args.acl, args.ephemerals)?;
-    close_other(args.to_servers.as_ref(), two)?;
-    if found.is_empty() {
-        return ctx.printer.list(Vec::new()).map(|_| ());
+    let left = ctx.path(&args.left)?;
+    let right = ctx.path(&args.right)?;
+    let left_conn = ctx.conn()?;
+    let right_conn = other(ctx, args.to_servers.as_ref())?;
+    let left_nodes = side(ctx, &left_conn, &left, args.acl, args.ephemerals)?;
+    let changes = differences(ctx, left_nodes, (&right_conn, &right), args.acl, args.ephemerals)?;
+    close_other(args.to_servers.as_ref(), right_conn)?;
+
+    if changes.is_empty() {
+        return ctx.printer.list(Vec::new());
     }
-    let count = found.len();
-    let rows = found.into_iter().map(|difference| {
-        let sign = match difference.kind {
+    let count = changes.len();
+    let rows = changes.into_iter().map(|difference| {
+        let kind = match difference.kind {
             Kind::Added => "added",
             Kind::Removed => "removed",
             Kind::Data => "data",
@@ -44,7 +46,7 @@ pub fn diff(ctx: &mut Context<'_>, args: &Diff) -> Result<()> {
             Kind::Mode => "mode",
         };
         let path = if difference.relative.is_empty() { "." } else { &difference.relative };
-        vec![json!(sign), json!(path), difference.left, difference.right]
+        vec![json!(kind), json!(path), difference.left, difference.right]
     });
     ctx.printer.rows(&["what", "path", "left", "right"], rows.collect())?;
     Err(Failure::new(exit::NO, format!("diff {left} {right}: {count} differences")))

@@ -19,32 +19,56 @@ pub struct Du {
     pub limit: usize,
 }
 
+/// The number of znodes in a subtree and the size of their data.
+struct SubtreeUsage {
+    path: String,
+    znodes: u64,
+    bytes: u64,
+}
+
+impl SubtreeUsage {
+    fn new(path: &str) -> SubtreeUsage {
+        SubtreeUsage { path: path.to_owned(), znodes: 0, bytes: 0 }
+    }
+
+    fn add_znode(&mut self, bytes: u64) {
+        self.znodes += 1;
+        self.bytes += bytes;
+    }
+}
+
 pub fn du(ctx: &mut Context<'_>, args: &Du) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;
-    let mut sums: Vec<(String, u64, u64)> = Vec::new();
-    let mut total = (0u64, 0u64);
+
+    let mut subtrees: Vec<SubtreeUsage> = Vec::new();
+    let mut total = SubtreeUsage::new(&path);
     let progress = Progress::start(ctx.shows_progress(), "counting", 0);
     let denied = walk::visit_seen(&conn, &path, usize::MAX, |visit| {
         ctx.go_on()?;
         progress.add(1);
         let bytes = visit.stat.data_length.max(0) as u64;
-        total = (total.0 + 1, total.1 + bytes);
+        total.add_znode(bytes);
         if visit.depth == 1 {
-            sums.push((visit.path.clone(), 0, 0));
+            subtrees.push(SubtreeUsage::new(&visit.path));
         }
-        if let (Some(sum), true) = (sums.last_mut(), visit.depth > 0) {
-            sum.1 += 1;
-            sum.2 += bytes;
+        if visit.depth > 0
+            && let Some(subtree) = subtrees.last_mut()
+        {
+            subtree.add_znode(bytes);
         }
         Ok(())
     })?;
     drop(progress);
-    sums.sort_by(|a, b| (b.2, b.1, &a.0).cmp(&(a.2, a.1, &b.0)));
-    sums.truncate(args.limit);
-    sums.push((path, total.0, total.1));
-    let rows =
-        sums.into_iter().map(|(path, nodes, bytes)| vec![json!(bytes), json!(nodes), json!(path)]);
+
+    subtrees.sort_by(|a, b| {
+        b.bytes.cmp(&a.bytes).then(b.znodes.cmp(&a.znodes)).then_with(|| a.path.cmp(&b.path))
+    });
+    subtrees.truncate(args.limit);
+    subtrees.push(total);
+    let rows = subtrees
+        .iter()
+        .map(|usage| vec![json!(usage.bytes), json!(usage.znodes), json!(usage.path)]);
     ctx.printer.rows(&["bytes", "znodes", "path"], rows.collect())?;
     denied.check("du")
 }

@@ -29,7 +29,7 @@ pub struct Edit {
 
 /// The file that the editor opens. Its directory is removed with it, unless it is kept.
 struct Draft {
-    folder: PathBuf,
+    dir: PathBuf,
     file: PathBuf,
     is_kept: bool,
 }
@@ -37,13 +37,14 @@ struct Draft {
 impl Draft {
     fn create(znode: &str, data: &[u8]) -> Result<Draft> {
         let pattern = std::env::temp_dir().join("zkctl-edit-XXXXXX");
-        let folder =
+        let dir =
             nix::unistd::mkdtemp(&pattern).map_err(|error| of_file(&pattern, &error.into()))?;
         // Editors choose their mode by the end of the name.
         let name = zk_wire::path::name(znode).chars().rev().take(NAME_CHARS_MAX);
-        let plain = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
-        let name: String = name.map(plain).collect::<String>().chars().rev().collect();
-        let draft = Draft { file: folder.join(format!("znode-{name}")), folder, is_kept: false };
+        let sanitize =
+            |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
+        let name: String = name.map(sanitize).collect::<String>().chars().rev().collect();
+        let draft = Draft { file: dir.join(format!("znode-{name}")), dir, is_kept: false };
         write_file(&draft.file, data, FileAccess::PRIVATE, IfExists::Fail)
             .map_err(|error| of_file(&draft.file, &error))?;
         Ok(draft)
@@ -53,9 +54,9 @@ impl Draft {
 impl Drop for Draft {
     fn drop(&mut self) {
         if !self.is_kept
-            && let Err(error) = std::fs::remove_dir_all(&self.folder)
+            && let Err(error) = std::fs::remove_dir_all(&self.dir)
         {
-            remark(&of_file(&self.folder, &error).what);
+            remark(&of_file(&self.dir, &error).what);
         }
     }
 }
@@ -66,43 +67,49 @@ pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
     let (data, stat) = ctx.conn()?.get(&path, false)?;
     let data = data.unwrap_or_default();
     if data.contains(&0) || std::str::from_utf8(&data).is_err() {
-        let what = format!("edit {path}: the data is not text; use get --as raw and set --file");
-        return Err(Failure::new(exit::FAILED, what));
+        let message = format!("edit {path}: the data is not text; use get --as raw and set --file");
+        return Err(Failure::new(exit::FAILED, message));
     }
+
     let mut draft = Draft::create(&path, &data)?;
-    let ran = run(&editor, &draft.file);
+    let editor_result = run_editor(&editor, &draft.file);
     // A Ctrl-C in the editor was meant for the editor.
     interrupt::forget();
+
     let edited = std::fs::read(&draft.file).map_err(|error| {
         draft.is_kept = true;
         of_file(&draft.file, &error)
     })?;
     let edited = without_added_newline(&data, &edited);
     if edited == data {
-        return ran.map(|()| remark(&format!("edit {path}: no change")));
+        editor_result?;
+        remark(&format!("edit {path}: no change"));
+        return Ok(());
     }
-    let stat = ran.and_then(|()| write(ctx, &path, edited, &stat)).map_err(|failure| {
-        draft.is_kept = true;
-        let what = format!("{failure}; your edit is kept in {}", draft.file.display());
-        Failure { what, ..failure }
-    })?;
+
+    let stat =
+        editor_result.and_then(|()| write_back(ctx, &path, edited, &stat)).map_err(|failure| {
+            draft.is_kept = true;
+            let message = format!("{failure}; your edit is kept in {}", draft.file.display());
+            Failure { what: message, ..failure }
+        })?;
     if ctx.printer.json() { print_stat(ctx, &stat) } else { Ok(()) }
 }
 
 /// The editor's command, which may have arguments.
 fn editor() -> Result<String> {
-    let set = |name: &&str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    match ["VISUAL", "EDITOR"].iter().find_map(set) {
+    let from_env = |name: &&str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    match ["VISUAL", "EDITOR"].iter().find_map(from_env) {
         Some(editor) => Ok(editor),
         None if std::io::stdin().is_terminal() => Ok("vi".to_owned()),
         None => Err(Failure::usage("edit: there is no terminal for vi; set VISUAL or EDITOR")),
     }
 }
 
-fn run(editor: &str, file: &Path) -> Result<()> {
+fn run_editor(editor: &str, file: &Path) -> Result<()> {
     // The trap keeps the shell alive at a Ctrl-C that the editor handles.
     let script = format!("trap : INT; {editor} \"$1\"");
-    let why = match Command::new("/bin/sh").args(["-c", &script, "sh"]).arg(file).status() {
+    let reason = match Command::new("/bin/sh").args(["-c", &script, "sh"]).arg(file).status() {
         Ok(status) if status.success() => return Ok(()),
         Ok(status) if status.code() == Some(127) => {
             "was not found; set VISUAL or EDITOR".to_owned()
@@ -110,27 +117,28 @@ fn run(editor: &str, file: &Path) -> Result<()> {
         Ok(status) => format!("failed ({status}), so nothing was written"),
         Err(error) => format!("did not start: {error}"),
     };
-    Err(Failure::new(exit::FAILED, format!("edit: the editor {editor:?} {why}")))
+    Err(Failure::new(exit::FAILED, format!("edit: the editor {editor:?} {reason}")))
 }
 
 /// Most editors end the last line. That newline is dropped if the data had none.
 fn without_added_newline<'a>(data: &[u8], edited: &'a [u8]) -> &'a [u8] {
     match edited.strip_suffix(b"\n") {
-        Some(cut) if !data.ends_with(b"\n") => cut,
+        Some(trimmed) if !data.ends_with(b"\n") => trimmed,
         _ => edited,
     }
 }
 
-fn write(ctx: &mut Context<'_>, path: &str, data: &[u8], read: &Stat) -> Result<Stat> {
+fn write_back(ctx: &mut Context<'_>, path: &str, data: &[u8], original: &Stat) -> Result<Stat> {
     let conflict = || {
-        let what = format!("edit {path}: the znode was changed meanwhile, so nothing was written");
-        Failure::new(exit::VERSION, what)
+        let message =
+            format!("edit {path}: the znode was changed meanwhile, so nothing was written");
+        Failure::new(exit::VERSION, message)
     };
     let conn = ctx.conn()?;
     // A znode that was deleted and created again may have the same version.
-    if conn.stat(path)?.czxid != read.czxid {
+    if conn.stat(path)?.czxid != original.czxid {
         return Err(conflict());
     }
-    let written = conn.set(path, Some(data), read.version);
+    let written = conn.set(path, Some(data), original.version);
     written.map_err(|failure| if failure.exit == exit::VERSION { conflict() } else { failure })
 }

@@ -30,20 +30,20 @@ pub struct Elect {
 pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
     let conn = ctx.conn()?;
     if args.who {
-        return who(ctx, &conn, &args.path);
+        return print_leader(ctx, &conn, &args.path);
     }
     let root = place(ctx, &args.path)?;
     let value = args.value.clone().unwrap_or_else(own_name);
     let limit = ctx.left();
     let recipe = recipes::Election::new(conn.client(), &root);
     let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(Acquired::Lead));
-    let won = wait(ctx, &conn, &root, campaign)?;
-    hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_ELECTION", root.clone()))
+    let leadership = wait(ctx, &conn, &root, campaign)?;
+    hold(ctx, &conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
 
 /// Prints the current leader.
-fn who(ctx: &mut Context<'_>, conn: &Conn, given: &str) -> Result<()> {
-    let root = ctx.path(given)?;
+fn print_leader(ctx: &mut Context<'_>, conn: &Conn, path: &str) -> Result<()> {
+    let root = ctx.path(path)?;
     let recipe = recipes::Election::new(conn.client(), &root);
     let candidates = recipe.candidates(CANDIDATES_MAX);
     let candidates = candidates.map_err(|error| Failure::of("elect --who", &root, &error))?;
@@ -51,10 +51,10 @@ fn who(ctx: &mut Context<'_>, conn: &Conn, given: &str) -> Result<()> {
         return Err(Failure::new(exit::NO, format!("elect {root}: nobody leads")));
     };
     let value = String::from_utf8_lossy(value).into_owned();
-    match ctx.printer.json() {
-        true => ctx.printer.value(&json!({
-            "leader": value, "token": term, "candidates": candidates.len(),
-        })),
-        false => ctx.printer.line(&value),
+    if ctx.printer.json() {
+        let leader = json!({ "leader": value, "token": term, "candidates": candidates.len() });
+        ctx.printer.value(&leader)
+    } else {
+        ctx.printer.line(&value)
     }
 }

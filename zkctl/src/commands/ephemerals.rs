@@ -29,13 +29,13 @@ pub fn session_id(text: &str) -> Result<i64> {
 
 pub fn ephemerals(ctx: &mut Context<'_>, args: &Ephemerals) -> Result<()> {
     let path = start(ctx, &args.path)?;
-    let wanted = args.session.as_deref().map(session_id).transpose()?;
+    let session = args.session.as_deref().map(session_id).transpose()?;
     let conn = ctx.conn()?;
     let mut rows = Vec::new();
     let denied = walk::visit_seen(&conn, &path, usize::MAX, |visit| {
         ctx.go_on()?;
         let owner = visit.stat.ephemeral_owner;
-        if kind(&visit.stat) == "ephemeral" && wanted.is_none_or(|id| id == owner) {
+        if kind(&visit.stat) == "ephemeral" && session.is_none_or(|id| id == owner) {
             rows.push(vec![json!(hex(owner)), json!(visit.path)]);
         }
         Ok(())

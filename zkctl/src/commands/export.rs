@@ -58,6 +58,7 @@ pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
     let root = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
     let Some(name) = args.file_name() else { return export_to_stdout(ctx, &conn, &root, args) };
+
     let failed = |error: std::io::Error| {
         Failure::new(exit::FAILED, format!("export to {name}: {error}; give another file"))
     };
@@ -71,6 +72,7 @@ pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
         file.write_all(line.as_bytes()).map_err(failed)
     })?;
     drop(progress);
+
     let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
     warn_if_world_readable(file, name);
     pending.commit().map_err(failed)
@@ -101,7 +103,7 @@ pub fn finish_stdout(printer: &mut Printer<'_>) -> Result<()> {
 }
 
 fn warn_if_world_readable(file: &File, name: &str) {
-    if file.metadata().is_ok_and(|found| found.is_file() && found.mode() & 0o004 != 0) {
+    if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o004 != 0) {
         remark(&format!(
             "warning: {name} is world-readable and may contain secrets; use chmod o-r or umask 077"
         ));
@@ -122,6 +124,7 @@ fn export_lines(
         }
         write(&format!("{}\n", to_json(root, &node, !args.no_acl)))
     })?;
+
     if let Some(hidden) = hidden {
         remark(&format!("export: import will refuse this: {hidden}"));
     }

@@ -36,43 +36,48 @@ pub struct Find {
 }
 
 /// Whether a name fits a pattern of `*` and `?`.
-pub fn fits(pattern: &str, name: &str) -> bool {
+pub fn matches_glob(pattern: &str, name: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let name: Vec<char> = name.chars().collect();
-    let (mut p, mut n) = (0, 0);
+    let mut pattern_index = 0;
+    let mut name_index = 0;
     // Where to retry when the part after the last star does not match.
-    let mut back: Option<(usize, usize)> = None;
-    while n < name.len() {
-        match pattern.get(p) {
+    let mut backtrack: Option<(usize, usize)> = None;
+    while name_index < name.len() {
+        match pattern.get(pattern_index) {
             Some('*') => {
-                back = Some((p + 1, n));
-                p += 1;
+                backtrack = Some((pattern_index + 1, name_index));
+                pattern_index += 1;
             }
-            Some(c) if *c == '?' || *c == name[n] => {
-                p += 1;
-                n += 1;
+            Some(c) if *c == '?' || *c == name[name_index] => {
+                pattern_index += 1;
+                name_index += 1;
             }
-            _ => match back {
-                Some((after, from)) => {
-                    back = Some((after, from + 1));
-                    p = after;
-                    n = from + 1;
+            _ => match backtrack {
+                Some((after_star, name_start)) => {
+                    backtrack = Some((after_star, name_start + 1));
+                    pattern_index = after_star;
+                    name_index = name_start + 1;
                 }
                 None => return false,
             },
         }
     }
-    pattern[p..].iter().all(|c| *c == '*')
+    pattern[pattern_index..].iter().all(|c| *c == '*')
 }
 
 impl Find {
-    fn takes(&self, conn: &Conn, visit: &Visit) -> Result<bool> {
+    fn matches(&self, conn: &Conn, visit: &Visit) -> Result<bool> {
         let name = zk_wire::path::name(&visit.path);
-        let kept = self.name.as_ref().is_none_or(|pattern| fits(pattern, name))
+        let metadata_matches = self.name.as_ref().is_none_or(|pattern| matches_glob(pattern, name))
             && self.kind.as_ref().is_none_or(|wanted| kind(&visit.stat) == wanted)
-            && self.bytes.is_none_or(|least| visit.stat.data_length >= least)
-            && self.children.is_none_or(|least| visit.stat.num_children >= least);
-        let (true, Some(text)) = (kept, &self.data) else { return Ok(kept) };
+            && self.bytes.is_none_or(|minimum| visit.stat.data_length >= minimum)
+            && self.children.is_none_or(|minimum| visit.stat.num_children >= minimum);
+        if !metadata_matches {
+            return Ok(false);
+        }
+        let Some(text) = &self.data else { return Ok(true) };
+
         // Read the data only if all other conditions match.
         let data = match conn.get(&visit.path, false) {
             Ok((data, _)) => data.unwrap_or_default(),
@@ -88,15 +93,15 @@ impl Find {
 pub fn find(ctx: &mut Context<'_>, args: &Find) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;
-    let mut found = Vec::new();
+    let mut paths = Vec::new();
     let denied = walk::visit_seen(&conn, &path, args.depth.unwrap_or(usize::MAX), |visit| {
         ctx.go_on()?;
-        if args.takes(&conn, visit)? {
-            found.push(json!(visit.path));
+        if args.matches(&conn, visit)? {
+            paths.push(json!(visit.path));
         }
         Ok(())
     })?;
-    ctx.printer.list(found)?;
+    ctx.printer.list(paths)?;
     denied.check("find")
 }
 
@@ -106,7 +111,7 @@ mod tests {
 
     #[test]
     fn patterns() {
-        for (pattern, name, is) in [
+        for (pattern, name, expected) in [
             ("*", "", true),
             ("a*c", "abbc", true),
             ("a*c", "abb", false),
@@ -115,7 +120,7 @@ mod tests {
             ("*a*b", "xaxaxb", true),
             ("lock-*", "lock-0000000001", true),
         ] {
-            assert_eq!(fits(pattern, name), is, "{pattern} {name}");
+            assert_eq!(matches_glob(pattern, name), expected, "{pattern} {name}");
         }
     }
 }

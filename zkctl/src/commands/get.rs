@@ -40,11 +40,12 @@ pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
             return Err(Failure::usage("get --watch takes one znode; zkctl watch follows a tree"));
         };
         let feed = conn.follow(path, AddWatchMode::Persistent)?;
-        let followed = follow(ctx, &conn, &feed, path, args);
+        let result = follow(ctx, &conn, &feed, path, args);
         // The session of the shell continues. A watch that stays does no harm.
         let _ = conn.unfollow(path, AddWatchMode::Persistent, &feed);
-        return followed;
+        return result;
     }
+
     let mut failures = Failures::default();
     for path in &paths {
         ctx.go_on()?;
@@ -57,20 +58,21 @@ pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
 }
 
 fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Get) -> Result<()> {
-    let mut shown = None;
+    let mut printed_zxid = None;
     loop {
         match conn.get(path, false) {
             // A change of the children is reported too.
-            Ok((_, stat)) if shown == Some(stat.mzxid) => {}
+            Ok((_, stat)) if printed_zxid == Some(stat.mzxid) => {}
             Ok((data, stat)) => {
-                shown = Some(stat.mzxid);
+                printed_zxid = Some(stat.mzxid);
                 print(ctx, args, path, data, &stat)?;
                 ctx.printer.flush()?;
             }
             Err(failure) if failure.is_no_node() => remark(&format!("{path} does not exist")),
-            Err(failure) if failure.exit == exit::NOT_REACHED && shown.is_some() => {}
+            Err(failure) if failure.exit == exit::NOT_REACHED && printed_zxid.is_some() => {}
             Err(failure) => return Err(failure),
         }
+
         // A change during a lost connection has no event.
         let connections = conn.connections();
         while conn.next_of(feed, SLICE)?.is_none() && conn.connections() == connections {
@@ -96,14 +98,16 @@ fn print(
         object.insert("stat".to_owned(), Value::Object(stat_fields(stat)));
         return ctx.printer.value(&Value::Object(object));
     }
-    let for_people = ctx.printer.output == Output::Table || std::io::stdout().is_terminal();
-    let is_alone = args.paths.len() == 1 && !args.stat && !args.watch && ctx.cwd.is_none();
-    if for_people && args.paths.len() > 1 {
+
+    let is_interactive = ctx.printer.output == Output::Table || std::io::stdout().is_terminal();
+    let is_only_output = args.paths.len() == 1 && !args.stat && !args.watch && ctx.cwd.is_none();
+    if is_interactive && args.paths.len() > 1 {
         ctx.printer.line(&format!("# {path}"))?;
     }
+
     let data = data.unwrap_or_default();
     match (args.show, std::str::from_utf8(&data).ok()) {
-        (Show::Auto, _) if is_alone && !for_people => ctx.printer.bytes(&data)?,
+        (Show::Auto, _) if is_only_output && !is_interactive => ctx.printer.bytes(&data)?,
         (Show::Raw, _) => ctx.printer.bytes(&data)?,
         (Show::Auto, Some(text)) => ctx.printer.line(text)?,
         (Show::Text, _) => ctx.printer.line(&String::from_utf8_lossy(&data))?,
@@ -111,8 +115,9 @@ fn print(
         (Show::Base64, _) => ctx.printer.line(&to_base64(&data))?,
         (Show::Json, _) => {
             let value: Value = serde_json::from_slice(&data).map_err(|error| {
-                let what = format!("get {path}: the data is no JSON: {error}; leave out --as json");
-                Failure::new(exit::FAILED, what)
+                let message =
+                    format!("get {path}: the data is no JSON: {error}; leave out --as json");
+                Failure::new(exit::FAILED, message)
             })?;
             ctx.printer.line(&format!("{value:#}"))?;
         }

@@ -36,11 +36,11 @@ pub struct Import {
 }
 
 /// Input that can be read again.
-trait Input: BufRead + Seek {}
+trait SeekableInput: BufRead + Seek {}
 
-impl<T: BufRead + Seek> Input for T {}
+impl<T: BufRead + Seek> SeekableInput for T {}
 
-fn open(name: &str) -> std::io::Result<Box<dyn Input>> {
+fn open(name: &str) -> std::io::Result<Box<dyn SeekableInput>> {
     let file = match name {
         "-" => File::from(std::io::stdin().as_fd().try_clone_to_owned()?),
         _ => File::open(name)?,
@@ -48,6 +48,7 @@ fn open(name: &str) -> std::io::Result<Box<dyn Input>> {
     if file.metadata()?.is_file() {
         return Ok(Box::new(BufReader::new(file)));
     }
+
     let mut bytes = Vec::new();
     if file.take(PIPE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > PIPE_BYTES_MAX {
         return Err(std::io::Error::other("more than 4 GiB from a pipe; give it as a file"));
@@ -57,34 +58,40 @@ fn open(name: &str) -> std::io::Result<Box<dyn Input>> {
 
 /// Passes each znode of the input to `each`, with the path that it gets.
 fn each_node(
-    input: &mut dyn Input,
+    input: &mut dyn SeekableInput,
     to: Option<&str>,
-    mut each: impl FnMut(String, Node) -> Result<()>,
+    mut visit: impl FnMut(String, Node) -> Result<()>,
 ) -> Result<()> {
     let mut root: Option<String> = None;
     each_line(input, |line| {
         let (path, node) = from_json(line)?;
         let root = root.get_or_insert_with(|| path.clone());
-        let Some(to) = to else { return each(path, node) };
+        let Some(to) = to else { return visit(path, node) };
         let below = path.strip_prefix(root.trim_end_matches('/'));
         match below.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
-            Some(below) => each(join("/", &format!("{to}{below}")), node),
+            Some(below) => visit(join("/", &format!("{to}{below}")), node),
             None => Err(Failure::usage(format!("{path} is not below {root}; leave out --to"))),
         }
     })
 }
 
 pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
-    let from = format!("import from {}", file_name(&args.file));
-    let unread = |error: std::io::Error| Failure::new(exit::FAILED, format!("{from}: {error}"));
+    let label = format!("import from {}", file_name(&args.file));
+    let read_error =
+        |error: std::io::Error| Failure::new(exit::FAILED, format!("{label}: {error}"));
     let to = args.to.as_ref().map(|path| ctx.path(path)).transpose()?;
-    let mut input = open(&args.file).map_err(unread)?;
-    let start = input.stream_position().map_err(unread)?;
-    let (mut root, mut count, mut ephemerals) = (None, 0, 0);
+    let mut input = open(&args.file).map_err(read_error)?;
+    let start = input.stream_position().map_err(read_error)?;
+
+    let mut root = None;
+    let mut count = 0;
+    let mut ephemerals = 0_u64;
     let mut counters = Counters::default();
     let checked = each_node(&mut input, to.as_deref(), |path, node| {
         count += 1;
-        ephemerals += u64::from(matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential));
+        if matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential) {
+            ephemerals += 1;
+        }
         if !args.how.no_acl {
             check_acl(&path, &node.acl)?;
         }
@@ -95,26 +102,29 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
         root.get_or_insert(path);
         ctx.go_on()
     });
-    checked.map_err(|failure| failure.within(format_args!("{from}: nothing was written")))?;
+    checked.map_err(|failure| failure.within(format_args!("{label}: nothing was written")))?;
+
     let conn = ctx.conn()?;
     let Some(root) = root else {
-        remark(&format!("{from}: there are no znodes in it"));
+        remark(&format!("{label}: there are no znodes in it"));
         return print_counts(ctx, Default::default());
     };
-    input.seek(SeekFrom::Start(start)).map_err(unread)?;
+
+    input.seek(SeekFrom::Start(start)).map_err(read_error)?;
     create_parents(&conn, &root)?;
-    let leaves_out_own = root == "/" && conn.chroot().is_empty();
+    let skips_internal = root == "/" && conn.chroot().is_empty();
     let progress = Progress::start(ctx.shows_progress(), "importing", count);
     let mut writer = args.how.writer(&conn, counters);
     let read = each_node(&mut input, to.as_deref(), |path, node| {
         ctx.go_on()?;
         progress.add(1);
-        if leaves_out_own && is_servers_own(&path) { Ok(()) } else { writer.put(path, node) }
+        if skips_internal && is_servers_own(&path) { Ok(()) } else { writer.put(path, node) }
     });
-    let counts = writer.finish(read).map_err(|failure| failure.within(&from))?;
+    let counts = writer.finish(read).map_err(|failure| failure.within(&label))?;
     drop(progress);
+
     if ephemerals > 0 && ctx.cwd.is_none() {
-        remark(&format!("{from}: its {ephemerals} ephemeral znodes end with this command"));
+        remark(&format!("{label}: its {ephemerals} ephemeral znodes end with this command"));
     }
     print_counts(ctx, counts)
 }

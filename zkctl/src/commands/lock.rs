@@ -38,59 +38,62 @@ pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
     let conn = ctx.conn()?;
     let root = place(ctx, &args.path)?;
     if args.who {
-        return who(ctx, &conn, &root);
+        return print_contenders(ctx, &conn, &root);
     }
+
     let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
-    let won = wait(ctx, &conn, &root, || {
+    let acquired = wait(ctx, &conn, &root, || {
         Ok(recipe.acquire_as(own_name().as_bytes(), limit)?.map(Acquired::Lock))
     })?;
-    let path = match &won {
+    let path = match &acquired {
         Acquired::Lock(held) => held.path().to_owned(),
         Acquired::Lead(_) => unreachable!("a lock was asked for"),
     };
-    hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_LOCK", path))
+    hold(ctx, &conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
 }
 
 /// The contenders in their order, each with whether it holds the lock. Readers at the front hold it
 /// together; every library has `read` or `rlock` in their names.
-fn in_line(names: Vec<String>) -> Vec<(String, bool)> {
+fn lock_queue(names: Vec<String>) -> Vec<(String, bool)> {
     let number = |name: &str| name.get(name.len().checked_sub(10)?..)?.parse::<u64>().ok();
-    let mut line: Vec<_> =
+    let mut queue: Vec<_> =
         names.into_iter().filter_map(|name| Some((number(&name)?, name))).collect();
-    line.sort();
+    queue.sort();
     let is_reader =
-        |name: &str| ["-read-", "__READ__", "__rlock__"].iter().any(|it| name.contains(it));
-    let holders = line.iter().take_while(|(_, name)| is_reader(name)).count().max(1);
-    line.into_iter().enumerate().map(|(at, (_, name))| (name, at < holders)).collect()
+        |name: &str| ["-read-", "__READ__", "__rlock__"].iter().any(|marker| name.contains(marker));
+    let holders = queue.iter().take_while(|(_, name)| is_reader(name)).count().max(1);
+    queue.into_iter().enumerate().map(|(position, (_, name))| (name, position < holders)).collect()
 }
 
 /// Returns whether kazoo, which by default ignores other names, shares the lock with another library.
-fn mixes_kazoo_with_others(line: &[(String, bool)]) -> bool {
+fn mixes_kazoo_with_others(queue: &[(String, bool)]) -> bool {
     let is_kazoo = |name: &str| name.contains("__lock__") || name.contains("__rlock__");
-    let count = line.iter().filter(|(name, _)| is_kazoo(name)).count();
-    0 < count && count < line.len()
+    let count = queue.iter().filter(|(name, _)| is_kazoo(name)).count();
+    0 < count && count < queue.len()
 }
 
-fn who(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
+fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
     conn.sync(root)?;
-    let line = match conn.children(root, false) {
+    let queue = match conn.children(root, false) {
         // The server deletes the znode of a lock that nobody uses.
         Err(failure) if failure.is_no_node() => Vec::new(),
-        listed => in_line(listed?.0),
+        listed => lock_queue(listed?.0),
     };
-    if line.is_empty() {
+    if queue.is_empty() {
         return Err(Failure::new(exit::NO, format!("lock {root}: nobody holds it")));
     }
-    if mixes_kazoo_with_others(&line) {
+    if mixes_kazoo_with_others(&queue) {
         remark(
             "warning: kazoo shares this lock with another library, so a client shown as waiting may \
              hold it too; kazoo waits for zkctl only with extra_lock_patterns=[\"-lock-\"]",
         );
     }
-    let (addresses, is_table) = (sessions::addresses(ctx), ctx.printer.output == Output::Table);
+
+    let addresses = sessions::addresses(ctx);
+    let is_table = ctx.printer.output == Output::Table;
     let mut rows = Vec::new();
-    for (name, holds) in line.iter().take(CONTENDERS_MAX) {
+    for (name, holds) in queue.iter().take(CONTENDERS_MAX) {
         let (data, stat) = match conn.get(&format!("{root}/{name}"), false) {
             Err(failure) if failure.is_no_node() => continue,
             read => read?,
@@ -109,11 +112,12 @@ fn who(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
             since,
         ]);
     }
+
     if rows.iter().any(|row| row[2].is_null() && row[3].is_null()) {
         remark("for an address that is missing, run this as root on each other member");
     }
-    if line.len() > CONTENDERS_MAX {
-        remark(&format!("{} more wait", line.len() - CONTENDERS_MAX));
+    if queue.len() > CONTENDERS_MAX {
+        remark(&format!("{} more wait", queue.len() - CONTENDERS_MAX));
     }
     ctx.printer.rows(
         &["state", "session", "owner", "address", if is_table { "since" } else { "since_ms" }],
@@ -128,8 +132,9 @@ mod tests {
     #[test]
     fn the_first_holds_or_the_readers_at_the_front() {
         let holds = |names: &str| {
-            let line = in_line(names.split(' ').map(str::to_owned).collect());
-            line.into_iter()
+            let queue = lock_queue(names.split(' ').map(str::to_owned).collect());
+            queue
+                .into_iter()
                 .map(|(name, holds)| format!("{}{}", &name[..1], u8::from(holds)))
                 .collect::<String>()
         };

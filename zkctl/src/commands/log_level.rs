@@ -22,12 +22,12 @@ pub fn log_level(ctx: &mut Context<'_>, args: &LogLevel) -> Result<()> {
             &["server", "level", "before"],
         ),
     };
-    let found = Rows::of(&Client::each(ctx, false)?, |client| {
-        let answer = client.json(method, &path)?;
-        match answer[fields[0]].is_string() {
-            true => Ok(vec![fields.iter().map(|name| answer[*name].clone()).collect()]),
-            false => Err(client.unexpected(&path)),
+    let results = Rows::of(&Client::each(ctx, false)?, |client| {
+        let response = client.json(method, &path)?;
+        if !response[fields[0]].is_string() {
+            return Err(client.unexpected(&path));
         }
+        Ok(vec![fields.iter().map(|name| response[*name].clone()).collect()])
     });
-    found.print(ctx, columns)
+    results.print(ctx, columns)
 }

@@ -10,7 +10,7 @@ use crate::tree::listing::{long, start};
 use crate::tree::walk::{self, Denied};
 
 /// Stats that `ls -l` asks for at once.
-const STATS_AHEAD: usize = 256;
+const STAT_BATCH_SIZE: usize = 256;
 
 /// Lists the children of a znode.
 #[derive(Clone, Debug, clap::Args)]
@@ -33,40 +33,39 @@ pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;
     let mut denied = Denied::default();
-    let names: Vec<String> = match args.recursive {
-        true => {
-            let mut found = Vec::new();
-            denied = walk::visit_all(&conn, &path, usize::MAX, |step| {
-                ctx.go_on()?;
-                found.push(step.place().0.to_owned());
-                Ok(())
-            })?;
-            found.into_iter().skip(1).collect()
-        }
-        false => conn.children(&path, false)?.0,
+    let names: Vec<String> = if args.recursive {
+        let mut paths = Vec::new();
+        denied = walk::visit_all(&conn, &path, usize::MAX, |step| {
+            ctx.go_on()?;
+            paths.push(step.place().0.to_owned());
+            Ok(())
+        })?;
+        paths.into_iter().skip(1).collect()
+    } else {
+        conn.children(&path, false)?.0
     };
-    match args.long {
-        false => ctx.printer.list(names.iter().map(|name| json!(name)).collect())?,
-        true => {
-            let full = |name: &String| match args.recursive {
-                true => name.clone(),
-                false => child(&path, name),
-            };
-            // The walk has counted the unreadable znodes already.
-            let mut uncounted = Denied::default();
-            let denied = if args.recursive { &mut uncounted } else { &mut denied };
-            let mut rows = Vec::new();
-            for names in names.chunks(STATS_AHEAD) {
-                ctx.go_on()?;
-                let asked = names.iter().map(|name| conn.start_stat(&full(name)));
-                for (name, asked) in names.iter().zip(asked.collect::<Result<Vec<_>>>()?) {
-                    rows.extend(long(ctx, name, asked.wait(), denied)?);
-                }
+
+    if args.long {
+        let full_path =
+            |name: &String| if args.recursive { name.clone() } else { child(&path, name) };
+        // A recursive walk has already counted the unreadable znodes.
+        let mut uncounted = Denied::default();
+        let denied = if args.recursive { &mut uncounted } else { &mut denied };
+        let mut rows = Vec::new();
+        for names in names.chunks(STAT_BATCH_SIZE) {
+            ctx.go_on()?;
+            let requests = names.iter().map(|name| conn.start_stat(&full_path(name)));
+            let requests = requests.collect::<Result<Vec<_>>>()?;
+            for (name, request) in names.iter().zip(requests) {
+                rows.extend(long(ctx, name, request.wait(), denied)?);
             }
-            let columns = ["name", "kind", "bytes", "version", "children", "modified", "owner"];
-            ctx.printer.rows(&columns, rows)?;
         }
+        let columns = ["name", "kind", "bytes", "version", "children", "modified", "owner"];
+        ctx.printer.rows(&columns, rows)?;
+    } else {
+        ctx.printer.list(names.iter().map(|name| json!(name)).collect())?;
     }
+
     if !args.recursive
         && let Some(warning) = reasons::long_list(&path, &names)
     {

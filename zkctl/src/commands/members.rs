@@ -11,35 +11,39 @@ use crate::output::printer::Output;
 use crate::session::context::Context;
 
 pub fn members(ctx: &mut Context<'_>) -> Result<()> {
-    let own = local_report(ctx)?;
-    let survey = survey(ctx, own.as_ref())?;
-    let report = own.map(|(_, report)| report);
-    let list = match &report {
+    let local = local_report(ctx)?;
+    let survey = survey(ctx, local.as_ref())?;
+    let report = local.map(|(_, report)| report);
+    let membership = match &report {
         Some(report) => report.list.clone(),
         None => configuration(ctx)?,
     };
-    let Some(list) = list else {
+    let Some(membership) = membership else {
         if !ctx.printer.json() {
             eprintln!("zkctl: {} is standalone and has no member list", named(ctx));
         }
         return ctx.printer.rows(&["id"], Vec::new());
     };
-    let rows = states(&survey, &list, report.as_ref()).into_iter().map(|seen| {
-        let mode = match &seen.status {
+
+    let rows = states(&survey, &membership, report.as_ref()).into_iter().map(|member| {
+        let mode = match &member.status {
             Status::Serves { mode, .. } => mode.to_string(),
             Status::Not(fault) => fault.label(),
-            Status::Silent(_) if seen.address.is_none() => {
+            Status::Silent(_) if member.address.is_none() => {
                 "unknown: no address for clients".to_owned()
             }
             Status::Silent(_) => "not reached".to_owned(),
         };
-        let server = &list.servers[&seen.id];
+        let server = &membership.servers[&member.id];
         let quorum = server.addresses.iter();
-        let quorum = quorum.map(|a| format!("{}:{}:{}", a.host, a.quorum_port, a.election_port));
-        vec![json!(seen.id), role(server), quorum.collect(), json!(seen.address), json!(mode)]
+        let quorum = quorum.map(|address| {
+            format!("{}:{}:{}", address.host, address.quorum_port, address.election_port)
+        });
+        vec![json!(member.id), role(server), quorum.collect(), json!(member.address), json!(mode)]
     });
+
     if ctx.printer.output == Output::Table {
-        ctx.printer.line(&format!("configuration {:x}", list.version))?;
+        ctx.printer.line(&format!("configuration {:x}", membership.version))?;
     }
     ctx.printer.rows(&["id", "role", "quorum", "client", "mode"], rows.collect())
 }

@@ -43,7 +43,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    fn write(&self) -> Write<'_> {
+    fn as_write(&self) -> Write<'_> {
         match self {
             Operation::Create { path, data, acl, mode } => {
                 Write::Create { path, data: data.as_deref(), acl, mode: *mode }
@@ -54,7 +54,7 @@ impl Operation {
         }
     }
 
-    fn asked(&self) -> (String, String) {
+    fn verb_and_path(&self) -> (String, String) {
         let (verb, path) = match self {
             Operation::Create { path, .. } => ("create", path),
             Operation::Set { path, .. } => ("set", path),
@@ -75,6 +75,7 @@ fn from_json(line: &str) -> Result<Operation> {
         Some(number) => i32::try_from(number)
             .map_err(|_| Failure::usage(format!("field version: {number} is out of range")))?,
     };
+
     match text(object, "op")? {
         Some("create") => {
             let acl = object.get("acl").map(acl_text::from_json).transpose()?;
@@ -92,29 +93,34 @@ fn from_json(line: &str) -> Result<Operation> {
 
 /// The words of a text line, split into positional arguments and options.
 struct Arguments {
-    plain: Vec<String>,
+    positional: Vec<String>,
     version: i32,
     ttl: Option<i64>,
     acl: Option<Vec<Acl>>,
     flags: String,
 }
 
-fn sort(words: Vec<String>) -> Result<Arguments> {
-    let mut sorted =
-        Arguments { plain: Vec::new(), version: -1, ttl: None, acl: None, flags: String::new() };
+fn parse_arguments(words: Vec<String>) -> Result<Arguments> {
+    let mut arguments = Arguments {
+        positional: Vec::new(),
+        version: -1,
+        ttl: None,
+        acl: None,
+        flags: String::new(),
+    };
     let mut words = words.into_iter();
     while let Some(word) = words.next() {
         let mut value =
             || words.next().ok_or_else(|| Failure::usage(format!("{word} needs a value")));
         match word.as_str() {
-            "-e" | "-s" | "-c" => sorted.flags.push_str(&word[1..]),
-            "-v" => sorted.version = number("-v", &value()?)?,
-            "-t" => sorted.ttl = Some(ttl(&value()?)?),
-            "--acl" => sorted.acl = Some(acl_text::parse(&value()?)?),
-            _ => sorted.plain.push(word),
+            "-e" | "-s" | "-c" => arguments.flags.push_str(&word[1..]),
+            "-v" => arguments.version = number("-v", &value()?)?,
+            "-t" => arguments.ttl = Some(parse_ttl(&value()?)?),
+            "--acl" => arguments.acl = Some(acl_text::parse(&value()?)?),
+            _ => arguments.positional.push(word),
         }
     }
-    Ok(sorted)
+    Ok(arguments)
 }
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T> {
@@ -122,13 +128,14 @@ fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T> {
         .map_err(|_| Failure::usage(format!("{name} {text}: not a number, or out of range")))
 }
 
-fn ttl(text: &str) -> Result<i64> {
-    duration::millis(text).map_err(|why| Failure::usage(format!("-t {text}: {why}")))
+fn parse_ttl(text: &str) -> Result<i64> {
+    duration::millis(text).map_err(|reason| Failure::usage(format!("-t {text}: {reason}")))
 }
 
 fn from_words(words: Vec<String>) -> Result<Operation> {
-    let mut words = sort(words)?;
-    let (ephemeral, sequential) = (words.flags.contains('e'), words.flags.contains('s'));
+    let mut words = parse_arguments(words)?;
+    let ephemeral = words.flags.contains('e');
+    let sequential = words.flags.contains('s');
     let name = match (ephemeral, sequential, words.flags.contains('c')) {
         (false, false, false) => "persistent",
         (true, false, false) => "ephemeral",
@@ -137,14 +144,16 @@ fn from_words(words: Vec<String>) -> Result<Operation> {
         (false, false, true) => "container",
         _ => return Err(Failure::usage("-c cannot be combined with -e or -s")),
     };
-    let plain = std::mem::take(&mut words.plain);
-    let mut plain = plain.into_iter();
-    let verb = plain.next().unwrap_or_default();
-    let path = plain.next().ok_or_else(|| Failure::usage(format!("{verb} needs a path")))?;
-    let data = plain.next().map(String::into_bytes);
-    if let Some(more) = plain.next() {
-        return Err(Failure::usage(format!("{verb} {path}: unexpected {more:?}; quote the data")));
+
+    let positional = std::mem::take(&mut words.positional);
+    let mut positional = positional.into_iter();
+    let verb = positional.next().unwrap_or_default();
+    let path = positional.next().ok_or_else(|| Failure::usage(format!("{verb} needs a path")))?;
+    let data = positional.next().map(String::into_bytes);
+    if let Some(extra) = positional.next() {
+        return Err(Failure::usage(format!("{verb} {path}: unexpected {extra:?}; quote the data")));
     }
+
     match (verb.as_str(), data) {
         ("create", data) => Ok(Operation::Create {
             path,
@@ -171,37 +180,37 @@ fn unknown_operation(verb: &str) -> Failure {
 
 /// Reads the lines; an error names the line.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Operation>> {
-    let mut list = Vec::new();
+    let mut operations = Vec::new();
     each_line(bytes, |line| {
-        list.push(match line.starts_with(['{', '[']) {
-            true => from_json(line)?,
-            false => from_words(split(line)?)?,
-        });
+        let is_json = line.starts_with(['{', '[']);
+        operations.push(if is_json { from_json(line)? } else { from_words(split(line)?)? });
         Ok(())
     })?;
-    Ok(list)
+    Ok(operations)
 }
 
 pub fn multi(ctx: &mut Context<'_>, args: &Multi) -> Result<()> {
     let name = file_name(&args.file);
-    let mut list = parse(&read_file(&args.file)?).map_err(|failure| failure.within(name))?;
-    if list.is_empty() {
+    let mut operations = parse(&read_file(&args.file)?).map_err(|failure| failure.within(name))?;
+    if operations.is_empty() {
         return Err(Failure::usage(format!("{name} contains no operations")));
     }
-    for operation in &mut list {
+    for operation in &mut operations {
         let (Operation::Create { path, .. }
         | Operation::Set { path, .. }
         | Operation::Delete { path, .. }
         | Operation::Check { path, .. }) = operation;
         *path = ctx.path(path)?;
     }
-    let writes: Vec<Write<'_>> = list.iter().map(Operation::write).collect();
-    let asked: Vec<(String, String)> = list.iter().map(Operation::asked).collect();
+
+    let writes: Vec<Write<'_>> = operations.iter().map(Operation::as_write).collect();
+    let labels: Vec<(String, String)> = operations.iter().map(Operation::verb_and_path).collect();
     let outcomes = ctx.conn()?.multi(&writes)?;
-    if let Some(failure) = multi_failure(&outcomes, &asked) {
+    if let Some(failure) = multi_failure(&outcomes, &labels) {
         return Err(failure.within("multi: nothing was done"));
     }
-    let rows = outcomes.iter().zip(&asked).map(|(outcome, (verb, path))| {
+
+    let rows = outcomes.iter().zip(&labels).map(|(outcome, (verb, path))| {
         let (path, version) = match outcome {
             Outcome::Created(path, _) => (path.clone(), Value::Null),
             Outcome::Set(stat) => (path.clone(), json!(stat.version)),
@@ -221,10 +230,10 @@ mod tests {
         let text = "# a comment\n\ncreate /a 'two words' -s\nset /b x -v 3\n\
             {\"op\":\"delete\",\"path\":\"/c\",\"version\":2}\ncheck /d -v 0\n\
             {\"op\":\"create\",\"path\":\"/e\",\"data64\":\"/w==\",\"mode\":\"ttl\",\"ttl\":5}\n";
-        let list = parse(text.as_bytes()).unwrap();
-        assert_eq!(list.len(), 5);
+        let operations = parse(text.as_bytes()).unwrap();
+        assert_eq!(operations.len(), 5);
         assert_eq!(
-            list[0],
+            operations[0],
             Operation::Create {
                 path: "/a".to_owned(),
                 data: Some(b"two words".to_vec()),
@@ -232,9 +241,11 @@ mod tests {
                 mode: Mode::PersistentSequential
             }
         );
-        assert_eq!(list[2], Operation::Delete { path: "/c".to_owned(), version: 2 });
-        assert!(matches!(&list[4], Operation::Create { data: Some(data), mode: Mode::Ttl(5), .. }
-            if *data == [0xff]));
+        assert_eq!(operations[2], Operation::Delete { path: "/c".to_owned(), version: 2 });
+        assert!(
+            matches!(&operations[4], Operation::Create { data: Some(data), mode: Mode::Ttl(5), .. }
+            if *data == [0xff])
+        );
     }
 
     #[test]

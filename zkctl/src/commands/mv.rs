@@ -17,23 +17,31 @@ use crate::tree::walk;
 
 /// Whether a copy would write into its own source. The sessions may have other addresses and chroots.
 fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Result<bool> {
-    let full = |conn: &Conn, path: &str| join("/", &format!("{}/{path}", conn.chroot()));
-    let (outer, inner, chroot) = (full(from, source), full(to, target), full(to, "/"));
+    let full_path = |conn: &Conn, path: &str| join("/", &format!("{}/{path}", conn.chroot()));
+    let full_source = full_path(from, source);
+    let full_target = full_path(to, target);
+    let chroot = full_path(to, "/");
     // A copy above its source reaches the source by the same relative path.
-    let reaches = is_inside(&outer, &inner)
-        || is_inside(&inner, &outer)
-            && from.exists(&at(source, relative(&inner, &outer)), false)?.is_some();
-    if !reaches {
+    let paths_overlap = is_inside(&full_source, &full_target)
+        || is_inside(&full_target, &full_source)
+            && from.exists(&at(source, relative(&full_target, &full_source)), false)?.is_some();
+    if !paths_overlap {
         return Ok(false);
     }
+
     // Both sessions see this znode. No other ensemble has made it with the same zxid at the same time.
-    let shared = if chroot.len() > outer.len() { &chroot } else { &outer };
-    let birth = |conn: &Conn| -> Result<_> {
+    let shared = if chroot.len() > full_source.len() { &chroot } else { &full_source };
+    let creation = |conn: &Conn| -> Result<_> {
         conn.sync("/")?;
         let stat = conn.exists(&at("/", relative(conn.chroot(), shared)), false)?;
         Ok(stat.map(|stat| (stat.czxid, stat.ctime_ms)))
     };
-    Ok(birth(from)?.is_some_and(|own| birth(to).map_or(true, |other| other == Some(own))))
+    let Some(source_creation) = creation(from)? else { return Ok(false) };
+    match creation(to) {
+        Ok(target_creation) => Ok(target_creation == Some(source_creation)),
+        // Assume an overlap if it cannot be ruled out.
+        Err(_) => Ok(true),
+    }
 }
 
 pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
@@ -45,11 +53,12 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     if source == "/" {
         return Err(Failure::usage("mv /: the root cannot be moved; use cp"));
     }
+
     let from = ctx.conn()?;
     let (counters, ephemeral) = survey(ctx, &from, args)?;
     if let Some(path) = ephemeral {
-        let what = format!("mv {source}: {path} is ephemeral and belongs to a session; use cp");
-        return Err(Failure::new(exit::FAILED, what));
+        let message = format!("mv {source}: {path} is ephemeral and belongs to a session; use cp");
+        return Err(Failure::new(exit::FAILED, message));
     }
     let to = other(ctx, args.to_servers.as_ref())?;
     if overlaps((&from, &source), (&to, &target))? {
@@ -58,41 +67,45 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
              two ensembles with one history, use cp and rm -R"
         )));
     }
+
     let counts = transfer(ctx, &from, &to, args, counters)?;
-    let kept = |why: String| Failure::new(exit::FAILED, format!("mv {source}: {why}"));
+    let move_error = |reason: String| Failure::new(exit::FAILED, format!("mv {source}: {reason}"));
     if counts.has_low_counter {
-        return Err(kept(
+        return Err(move_error(
             "nothing was deleted, because sequential creates would fail in the copy".into(),
         ));
     }
+
     let nodes = side(ctx, &from, &source, false, false)?;
     let versions: BTreeMap<_, _> =
-        nodes.values().map(|it| (at(&source, &it.relative), it.version)).collect();
-    let mut lost = differences(ctx, nodes, (&to, &target), false, false)?;
+        nodes.values().map(|node| (at(&source, &node.relative), node.version)).collect();
+    let mut changes = differences(ctx, nodes, (&to, &target), false, false)?;
     // Znodes that the target had before do no harm; those that have left the source would come back.
-    lost.retain(|difference| {
+    changes.retain(|difference| {
         difference.kind != Kind::Added || counts.written > versions.len() as u64
     });
-    if let Some(first) = lost.first() {
-        return Err(kept(format!(
+    if let Some(first) = changes.first() {
+        return Err(move_error(format!(
             "{} changed while it was copied; nothing was deleted. Stop its writers, remove the copy, \
              and mv again",
             at(&source, &first.relative)
         )));
     }
+
     let paths: Vec<String> = versions.keys().cloned().collect();
     let progress = Progress::start(ctx.shows_progress(), "deleting", paths.len() as u64);
     let deleted =
         walk::delete_versions(&from, &paths, &|path| versions[path], &progress, &|| ctx.go_on());
     drop(progress);
     deleted.map_err(|failure| match failure.code {
-        Some(Code::BAD_VERSION | Code::NOT_EMPTY) => kept(
+        Some(Code::BAD_VERSION | Code::NOT_EMPTY) => move_error(
             "it changed while it was deleted, and what is left is newer than the copy; repeat the \
              command with --overwrite"
                 .into(),
         ),
         _ => failure,
     })?;
+
     close_other(args.to_servers.as_ref(), to)?;
     print_counts(ctx, counts)
 }

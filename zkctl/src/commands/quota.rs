@@ -43,19 +43,21 @@ impl Quota {
 
     /// Parses the text of either znode; a field that is not a number becomes -1.
     pub fn parse(data: &[u8]) -> Quota {
-        let mut track = Quota::none();
+        let mut quota = Quota::none();
         for pair in String::from_utf8_lossy(data).split([',', ';']) {
             let mut parts = pair.split('=');
             let name = parts.next().unwrap_or("");
             let value = parts.next().and_then(|text| text.parse().ok()).unwrap_or(-1);
             match name {
                 "" => {}
-                "count" => track.count = value,
-                "bytes" => track.bytes = value,
-                other => drop(track.more.insert(other.to_owned(), value)),
+                "count" => quota.count = value,
+                "bytes" => quota.bytes = value,
+                other => {
+                    quota.more.insert(other.to_owned(), value);
+                }
             }
         }
-        track
+        quota
     }
 
     /// The hard limit of znodes; -1 is none.
@@ -98,7 +100,10 @@ impl std::fmt::Display for Quota {
         if !self.more.is_empty() {
             f.write_str("=")?;
         }
-        self.more.iter().try_for_each(|(name, value)| write!(f, ";{name}={value}"))
+        for (name, value) in &self.more {
+            write!(f, ";{name}={value}")?;
+        }
+        Ok(())
     }
 }
 
@@ -120,13 +125,28 @@ pub struct SetQuota {
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub count: Option<i32>,
     /// Soft limit on the total data size; exceeding it is only logged
-    #[arg(short = 'b', long, value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(
+        short = 'b',
+        long,
+        value_name = "BYTES",
+        value_parser = clap::value_parser!(i64).range(0..)
+    )]
     pub bytes: Option<i64>,
     /// Hard limit on the number of znodes; requires enforceQuota=true on the server
-    #[arg(short = 'N', long = "hard-count", value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(
+        short = 'N',
+        long = "hard-count",
+        value_name = "N",
+        value_parser = clap::value_parser!(i32).range(1..)
+    )]
     pub count_hard: Option<i32>,
     /// Hard limit on the total data size; requires enforceQuota=true on the server
-    #[arg(short = 'B', long = "hard-bytes", value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(
+        short = 'B',
+        long = "hard-bytes",
+        value_name = "BYTES",
+        value_parser = clap::value_parser!(i64).range(0..)
+    )]
     pub bytes_hard: Option<i64>,
     /// The root of the subtree
     pub path: String,
@@ -184,9 +204,10 @@ pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
         limits.set_bytes_hard(limit);
     }
     if limits == Quota::none() {
-        let what = format!("quota set {path}: no limit; give one of -n, -b, -N, -B");
-        return Err(Failure::usage(what));
+        let message = format!("quota set {path}: no limit; give one of -n, -b, -N, -B");
+        return Err(Failure::usage(message));
     }
+
     let conn = ctx.conn()?;
     for warning in put(&conn, &path, &limits)? {
         eprintln!("zkctl: quota {path}: {warning}");
@@ -200,64 +221,70 @@ pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
         return Err(Failure::usage(format!("quota {path}: no quota can be set below {ROOT}")));
     }
     conn.stat(path)?;
-    if let Some(other) = other_quota(conn, path)? {
-        let what = format!(
+    if let Some(other) = conflicting_quota(conn, path)? {
+        let message = format!(
             "quota {path}: {other} has one, and quotas cannot be nested; delete that one first"
         );
-        return Err(Failure::usage(what));
+        return Err(Failure::usage(message));
     }
+
     let base = quota_path(path);
     crate::tree::znode::create_parents(conn, &format!("{base}/{LIMITS}"))?;
-    let (limits_path, sums_path) = (child(&base, LIMITS), child(&base, SUMS));
-    let mut now = limits.clone();
+    let limits_path = child(&base, LIMITS);
+    let usage_path = child(&base, SUMS);
+    let mut merged = limits.clone();
     let open = Acl::open();
     if conn.exists(&limits_path, false)?.is_some() {
-        now = Quota::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
-        now.merge(limits);
-        conn.set(&limits_path, Some(now.to_string().as_bytes()), -1)?;
+        merged = Quota::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
+        merged.merge(limits);
+        conn.set(&limits_path, Some(merged.to_string().as_bytes()), -1)?;
     } else {
-        let text = now.to_string();
+        let text = merged.to_string();
         conn.create(&limits_path, Some(text.as_bytes()), &open, Mode::Persistent)?;
         let zero = Quota { count: 0, bytes: 0, ..Quota::none() };
-        conn.create(&sums_path, Some(zero.to_string().as_bytes()), &open, Mode::Persistent)?;
+        conn.create(&usage_path, Some(zero.to_string().as_bytes()), &open, Mode::Persistent)?;
     }
-    let sums = Quota::parse(&conn.get(&sums_path, false)?.0.unwrap_or_default());
-    let over = |soft: i64, hard: i64, is: i64| (soft > -1 && soft < is) || (hard > -1 && hard < is);
+
+    let usage = Quota::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
+    let exceeds =
+        |soft: i64, hard: i64, used: i64| (soft > -1 && soft < used) || (hard > -1 && hard < used);
     let mut warnings = Vec::new();
-    if over(now.count, now.count_hard(), sums.count) {
-        warnings.push(format!("the subtree holds {} znodes already", sums.count));
+    if exceeds(merged.count, merged.count_hard(), usage.count) {
+        warnings.push(format!("the subtree holds {} znodes already", usage.count));
     }
-    if over(now.bytes, now.bytes_hard(), sums.bytes) {
-        warnings.push(format!("the subtree holds {} bytes already", sums.bytes));
+    if exceeds(merged.bytes, merged.bytes_hard(), usage.bytes) {
+        warnings.push(format!("the subtree holds {} bytes already", usage.bytes));
     }
     Ok(warnings)
 }
 
 /// A path above or below that has a quota of its own.
-fn other_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
-    for (at, _) in path.match_indices('/').filter(|(at, _)| *at > 0) {
-        if conn.exists(&format!("{}/{LIMITS}", quota_path(&path[..at])), false)?.is_some() {
-            return Ok(Some(path[..at].to_owned()));
+fn conflicting_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
+    for (end, _) in path.match_indices('/').filter(|(end, _)| *end > 0) {
+        if conn.exists(&format!("{}/{LIMITS}", quota_path(&path[..end])), false)?.is_some() {
+            return Ok(Some(path[..end].to_owned()));
         }
     }
     let base = quota_path(path);
     let own = child(&base, LIMITS);
-    Ok(with_quota(conn, &base)?.into_iter().find(|other| child(&quota_path(other), LIMITS) != own))
+    Ok(paths_with_quota(conn, &base)?
+        .into_iter()
+        .find(|other| child(&quota_path(other), LIMITS) != own))
 }
 
 /// The paths that have a quota, from a znode below [`ROOT`] on.
-fn with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
-    let mut found = Vec::new();
+fn paths_with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
+    let mut paths = Vec::new();
     let walked = walk::visit(conn, base, usize::MAX, |visit| {
         if visit.children.iter().any(|name| name == LIMITS) {
             let path = &visit.path[ROOT.len()..];
-            found.push(if path.is_empty() { "/" } else { path }.to_owned());
+            paths.push(if path.is_empty() { "/" } else { path }.to_owned());
         }
         Ok(())
     });
     match walked {
-        Err(failure) if failure.is_no_node() => Ok(found),
-        walked => walked.map(|()| found),
+        Err(failure) if failure.is_no_node() => Ok(paths),
+        walked => walked.map(|()| paths),
     }
 }
 
@@ -265,18 +292,16 @@ fn with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
 pub fn read(conn: &Conn, path: &str) -> Result<(Quota, Quota)> {
     let base = quota_path(path);
     let limits = conn.get(&child(&base, LIMITS), false)?.0.unwrap_or_default();
-    let sums = conn.get(&child(&base, SUMS), false)?.0.unwrap_or_default();
-    Ok((Quota::parse(&limits), Quota::parse(&sums)))
+    let usage = conn.get(&child(&base, SUMS), false)?.0.unwrap_or_default();
+    Ok((Quota::parse(&limits), Quota::parse(&usage)))
 }
 
-fn missing(path: &str, failure: Failure) -> Failure {
-    match failure.is_no_node() {
-        true => {
-            let what = format!("quota {path}: it has none; set one with zkctl quota set");
-            Failure { what, ..failure }
-        }
-        false => failure,
+fn explain_missing_quota(path: &str, failure: Failure) -> Failure {
+    if !failure.is_no_node() {
+        return failure;
     }
+    let message = format!("quota {path}: it has none; set one with zkctl quota set");
+    Failure { what: message, ..failure }
 }
 
 /// quota list, listquota
@@ -284,18 +309,20 @@ pub fn list(ctx: &mut Context<'_>, args: &ListQuota) -> Result<()> {
     let conn = ctx.conn()?;
     let paths = match &args.path {
         Some(path) => vec![ctx.path(path)?],
-        None => with_quota(&conn, ROOT)?,
+        None => paths_with_quota(&conn, ROOT)?,
     };
+
     let mut rows = Vec::new();
     let limit = |value: i64| if value < 0 { Value::Null } else { json!(value) };
     for path in paths {
-        let (limits, sums) = read(&conn, &path).map_err(|failure| missing(&path, failure))?;
+        let (limits, usage) =
+            read(&conn, &path).map_err(|failure| explain_missing_quota(&path, failure))?;
         rows.push(vec![
             json!(path),
-            limit(sums.count),
+            limit(usage.count),
             limit(limits.count),
             limit(limits.count_hard()),
-            limit(sums.bytes),
+            limit(usage.bytes),
             limit(limits.bytes),
             limit(limits.bytes_hard()),
         ]);
@@ -307,28 +334,29 @@ pub fn list(ctx: &mut Context<'_>, args: &ListQuota) -> Result<()> {
 /// quota del, delquota
 pub fn del(ctx: &mut Context<'_>, args: &DelQuota) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let which = [args.count, args.bytes, args.count_hard, args.bytes_hard];
+    let selected = [args.count, args.bytes, args.count_hard, args.bytes_hard];
     let conn = ctx.conn()?;
-    remove(&conn, &path, which).map_err(|failure| missing(&path, failure))
+    remove(&conn, &path, selected).map_err(|failure| explain_missing_quota(&path, failure))
 }
 
 /// Removes the limits of `which` (count, bytes, hard count, hard bytes), or the whole quota when
 /// none is named.
-pub fn remove(conn: &Conn, path: &str, which: [bool; 4]) -> Result<()> {
+pub fn remove(conn: &Conn, path: &str, selected: [bool; 4]) -> Result<()> {
     let base = quota_path(path);
     let limits_path = child(&base, LIMITS);
     let (data, _) = conn.get(&limits_path, false)?;
-    if which == [false; 4] {
+    if selected == [false; 4] {
         for name in conn.children(&base, false)?.0 {
             // The children may include the quotas of other paths.
             if name == LIMITS || name == SUMS {
                 conn.delete(&child(&base, &name), -1)?;
             }
         }
-        return trim(conn, &base);
+        return delete_empty_ancestors(conn, &base);
     }
+
     let mut limits = Quota::parse(&data.unwrap_or_default());
-    let [count, bytes, count_hard, bytes_hard] = which;
+    let [count, bytes, count_hard, bytes_hard] = selected;
     if count {
         limits.count = -1;
     }
@@ -345,7 +373,7 @@ pub fn remove(conn: &Conn, path: &str, which: [bool; 4]) -> Result<()> {
 }
 
 /// Deletes the znodes above a former quota that hold nothing else.
-fn trim(conn: &Conn, base: &str) -> Result<()> {
+fn delete_empty_ancestors(conn: &Conn, base: &str) -> Result<()> {
     let mut path = base;
     while path.len() > ROOT.len() {
         if !conn.children(path, false)?.0.is_empty() {
@@ -366,15 +394,15 @@ mod tests {
         for text in ["count=-1,bytes=-1", "count=4,bytes=5=;byteHardLimit=9;countHardLimit=-1"] {
             assert_eq!(Quota::parse(text.as_bytes()).to_string(), text);
         }
-        let mut track = Quota::parse(b"count=4,bytes=5");
-        track.merge(&Quota { count: 7, ..Quota::none() });
-        assert_eq!(track.to_string(), "count=7,bytes=5");
-        track.set_count_hard(3);
-        assert_eq!(track.to_string(), "count=7,bytes=5=;countHardLimit=3");
+        let mut quota = Quota::parse(b"count=4,bytes=5");
+        quota.merge(&Quota { count: 7, ..Quota::none() });
+        assert_eq!(quota.to_string(), "count=7,bytes=5");
+        quota.set_count_hard(3);
+        assert_eq!(quota.to_string(), "count=7,bytes=5=;countHardLimit=3");
         assert_eq!(Quota::parse(b"garbage,=,count=x"), {
-            let mut track = Quota::none();
-            track.more.insert("garbage".to_owned(), -1);
-            track
+            let mut quota = Quota::none();
+            quota.more.insert("garbage".to_owned(), -1);
+            quota
         });
     }
 

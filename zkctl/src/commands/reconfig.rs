@@ -42,19 +42,20 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
         (Some(text), _) => Some(text.clone()),
         (None, Some(file)) => {
             let mut lines = Vec::new();
-            let taken = each_line(&read_file(file)?[..], |line| {
+            let result = each_line(&read_file(file)?[..], |line| {
                 lines.push(line.to_owned());
                 Ok(())
             });
-            taken.map_err(|failure| failure.within(file_name(file)))?;
+            result.map_err(|failure| failure.within(file_name(file)))?;
             Some(lines.join(","))
         }
         (None, None) => None,
     };
     if args.add.is_none() && args.remove.is_none() && members.is_none() {
-        let what = "reconfig: no change; give one of --add, --remove, --members, --file";
-        return Err(Failure::usage(what));
+        let message = "reconfig: no change; give one of --add, --remove, --members, --file";
+        return Err(Failure::usage(message));
     }
+
     let request = ReconfigRequest {
         joining: args.add.as_deref().map(Into::into),
         leaving: args.remove.as_deref().map(Into::into),
@@ -62,10 +63,12 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
         config_id,
     };
     let (data, stat) = ctx.conn()?.reconfig(&request)?;
+
     let text = String::from_utf8_lossy(&data).into_owned();
-    match ctx.printer.json() {
-        true => ctx.printer.value(&json!({ "config": text }))?,
-        false => ctx.printer.line(&text)?,
+    if ctx.printer.json() {
+        ctx.printer.value(&json!({ "config": text }))?;
+    } else {
+        ctx.printer.line(&text)?;
     }
     if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
 }

@@ -1,8 +1,7 @@
 //! restore: gives a standalone server the state of a backup, through its admin port.
 
 use std::fs::File;
-use std::io::Seek;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -28,24 +27,27 @@ pub struct Restore {
 
 /// Checks a backup, because a server counts a refused one for its rate limit. Returns it with its size.
 fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
-    let failed = |error: io::Error| of_file(path, &error);
-    let mut checked = Checked::new(io::sink());
+    let file_error = |error: io::Error| of_file(path, &error);
+    let mut verifier = Checked::new(io::sink());
     let body: Box<dyn Read + Send> = if path == Path::new("-") {
         if io::stdin().is_terminal() {
             return Err(Failure::usage("restore: - needs a backup as standard input"));
         }
         let mut bytes = Vec::new();
-        io::stdin().read_to_end(&mut bytes).map_err(failed)?;
-        bytes.chunks(1 << 16).try_for_each(|piece| io::Write::write_all(&mut checked, piece))?;
+        io::stdin().read_to_end(&mut bytes).map_err(file_error)?;
+        for chunk in bytes.chunks(1 << 16) {
+            verifier.write_all(chunk)?;
+        }
         Box::new(io::Cursor::new(bytes))
     } else {
-        let is_file = path.metadata().map_err(failed)?.is_file();
+        let is_file = path.metadata().map_err(file_error)?.is_file();
         let mut file = File::open(if is_file { path.to_owned() } else { snapshot_in(path)? })
-            .map_err(failed)?;
-        io::copy(&mut file, &mut checked).and_then(|_| file.rewind()).map_err(failed)?;
+            .map_err(file_error)?;
+        io::copy(&mut file, &mut verifier).and_then(|_| file.rewind()).map_err(file_error)?;
         Box::new(file)
     };
-    let Some(fault) = checked.fault() else { return Ok((body, checked.bytes)) };
+
+    let Some(fault) = verifier.fault() else { return Ok((body, verifier.bytes)) };
     Err(Failure::new(
         exit::FAILED,
         format!("restore: {} {fault}; nothing was changed", path.display()),
@@ -54,14 +56,14 @@ fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
 
 /// The snapshot in a folder of `zk-agent backup`. In a server's directory no snapshot has all data.
 fn snapshot_in(dir: &Path) -> Result<PathBuf> {
-    let folder = dir.join("version-2");
-    let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
+    let version_dir = dir.join("version-2");
+    let entries = std::fs::read_dir(&version_dir).into_iter().flatten().flatten();
     let names: Vec<String> =
         entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     let zxids = |prefix| names.iter().filter_map(move |name| name.strip_prefix(prefix));
     match zxids("snapshot.").collect::<Vec<_>>()[..] {
         [zxid] if zxids("log.").all(|log| log == zxid) && !dir.join("zk-agent").exists() => {
-            Ok(folder.join(format!("snapshot.{zxid}")))
+            Ok(version_dir.join(format!("snapshot.{zxid}")))
         }
         _ => Err(Failure::usage(format!(
             "restore: {} is not a file, nor a readable folder zk-TIME-ZXID of zk-agent backup",
@@ -77,12 +79,13 @@ pub fn restore(ctx: &mut Context<'_>, args: &Restore) -> Result<()> {
     let (file, bytes) = open_checked(&args.file)?;
     let question = format!("Replace all data of {} by {}?", client.address, args.file.display());
     if !args.yes && !confirmed(&question)? {
-        let what =
+        let message =
             "restore: not confirmed; it replaces all data of the server, and --yes does that";
-        return Err(Failure::new(exit::UNCONFIRMED, what));
+        return Err(Failure::new(exit::UNCONFIRMED, message));
     }
+
     let sender = client.clone();
-    let answer = interrupt::aside(move || sender.upload("/commands/restore", file, bytes))??;
-    let zxid = answer["last_zxid"].as_i64().map(crate::output::printer::hex);
+    let response = interrupt::aside(move || sender.upload("/commands/restore", file, bytes))??;
+    let zxid = response["last_zxid"].as_i64().map(crate::output::printer::hex);
     ctx.printer.record(fields(&client, &args.file, json!(zxid), bytes))
 }

@@ -24,7 +24,16 @@ pub struct Rm {
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
     /// Delete the znode only if it still has this version
-    #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version, conflicts_with = "recursive")]
+    #[arg(
+        short = 'v',
+        long,
+        default_value_t = -1,
+        value_name = "VERSION",
+        hide_default_value = true,
+        allow_negative_numbers = true,
+        value_parser = version,
+        conflicts_with = "recursive"
+    )]
     pub version: i32,
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
@@ -43,7 +52,14 @@ pub struct Delete {
     /// The znode
     pub path: String,
     /// Delete the znode only if it still has this version
-    #[arg(short = 'v', default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version)]
+    #[arg(
+        short = 'v',
+        default_value_t = -1,
+        value_name = "VERSION",
+        hide_default_value = true,
+        allow_negative_numbers = true,
+        value_parser = version
+    )]
     pub version: i32,
 }
 
@@ -57,28 +73,31 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
     if roots.iter().any(|path| path == "/") {
         return Err(Failure::usage("rm /: the root cannot be deleted; name its children"));
     }
+
     let conn = ctx.conn()?;
-    let (mut found, mut failures) = (Vec::new(), Failures::default());
+    let mut targets = Vec::new();
+    let mut failures = Failures::default();
     for path in &roots {
         ctx.go_on()?;
-        let done = match (args.recursive, args.dry_run) {
+        let result = match (args.recursive, args.dry_run) {
             (true, _) => walk::paths(&conn, path),
             (false, true) => Ok(vec![path.clone()]),
             (false, false) => conn.delete(path, args.version).map(|()| Vec::new()),
         };
-        match done {
-            Ok(paths) => found.extend(paths),
+        match result {
+            Ok(paths) => targets.extend(paths),
             Err(failure) => failures.note(failure)?,
         }
     }
+
     if args.dry_run {
-        ctx.printer.list(found.iter().map(|path| json!(path)).collect())?;
-    } else if !found.is_empty() {
-        if found.len() > args.limit && !args.yes {
-            confirm(&roots, found.len())?;
+        ctx.printer.list(targets.iter().map(|path| json!(path)).collect())?;
+    } else if !targets.is_empty() {
+        if targets.len() > args.limit && !args.yes {
+            confirm(&roots, targets.len())?;
         }
-        let progress = Progress::start(ctx.shows_progress(), "deleting", found.len() as u64);
-        let deleted = walk::delete(&conn, &found, &progress, &|| ctx.go_on())?;
+        let progress = Progress::start(ctx.shows_progress(), "deleting", targets.len() as u64);
+        let deleted = walk::delete(&conn, &targets, &progress, &|| ctx.go_on())?;
         if ctx.printer.json() {
             ctx.printer.value(&json!({ "deleted": deleted }))?;
         }
@@ -88,18 +107,19 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
 
 /// Asks on the terminal; without one the answer is no.
 fn confirm(roots: &[String], count: usize) -> Result<()> {
-    let what = roots.join(" ");
-    let no = |why: &str| {
-        let what =
-            format!("rm -R {what}: {count} znodes, {why}; --yes deletes them, -n lists them");
-        Failure::new(exit::UNCONFIRMED, what)
+    let paths = roots.join(" ");
+    let unconfirmed = |reason: &str| {
+        let message =
+            format!("rm -R {paths}: {count} znodes, {reason}; --yes deletes them, -n lists them");
+        Failure::new(exit::UNCONFIRMED, message)
     };
     if !std::io::stdin().is_terminal() {
-        return Err(no("and no terminal to confirm"));
+        return Err(unconfirmed("and no terminal to confirm"));
     }
+
     match roots {
         [root] => eprint!("Delete {root} and the {} znodes below it? [y/N] ", count - 1),
-        _ => eprint!("Delete {what} with all below them, {count} znodes? [y/N] "),
+        _ => eprint!("Delete {paths} with all below them, {count} znodes? [y/N] "),
     }
     std::io::stderr().flush()?;
     crate::base::interrupt::await_line()?;
@@ -107,6 +127,6 @@ fn confirm(roots: &[String], count: usize) -> Result<()> {
     std::io::stdin().read_line(&mut answer)?;
     match answer.trim() {
         "y" | "Y" | "yes" => Ok(()),
-        _ => Err(no("not confirmed")),
+        _ => Err(unconfirmed("not confirmed")),
     }
 }

@@ -24,13 +24,13 @@ use crate::session::context::Context;
 use crate::session::four_letter::connect;
 
 /// Time for serving members to reach the newest zxid that was seen at the start.
-const CATCH_UP: Duration = Duration::from_secs(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time limit for a connection that only shows whether a name leads to a server.
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Pause between two polls.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Whether the ensemble keeps its quorum without a server; exit code 10 when not.
 #[derive(Clone, Debug, clap::Args)]
@@ -39,7 +39,12 @@ pub struct SafeToStop {
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
     /// Wait up to this long for the server to become safe to stop, such as 30 (seconds) or 2m
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = crate::base::duration::seconds)]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "0s",
+        value_parser = crate::base::duration::seconds
+    )]
     pub wait: f64,
 }
 
@@ -73,7 +78,7 @@ enum ReasonAudience {
 }
 
 impl Verdict {
-    fn alone(safe: bool, mode: Option<ServerMode>, basis: VerdictBasis) -> Verdict {
+    fn without_members(safe: bool, mode: Option<ServerMode>, basis: VerdictBasis) -> Verdict {
         Verdict {
             safe,
             id: None,
@@ -114,7 +119,7 @@ impl Verdict {
     /// leader, so they are left out of the quorum only if the stop causes an election.
     fn with_reachability(
         mut self,
-        list: &Ensemble,
+        membership: &Ensemble,
         reachability: &PeerReachability,
         causes_election: bool,
     ) -> Verdict {
@@ -122,7 +127,7 @@ impl Verdict {
         for id in &self.staying {
             if let Some(fault) = reachability.fault_after_stop(*id, &self.staying) {
                 reachable.remove(id);
-                self.safe &= !causes_election || list.is_quorum(&reachable);
+                self.safe &= !causes_election || membership.is_quorum(&reachable);
                 self.member_faults.push(format!("{id} {fault}"));
             }
         }
@@ -152,61 +157,66 @@ pub fn has(zxid: Zxid, goal: Zxid) -> bool {
 /// Returns the members that serve and have the newest zxid of the first round, and a reason for
 /// each other one. Members that lag are polled for [`CATCH_UP`].
 pub fn staying(survey: &Survey, ensemble: &Ensemble) -> (BTreeSet<i64>, Vec<String>) {
-    staying_of(survey, ensemble, survey.members(ensemble))
+    await_catch_up(survey, ensemble, survey.members(ensemble))
 }
 
-fn staying_of(
+fn await_catch_up(
     survey: &Survey,
     ensemble: &Ensemble,
     mut members: Vec<Seen>,
 ) -> (BTreeSet<i64>, Vec<String>) {
-    let zxid = |seen: &Seen| match seen.status {
+    let zxid = |member: &Seen| match member.status {
         Status::Serves { zxid, .. } => Some(zxid),
         _ => None,
     };
     let goal = members.iter().filter_map(zxid).max().unwrap_or(Zxid::ZERO);
-    let until = Instant::now() + CATCH_UP;
-    while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < until {
-        std::thread::sleep(PAUSE);
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < deadline
+    {
+        std::thread::sleep(POLL_INTERVAL);
         members = survey.members(ensemble);
     }
-    let (mut stay, mut missing) = (BTreeSet::new(), Vec::new());
+
+    let mut synced_ids = BTreeSet::new();
+    let mut missing = Vec::new();
     for Seen { id, status, .. } in members {
         match status {
             Status::Serves { zxid, .. } if has(zxid, goal) => {
-                stay.insert(id);
+                synced_ids.insert(id);
             }
             Status::Serves { zxid, .. } => {
                 missing.push(format!("{id} lags: it has {zxid} of {goal}"));
             }
-            other => missing.extend(other.fault().map(|why| format!("{id} {why}"))),
+            other => missing.extend(other.fault().map(|reason| format!("{id} {reason}"))),
         }
     }
-    (stay, missing)
+    (synced_ids, missing)
 }
 
 /// Decides for a member from the report of a server.
 pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
     let mode = (report.serves && id == report.id).then(|| report.mode_of(id));
-    let Some(list) = &report.list else {
-        return Verdict::alone(true, mode, VerdictBasis::Standalone);
+    let Some(membership) = &report.list else {
+        return Verdict::without_members(true, mode, VerdictBasis::Standalone);
     };
-    let verdict = of_member(list, id, mode, || match &report.synced {
+    let verdict = of_member(membership, id, mode, || match &report.synced {
         Some(synced) => {
-            let missing = list.voters().filter(|voter| !synced.contains(voter));
+            let missing = membership.voters().filter(|voter| !synced.contains(voter));
             (
                 synced.clone(),
                 missing.map(|voter| format!("{voter} {}", ServerFault::NotSynced)).collect(),
             )
         }
-        None => staying(survey, list),
+        None => staying(survey, membership),
     });
+
     // The client ports may be slow to answer, so they are asked only if an election would follow.
     let causes_election = verdict.safe && report.leader == Some(id) && !verdict.staying.is_empty();
-    let members = if causes_election { survey.members(list) } else { Vec::new() };
+    let members = if causes_election { survey.members(membership) } else { Vec::new() };
     let reachability = PeerReachability::of(&members, Some(report));
-    let verdict = verdict.with_reachability(list, &reachability, causes_election);
-    if verdict.safe && report.is_changing && list.servers.contains_key(&id) {
+    let verdict = verdict.with_reachability(membership, &reachability, causes_election);
+
+    if verdict.safe && report.is_changing && membership.servers.contains_key(&id) {
         let basis = VerdictBasis::Other("the members are changing".to_owned());
         return Verdict { safe: false, basis, member_faults: Vec::new(), ..verdict };
     }
@@ -215,47 +225,51 @@ pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
 
 /// Decides for the first of `servers`, or for the member `id`, by the client ports.
 fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Result<Verdict> {
-    let (survey, here) = (Survey::new(ctx)?.near(servers), &servers[0]);
-    let reply = survey.ask(here);
+    let survey = Survey::new(ctx)?.near(servers);
+    let server = &servers[0];
+    let reply = survey.ask(server);
     let mode = reply.status.mode();
-    let asked = match &reply.status {
+    let servers_to_ask = match &reply.status {
         Status::Serves { mode: ServerMode::Standalone, .. } => {
-            return Ok(Verdict::alone(true, mode, VerdictBasis::Standalone));
+            return Ok(Verdict::without_members(true, mode, VerdictBasis::Standalone));
         }
         Status::Serves { .. } => &servers[..1],
         // This server is not part of a quorum; only the others can show whether they have one.
         _ if id.is_some() && servers.len() > 1 => &servers[1..],
-        Status::Silent(why) => {
-            let what = format!("safe-to-stop {here}: not reached: {why}; has it stopped already?");
-            return Err(Failure::new(exit::NOT_REACHED, what));
+        Status::Silent(reason) => {
+            let message =
+                format!("safe-to-stop {server}: not reached: {reason}; has it stopped already?");
+            return Err(Failure::new(exit::NOT_REACHED, message));
         }
-        Status::Not(why) => {
-            let remedy = format!("to decide by the others give -s {here},OTHER and --id");
-            return Ok(Verdict::alone(
+        Status::Not(reason) => {
+            let remedy = format!("to decide by the others give -s {server},OTHER and --id");
+            return Ok(Verdict::without_members(
                 false,
                 None,
-                VerdictBasis::Other(format!("it {why}: it has no quorum; {remedy}")),
+                VerdictBasis::Other(format!("it {reason}: it has no quorum; {remedy}")),
             ));
         }
     };
-    let conn = Conn::open(&Target { servers: asked.join(","), ..ctx.target.clone() })?;
+
+    let conn = Conn::open(&Target { servers: servers_to_ask.join(","), ..ctx.target.clone() })?;
     let (data, _) = conn.get(CONFIG, false)?;
     conn.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
         let basis = VerdictBasis::Other("it is no member of an ensemble".to_owned());
-        return Ok(Verdict::alone(true, mode, basis));
+        return Ok(Verdict::without_members(true, mode, basis));
     };
     let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
-        let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
-        return Err(Failure::usage(what));
+        let message = format!("safe-to-stop {server}: the server's id is unknown; give --id");
+        return Err(Failure::usage(message));
     };
+
     let mut members = Vec::new();
     let verdict = of_member(&ensemble, id, mode, || {
         members = survey.members(&ensemble);
-        staying_of(&survey, &ensemble, members.clone())
+        await_catch_up(&survey, &ensemble, members.clone())
     });
-    let leads = members.iter().any(|it| it.id == id && it.status.is_leader());
-    Ok(verdict.with_reachability(&ensemble, &PeerReachability::of(&members, None), leads))
+    let is_leader = members.iter().any(|member| member.id == id && member.status.is_leader());
+    Ok(verdict.with_reachability(&ensemble, &PeerReachability::of(&members, None), is_leader))
 }
 
 /// The verdict, and whether it is safe and no reason is left to wait.
@@ -264,28 +278,33 @@ fn evaluate(
     args: &SafeToStop,
     servers: &[String],
 ) -> Result<(Verdict, bool)> {
-    let Some(own) = local_report(ctx)? else {
+    let Some(local) = local_report(ctx)? else {
         let verdict = by_client_ports(ctx, args.id, servers)?;
         let is_safe = verdict.safe;
         return Ok((verdict, is_safe));
     };
-    let (survey, (_, report)) = (crate::ensemble::states::survey(ctx, Some(&own))?, own);
+
+    let survey = crate::ensemble::states::survey(ctx, Some(&local))?;
+    let (_, report) = local;
     let verdict = by_report(&survey, &report, args.id.unwrap_or(report.id));
-    let are_reached = |list: &Ensemble| names_lead_to(&survey, list, &verdict.staying);
+    let are_reached =
+        |membership: &Ensemble| are_reachable_by_name(&survey, membership, &verdict.staying);
     let is_ready = verdict.safe && (args.wait == 0.0 || report.list.iter().all(are_reached));
     Ok((verdict, is_ready))
 }
 
 /// Whether these members can be reached by their names. One that has a new address follows at once, but
 /// nobody could follow it as the next leader while DNS has the old one.
-fn names_lead_to(survey: &Survey, list: &Ensemble, ids: &[i64]) -> bool {
+fn are_reachable_by_name(survey: &Survey, membership: &Ensemble, ids: &[i64]) -> bool {
     let reached = in_parallel(ids, |id| {
-        let server = &list.servers[id];
-        let election =
-            server.addresses.iter().map(|it| joined(&it.host, &it.election_port.to_string()));
+        let server = &membership.servers[id];
+        let election = server
+            .addresses
+            .iter()
+            .map(|address| joined(&address.host, &address.election_port.to_string()));
         // The client port comes first, because a member may log a connection to the other.
         let mut addresses = [survey.address_of(server)].into_iter().chain(election);
-        addresses.any(|address| connect(&address, CONNECT).is_ok())
+        addresses.any(|address| connect(&address, CONNECT_TIMEOUT).is_ok())
     });
     !reached.contains(&false)
 }
@@ -300,7 +319,11 @@ pub fn of_member(
     let voters: Vec<i64> = ensemble.voters().collect();
     let safe_because = |reason: &str| {
         let basis = VerdictBasis::Other(reason.to_owned());
-        Verdict { id: Some(id), voters: voters.len(), ..Verdict::alone(true, mode, basis) }
+        Verdict {
+            id: Some(id),
+            voters: voters.len(),
+            ..Verdict::without_members(true, mode, basis)
+        }
     };
     if voters == [id] {
         return safe_because("the only voter: nobody else could stay");
@@ -311,11 +334,12 @@ pub fn of_member(
     if !voters.contains(&id) {
         return safe_because("an observer has no vote");
     }
-    let (mut stay, member_faults) = ask();
-    stay.retain(|other| *other != id && voters.contains(other));
-    let safe = ensemble.is_quorum(&stay);
+
+    let (mut synced_ids, member_faults) = ask();
+    synced_ids.retain(|other| *other != id && voters.contains(other));
+    let safe = ensemble.is_quorum(&synced_ids);
     let basis = VerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
-    let staying = stay.into_iter().collect();
+    let staying = synced_ids.into_iter().collect();
     Verdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
 }
 
@@ -341,31 +365,31 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     if ["SERVICE_RESULT", "EXIT_CODE"].iter().all(|name| std::env::var_os(name).is_some()) {
         return Ok(());
     }
+
     let servers = addresses(&ctx.target.servers)?;
-    let until = Instant::now() + Duration::from_secs_f64(args.wait);
-    let found = loop {
-        let found = evaluate(ctx, args, &servers);
-        let usage = matches!(&found, Err(failure) if failure.exit == exit::USAGE);
-        if matches!(found, Ok((_, true))) || usage || Instant::now() >= until {
-            break found;
+    let deadline = Instant::now() + Duration::from_secs_f64(args.wait);
+    let result = loop {
+        let result = evaluate(ctx, args, &servers);
+        let is_usage_error = matches!(&result, Err(failure) if failure.exit == exit::USAGE);
+        if matches!(result, Ok((_, true))) || is_usage_error || Instant::now() >= deadline {
+            break result;
         }
         ctx.go_on()?;
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     };
-    let (verdict, _) = found?;
+    let (verdict, _) = result?;
+
     let mut fields = verdict.fields(&servers[0]);
     let reason = verdict.reason_for(ReasonAudience::People);
     if ctx.printer.output == Output::Table {
         fields["reason"] = json!(reason);
     }
     ctx.printer.record(fields)?;
-    match verdict.safe {
-        true => Ok(()),
-        false => {
-            let what = format!("safe-to-stop {}: no: {reason}", servers[0]);
-            Err(Failure::new(exit::NO, what))
-        }
+    if !verdict.safe {
+        let message = format!("safe-to-stop {}: no: {reason}", servers[0]);
+        return Err(Failure::new(exit::NO, message));
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -380,18 +404,21 @@ mod tests {
         parse_config(THREE.as_bytes()).unwrap().unwrap()
     }
 
-    fn evaluated(id: i64, stay: &[i64], missing: &[&str]) -> Verdict {
-        let stay = stay.iter().copied().collect();
+    fn evaluated(id: i64, synced_ids: &[i64], missing: &[&str]) -> Verdict {
+        let synced_ids = synced_ids.iter().copied().collect();
         let missing = missing.iter().map(|text| (*text).to_owned()).collect();
-        of_member(&three(), id, None, || (stay, missing))
+        of_member(&three(), id, None, || (synced_ids, missing))
     }
 
     #[test]
     fn a_quorum_has_to_stay() {
         assert!(evaluated(1, &[2, 3], &[]).safe);
-        let no = evaluated(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
-        assert!(!no.safe);
-        assert_eq!(no.reason(), "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
+        let verdict = evaluated(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
+        assert!(!verdict.safe);
+        assert_eq!(
+            verdict.reason(),
+            "1 of 3 voters stay, which is no quorum; 3 not reached: refused"
+        );
         assert!(evaluated(9, &[], &[]).safe, "an observer");
         assert!(evaluated(7, &[], &[]).safe, "no member");
     }

@@ -1,7 +1,6 @@
 //! sessions: the connected sessions, from the local socket, or else from the words `cons` and `dump`.
 
 use std::collections::BTreeMap;
-
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -16,7 +15,7 @@ use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, connections, ephemerals, remedy};
 
 /// The default time limit of `--end`. The server waits for up to 20 seconds before it answers.
-const END_TIME_MAX: Duration = Duration::from_secs(25);
+const END_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The columns that describe a connection, each with its name in `cons` and on the admin port.
 const FIELDS: [(&str, &str, &str); 6] = [
@@ -46,8 +45,9 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
     first.into_iter().chain([timeout, ephemerals]).chain(rest).collect()
 }
 
-fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
-    let failed = |code, why: &str| Err(Failure::new(code, format!("sessions {server}: {why}")));
+fn query_client_port(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+    let failed =
+        |code, reason: &str| Err(Failure::new(code, format!("sessions {server}: {reason}")));
     let text = match ask(server, "cons", limit(ctx)) {
         Answer::Text(text) if is_refusal(&text) => {
             return failed(exit::FAILED, &printable(text.trim_end()));
@@ -57,13 +57,14 @@ fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
             return failed(exit::FAILED, &(remedy("cons") + ", or run this as root on its host"));
         }
         Answer::NotServing => return failed(exit::NOT_REACHED, "the server does not serve"),
-        Answer::Unreached(why) => {
+        Answer::Unreached(reason) => {
             return failed(
                 exit::NOT_REACHED,
-                &format!("not reached: {why}; choose another with -s"),
+                &format!("not reached: {reason}; choose another with -s"),
             );
         }
     };
+
     let owned = match ask(server, "dump", limit(ctx)) {
         Answer::Text(text) if is_refusal(&text) => {
             remark(&format!("{server}: ephemerals are not counted: the list is too large"));
@@ -72,6 +73,7 @@ fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
         Answer::Text(text) => ephemerals(&text),
         _ => Default::default(),
     };
+
     let rows = connections(&text).into_iter().filter_map(|connection| {
         // Connections without a session, such as this one, are not listed.
         let id = connection.fields.get("sid")?;
@@ -85,12 +87,13 @@ fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
     Ok(rows.collect())
 }
 
-fn by_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
+fn query_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
     let listed = client.json("GET", "/commands/connections")?;
-    if let Some(why) = listed["error"].as_str() {
-        let what = format!("sessions {server}: {}", printable(why));
-        return Err(Failure::new(exit::NOT_REACHED, what));
+    if let Some(reason) = listed["error"].as_str() {
+        let message = format!("sessions {server}: {}", printable(reason));
+        return Err(Failure::new(exit::NOT_REACHED, message));
     }
+
     let dump = client.json("GET", "/commands/dump")?;
     let lists = ["connections", "secure_connections"].map(|name| listed[name].as_array());
     let rows = lists.into_iter().flatten().flatten().filter_map(|connection| {
@@ -103,70 +106,80 @@ fn by_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
     Ok(rows.collect())
 }
 
-fn by_either(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+fn query_server(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
     match Client::local_at(ctx, server) {
-        Some(client) => by_admin_port(&client, server),
-        None => by_words(ctx, server),
+        Some(client) => query_admin_port(&client, server),
+        None => query_client_port(ctx, server),
     }
 }
 
 /// The address of each session, as far as this host's socket and the members tell it.
 pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
-    let mut lists =
-        Vec::from_iter(Client::local(ctx).ok().flatten().map(|it| by_admin_port(&it, "")));
+    let mut lists = Vec::new();
+    if let Ok(Some(client)) = Client::local(ctx) {
+        lists.push(query_admin_port(&client, ""));
+    }
     let servers = servers(ctx, true).unwrap_or_default();
-    lists.extend(servers.iter().map(|server| by_either(ctx, server)));
+    lists.extend(servers.iter().map(|server| query_server(ctx, server)));
     let rows = lists.into_iter().flatten().flatten();
     rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
 }
 
-fn end(ctx: &mut Context<'_>, id: i64) -> Result<()> {
+fn end_session(ctx: &mut Context<'_>, id: i64) -> Result<()> {
     let mut clients = match Client::local(ctx)? {
         Some(client) => vec![client],
         None => Client::each(ctx, false)?,
     };
     // Any member can do it, and the admin ports of several servers are closed by default.
     if ctx.admin.is_none() && clients.len() > 1 {
-        clients.extend(servers(ctx, false)?.iter().find_map(|it| Client::local_at(ctx, it)));
+        clients
+            .extend(servers(ctx, false)?.iter().find_map(|server| Client::local_at(ctx, server)));
     }
-    let mut ended = Ok(());
+
+    let mut result = Ok(());
     for client in clients {
-        let client = client.with_limit(ctx.limit.unwrap_or(END_TIME_MAX));
-        ended = client.json("POST", &format!("/api/session/end?id={}", hex(id))).map(drop);
-        if !ended.as_ref().is_err_and(|failure| failure.exit == exit::NOT_REACHED) {
+        let client = client.with_limit(ctx.limit.unwrap_or(END_TIMEOUT));
+        result = client.json("POST", &format!("/api/session/end?id={}", hex(id))).map(drop);
+        if !result.as_ref().is_err_and(|failure| failure.exit == exit::NOT_REACHED) {
             break;
         }
     }
-    ended
+    result
 }
 
 pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     if let Some(id) = &args.end {
-        return end(ctx, session_id(id)?);
+        return end_session(ctx, session_id(id)?);
     }
+
     let servers = servers(ctx, args.all)?;
     let local = if servers.len() == 1 { Client::local(ctx)? } else { None };
     let answers = match local {
-        Some(client) => vec![by_admin_port(&client, &servers[0])],
-        None => servers.iter().map(|server| by_either(ctx, server)).collect(),
+        Some(client) => vec![query_admin_port(&client, &servers[0])],
+        None => servers.iter().map(|server| query_server(ctx, server)).collect(),
     };
     if servers.len() == 1 && !args.all && ctx.printer.output == Output::Table {
         remark(
             "these are the clients of one server; run this on each member, or give --all if they allow the word cons",
         );
     }
+
     let mut failures: Vec<Failure> =
-        answers.iter().filter_map(|it| it.as_ref().err()).cloned().collect();
+        answers.iter().filter_map(|answer| answer.as_ref().err()).cloned().collect();
     let has_answer = failures.len() < answers.len();
     if has_answer {
-        let columns = row(["session", "client", "server"], "ephemerals", FIELDS.map(|it| it.0));
+        let columns =
+            row(["session", "client", "server"], "ephemerals", FIELDS.map(|(column, ..)| column));
         let rows = answers.into_iter().flatten().flatten().collect();
         let optional = ["latency_max_ms", "sent", "queued", "received", "last_op", "timeout_ms"];
         ctx.printer.rows_to_fit(&columns, rows, &optional)?;
     }
+
     // A server that is down has no sessions, so the list is complete without it.
     failures.sort_by_key(|failure| failure.exit != exit::NOT_REACHED);
-    let last = failures.pop_if(|failure| !has_answer || failure.exit != exit::NOT_REACHED);
-    failures.iter().for_each(|failure| complain(&failure.what));
-    last.map_or(Ok(()), Err)
+    let fatal = failures.pop_if(|failure| !has_answer || failure.exit != exit::NOT_REACHED);
+    for failure in &failures {
+        complain(&failure.what);
+    }
+    fatal.map_or(Ok(()), Err)
 }

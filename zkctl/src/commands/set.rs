@@ -16,7 +16,15 @@ pub struct Set {
     #[command(flatten)]
     pub data: Data,
     /// Change the znode only if it still has this version
-    #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version)]
+    #[arg(
+        short = 'v',
+        long,
+        default_value_t = -1,
+        value_name = "VERSION",
+        hide_default_value = true,
+        allow_negative_numbers = true,
+        value_parser = version
+    )]
     pub version: i32,
     /// Create the znode and its parents if they are missing
     #[arg(short = 'p', long, conflicts_with = "version")]
@@ -29,18 +37,19 @@ pub struct Set {
 pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read(ctx.cwd.is_some())? else {
-        let what = format!("set {path}: no data; give it after the path, or --file FILE");
-        return Err(Failure::usage(what));
+        let message = format!("set {path}: no data; give it after the path, or --file FILE");
+        return Err(Failure::usage(message));
     };
+
     let conn = ctx.conn()?;
     let stat = match conn.set(&path, Some(&data), args.version) {
         Err(failure) if failure.is_no_node() && args.parents => create(&conn, &path, &data)?,
-        set => set?,
+        result => result?,
     };
-    match args.stat || ctx.printer.json() {
-        true => print_stat(ctx, &stat),
-        false => Ok(()),
+    if args.stat || ctx.printer.json() {
+        print_stat(ctx, &stat)?;
     }
+    Ok(())
 }
 
 /// Nobody sees the znode without its data.

@@ -35,27 +35,29 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
         let value = node_json(&conn, &path, args, args.depth.unwrap_or(usize::MAX))?;
         return ctx.printer.value(&value);
     }
+
     let depth_max = args.depth.unwrap_or(usize::MAX);
     // For each level above, how many siblings are still to come.
-    let mut left: Vec<usize> = Vec::new();
+    let mut remaining: Vec<usize> = Vec::new();
     let mut count = 0u64;
     let denied = walk::visit_all(&conn, &path, depth_max, |step| {
         ctx.go_on()?;
         count += 1;
         let (path, depth) = step.place();
-        left.truncate(depth);
+        remaining.truncate(depth);
         let mut line = String::new();
-        if let Some(own) = left.last_mut() {
-            *own -= 1;
+        if let Some(siblings) = remaining.last_mut() {
+            *siblings -= 1;
         }
-        for (at, siblings) in left.iter().enumerate() {
-            line.push_str(match (at + 1 == left.len(), *siblings > 0) {
+        for (level, siblings) in remaining.iter().enumerate() {
+            line.push_str(match (level + 1 == remaining.len(), *siblings > 0) {
                 (true, true) => "├── ",
                 (true, false) => "└── ",
                 (false, true) => "│   ",
                 (false, false) => "    ",
             });
         }
+
         let name = if depth == 0 { path } else { zk_wire::path::name(path) };
         let Step::Seen(visit) = step else {
             return ctx.printer.text(&format!("{line}{name} (not permitted)\n"));
@@ -72,10 +74,11 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
         {
             line.push_str(&format!(" = {}", short(&data, 60)));
         }
-        left.push(visit.children.len());
+        remaining.push(visit.children.len());
         ctx.printer.text(&line)?;
         ctx.printer.text("\n")
     })?;
+
     if ctx.printer.output == Output::Table {
         ctx.printer.text(&format!("{count} znodes\n"))?;
     }
@@ -94,18 +97,19 @@ fn node_json(conn: &Conn, path: &str, args: &Tree, depth: usize) -> Result<Value
         crate::output::encoding::put_data(&mut object, conn.get(path, false)?.0.as_deref());
     }
     if depth > 0 {
-        let mut below = Vec::new();
+        let mut children = Vec::new();
         for name in &names {
             match node_json(conn, &child(path, name), args, depth - 1) {
-                Ok(value) => below.push(value),
+                Ok(value) => children.push(value),
                 Err(failure) if failure.is_no_node() => {}
                 Err(failure) if failure.exit == exit::NO_AUTH => {
-                    below.push(json!({ "name": name, "path": child(path, name), "denied": true }));
+                    children
+                        .push(json!({ "name": name, "path": child(path, name), "denied": true }));
                 }
                 Err(failure) => return Err(failure),
             }
         }
-        object.insert("children".to_owned(), Value::Array(below));
+        object.insert("children".to_owned(), Value::Array(children));
     }
     Ok(Value::Object(object))
 }

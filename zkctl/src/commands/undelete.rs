@@ -24,9 +24,9 @@ use crate::tree::subtree::{Node, from_json};
 use crate::tree::writer::{Counts, Existing, Writer};
 
 /// Znodes that are compared at once.
-const BATCH: usize = 200;
+const BATCH_SIZE: usize = 200;
 /// Paths that a warning names.
-const NAMED_MAX: usize = 5;
+const EXAMPLE_PATHS_MAX: usize = 5;
 
 /// Brings deleted znodes back.
 #[derive(Clone, Debug, clap::Args)]
@@ -57,29 +57,29 @@ pub struct Undelete {
 /// What a past znode needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
-    Create,
+    Missing,
     Overwrite,
     /// An interrupted undelete has created it, and has not set its final ACL.
-    FinalAcl,
+    Unfinished,
     /// It exists with other data or another ACL, and stays so.
     Differs,
     /// It exists, and this session may not compare it.
-    Unknown,
+    Unreadable,
     /// It is an ephemeral now, or would be below one.
     Ephemeral,
-    Nothing,
+    Intact,
 }
 
 impl Need {
-    fn is_write(self) -> bool {
-        matches!(self, Need::Create | Need::Overwrite | Need::FinalAcl)
+    fn needs_write(self) -> bool {
+        matches!(self, Need::Missing | Need::Overwrite | Need::Unfinished)
     }
 }
 
 /// A subtree as it was, after the znodes above it.
 struct Past {
     /// What `zk-agent history` has found out about the moment.
-    head: Value,
+    header: Value,
     znodes: Vec<(String, Node, Need)>,
     /// Znodes that were created again, and would repeat sequence numbers.
     low_counters: Vec<String>,
@@ -95,14 +95,21 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
         conn = conn.logged_in()?.unwrap_or(conn);
     }
     conn.sync("/")?;
+
     past.compare(ctx, conn, &root, args.overwrite)?;
     let warnings = past.warnings();
-    warnings.iter().for_each(|warning| remark(warning));
-    let (all, summary, before) = (past.znodes.len(), past.summary(), cell(&past.head["before"]));
-    let (counters, lack) = (past.counters(), past.lack(&root, args.overwrite));
-    past.znodes.retain(|(.., need)| need.is_write());
+    for warning in &warnings {
+        remark(warning);
+    }
+    let total = past.znodes.len();
+    let summary = past.summary();
+    let before = cell(&past.header["before"]);
+    let counters = past.counters();
+    let restorable = past.check_restorable(&root, args.overwrite);
+    past.znodes.retain(|(.., status)| status.needs_write());
+
     if past.znodes.is_empty() && past.low_counters.is_empty() {
-        lack?;
+        restorable?;
         return Err(Failure::new(
             exit::NO_NODE,
             format!(
@@ -111,69 +118,80 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
             ),
         ));
     }
+
     if args.dry_run || args.yes {
         remark(&summary);
     } else if !host::confirmed(&format!("{summary}. Go on?"))? {
-        let what = format!("{summary}: not confirmed; --yes restores them, -n lists them");
-        return Err(Failure::new(exit::UNCONFIRMED, what));
+        let message = format!("{summary}: not confirmed; --yes restores them, -n lists them");
+        return Err(Failure::new(exit::UNCONFIRMED, message));
     }
     if args.dry_run {
         return ctx
             .printer
             .list(past.znodes.iter().map(|(path, ..)| json!(path)).collect())
-            .and(lack);
+            .and(restorable);
     }
-    let skipped = (all - past.znodes.len()) as u64;
+
+    let skipped = (total - past.znodes.len()) as u64;
     let counts = past.write(ctx, conn, counters, args.overwrite).map_err(|failure| {
         failure.within(format_args!(
             "undelete {root} is not complete, and some ACLs may not be final; repeat it with --before {before}"
         ))
     })?;
-    let fields = [("written", json!(counts.written)), ("skipped", json!(counts.skipped + skipped))];
-    let fields =
-        fields.into_iter().chain(ctx.printer.json().then(|| ("warnings", json!(warnings))));
-    ctx.printer.record(Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value))))?;
-    if counts.skipped > 0 {
-        let (count, remedy) =
-            (counts.skipped, format!("--before {before} --overwrite sets the old data"));
-        let what =
-            format!("undelete {root}: created by another client meanwhile: {count}; {remedy}");
-        return Err(Failure::new(exit::EXISTS, what));
+
+    let mut fields = Map::new();
+    fields.insert("written".to_owned(), json!(counts.written));
+    fields.insert("skipped".to_owned(), json!(counts.skipped + skipped));
+    if ctx.printer.json() {
+        fields.insert("warnings".to_owned(), json!(warnings));
     }
-    lack
+    ctx.printer.record(fields)?;
+    if counts.skipped > 0 {
+        let count = counts.skipped;
+        let remedy = format!("--before {before} --overwrite sets the old data");
+        let message =
+            format!("undelete {root}: created by another client meanwhile: {count}; {remedy}");
+        return Err(Failure::new(exit::EXISTS, message));
+    }
+    restorable
 }
 
 /// Lets a new session commit a txn that changes nothing, and returns its id. Only the current files of
 /// this ensemble have that txn.
-fn leave_txn(ctx: &Context<'_>) -> Result<i64> {
+fn commit_marker_txn(ctx: &Context<'_>) -> Result<i64> {
     let conn = Conn::open(&ctx.target)?;
     // A local session has no txn of its own. A check is logged even if it fails.
     conn.multi(&[Write::Check("/", -1)])?;
     let session = conn.id();
-    conn.close().map(|()| session)
+    conn.close()?;
+    Ok(session)
 }
 
 impl Past {
     fn read(ctx: &Context<'_>, root: &str, args: &Undelete) -> Result<Past> {
         let mut options = vec!["--for-undelete".to_owned()];
-        options
-            .extend(args.before.as_deref().map(|text| moment_option("before", text)).transpose()?);
-        if args.source.data_dir.is_none() {
-            options.push(format!("--session={:#x}", leave_txn(ctx)?));
+        if let Some(text) = &args.before {
+            options.push(moment_option("before", text)?);
         }
-        let (out, result) = args.source.read(ctx, root, &options)?;
+        if args.source.data_dir.is_none() {
+            options.push(format!("--session={:#x}", commit_marker_txn(ctx)?));
+        }
+
+        let (stdout, result) = args.source.read(ctx, root, &options)?;
         result?;
-        let mut lines = str::from_utf8(&out).map_err(|_| unknown_output())?.lines();
-        let head = lines.next().and_then(|line| serde_json::from_str::<Value>(line).ok());
-        let (head, chroot) = (head.ok_or_else(unknown_output)?, chroot(ctx));
+        let mut lines = str::from_utf8(&stdout).map_err(|_| unknown_output())?.lines();
+        let header = lines.next().and_then(|line| serde_json::from_str::<Value>(line).ok());
+        let header = header.ok_or_else(unknown_output)?;
+        let chroot = chroot(ctx);
+
         let mut znodes = Vec::new();
         for line in lines {
             let (path, node) = from_json(line)?;
-            znodes.extend(
-                without_chroot(&chroot, &path).map(|it| (it.to_owned(), node, Need::Nothing)),
-            );
+            if let Some(path) = without_chroot(&chroot, &path) {
+                znodes.push((path.to_owned(), node, Need::Intact));
+            }
         }
-        Ok(Past { head, znodes, low_counters: Vec::new() })
+        Ok(Past { header, znodes, low_counters: Vec::new() })
     }
 
     /// Finds out what the znodes need. Those above `root` are only created.
@@ -184,15 +202,15 @@ impl Past {
         root: &str,
         overwrites: bool,
     ) -> Result<()> {
-        let ask =
+        let start_reads =
             |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
         let is_numbered = root.ends_with(|last: char| last.is_ascii_digit());
         // The descendants of a znode follow it directly.
         let mut ephemeral: Option<String> = None;
-        for batch in self.znodes.chunks_mut(BATCH) {
+        for batch in self.znodes.chunks_mut(BATCH_SIZE) {
             ctx.go_on()?;
-            let asked = batch.iter().map(ask).collect::<Result<Vec<_>>>()?;
-            for ((path, node, need), (acl, data)) in batch.iter_mut().zip(asked) {
+            let requests = batch.iter().map(start_reads).collect::<Result<Vec<_>>>()?;
+            for ((path, node, status), (acl, data)) in batch.iter_mut().zip(requests) {
                 let acl = acl.wait();
                 match &acl {
                     Ok((_, stat)) if stat.ephemeral_owner != 0 => ephemeral = Some(path.clone()),
@@ -201,11 +219,11 @@ impl Past {
                     }
                     _ => {}
                 }
-                *need = match (acl, data.wait()) {
-                    _ if ephemeral.as_ref().is_some_and(|it| is_inside(it, path)) => {
+                *status = match (acl, data.wait()) {
+                    _ if ephemeral.as_ref().is_some_and(|ancestor| is_inside(ancestor, path)) => {
                         Need::Ephemeral
                     }
-                    (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => Need::Create,
+                    (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => Need::Missing,
                     (Err(failure), _) | (_, Err(failure)) if failure.exit != exit::NO_AUTH => {
                         return Err(failure);
                     }
@@ -213,18 +231,18 @@ impl Past {
                         if stat.aversion == 0
                             && [AWAITS_CHILDREN, AWAITS_DATA]
                                 .iter()
-                                .any(|own| is_interim(&acl, &node.acl, *own)) =>
+                                .any(|perms| is_interim(&acl, &node.acl, *perms)) =>
                     {
-                        Need::FinalAcl
+                        Need::Unfinished
                     }
-                    (Err(_), _) if is_numbered && path == parent(root) => Need::Unknown,
-                    _ if !is_inside(root, path) => Need::Nothing,
+                    (Err(_), _) if is_numbered && path == parent(root) => Need::Unreadable,
+                    _ if !is_inside(root, path) => Need::Intact,
                     (Ok((acl, _)), Ok((data, _)))
                         if is_shown_as(&node.acl, &acl) && data == node.data =>
                     {
-                        Need::Nothing
+                        Need::Intact
                     }
-                    (Err(_), _) | (_, Err(_)) => Need::Unknown,
+                    (Err(_), _) | (_, Err(_)) => Need::Unreadable,
                     _ if overwrites => Need::Overwrite,
                     _ => Need::Differs,
                 };
@@ -234,24 +252,25 @@ impl Past {
     }
 
     /// The failure to end with, if znodes that are wanted cannot be written.
-    fn lack(&self, root: &str, overwrites: bool) -> Result<()> {
-        let (code, what) = match (self.counted(Need::Unknown), self.counted(Need::Ephemeral)) {
-            (Some(count), _) if overwrites => {
-                let remedy = "log in with --auth or --user";
-                (exit::NO_AUTH, format!("not readable, so not overwritten: {count}; {remedy}"))
-            }
-            (_, Some(count)) => {
-                let remedy = "repeat this when it is gone";
-                (exit::EXISTS, format!("an ephemeral is in the way of {count}; {remedy}"))
-            }
-            _ => return Ok(()),
-        };
-        Err(Failure::new(code, format!("undelete {root}: {what}")))
+    fn check_restorable(&self, root: &str, overwrites: bool) -> Result<()> {
+        let (code, message) =
+            match (self.format_count(Need::Unreadable), self.format_count(Need::Ephemeral)) {
+                (Some(count), _) if overwrites => {
+                    let remedy = "log in with --auth or --user";
+                    (exit::NO_AUTH, format!("not readable, so not overwritten: {count}; {remedy}"))
+                }
+                (_, Some(count)) => {
+                    let remedy = "repeat this when it is gone";
+                    (exit::EXISTS, format!("an ephemeral is in the way of {count}; {remedy}"))
+                }
+                _ => return Ok(()),
+            };
+        Err(Failure::new(code, format!("undelete {root}: {message}")))
     }
 
     /// How many znodes have this need, in words; `None` for none.
-    fn counted(&self, wanted: Need) -> Option<String> {
-        match self.znodes.iter().filter(|(.., need)| *need == wanted).count() {
+    fn format_count(&self, wanted: Need) -> Option<String> {
+        match self.znodes.iter().filter(|(.., status)| *status == wanted).count() {
             0 => None,
             1 => Some("1 znode".to_owned()),
             count => Some(format!("{} znodes", grouped(count as u64))),
@@ -259,61 +278,98 @@ impl Past {
     }
 
     /// The same with their first paths.
-    fn named(&self, wanted: Need) -> Option<String> {
-        let mut paths = self.znodes.iter().filter(|it| it.2 == wanted).map(|it| printable(&it.0));
-        let first = Vec::from_iter(paths.by_ref().take(NAMED_MAX)).join(", ");
-        Some(format!("{} ({first}{})", self.counted(wanted)?, paths.next().map_or("", |_| ", ...")))
+    fn format_with_examples(&self, wanted: Need) -> Option<String> {
+        let count = self.format_count(wanted)?;
+        let matching = self.znodes.iter().filter(|(.., status)| *status == wanted);
+        let mut paths = matching.map(|(path, ..)| printable(path));
+        let examples: Vec<_> = paths.by_ref().take(EXAMPLE_PATHS_MAX).collect();
+        let ellipsis = if paths.next().is_some() { ", ..." } else { "" };
+        Some(format!("{count} ({}{ellipsis})", examples.join(", ")))
     }
 
     /// Names what the result will lack.
     fn warnings(&self) -> Vec<String> {
-        let deletions = &self.head["deletions"];
-        let [time, zxid] = ["earlier_time", "earlier_zxid"].map(|name| deletions[name].as_str());
-        let older = "the deletions may have begun before this server's history; another member may have more";
-        let all = [
-            (deletions["may_be_older"] == true).then(|| older.to_owned()),
-            time.zip(zxid).map(|(time, zxid)| {
-                format!("there were earlier deletions, from {time}; to undo those too, run this a second time, with --before {zxid}")
-            }),
-            deletions["writes_between"].as_u64().filter(|count| *count > 0).map(|count| {
-                format!("writes between the deletions are not restored: {count}; see zkctl history -R")
-            }),
-            self.named(Need::Differs).map(|count| {
-                format!("existing with other data or another ACL: {count}; --overwrite sets the old ones")
-            }),
-            self.named(Need::Unknown).map(|count| {
-                format!("not readable, so their data may differ and their sequence counters be too low: {count}; repeat this with --auth or --user")
-            }),
-        ];
-        all.into_iter().flatten().collect()
+        let deletions = &self.header["deletions"];
+        let mut warnings = Vec::new();
+        if deletions["may_be_older"] == true {
+            warnings.push(String::from(
+                "the deletions may have begun before this server's history; another member may \
+                 have more",
+            ));
+        }
+        if let Some(time) = deletions["earlier_time"].as_str()
+            && let Some(zxid) = deletions["earlier_zxid"].as_str()
+        {
+            warnings.push(format!(
+                "there were earlier deletions, from {time}; to undo those too, run this a second \
+                 time, with --before {zxid}"
+            ));
+        }
+        if let Some(count @ 1..) = deletions["writes_between"].as_u64() {
+            warnings.push(format!(
+                "writes between the deletions are not restored: {count}; see zkctl history -R"
+            ));
+        }
+        if let Some(count) = self.format_with_examples(Need::Differs) {
+            warnings.push(format!(
+                "existing with other data or another ACL: {count}; --overwrite sets the old ones"
+            ));
+        }
+        if let Some(count) = self.format_with_examples(Need::Unreadable) {
+            warnings.push(format!(
+                "not readable, so their data may differ and their sequence counters be too low: \
+                 {count}; repeat this with --auth or --user"
+            ));
+        }
+        warnings
     }
 
     fn summary(&self) -> String {
-        let verbs =
-            [(Need::Create, "create"), (Need::Overwrite, "overwrite"), (Need::FinalAcl, "finish")];
-        let parts = verbs
-            .iter()
-            .filter_map(|(need, verb)| Some(format!("{} to {verb}", self.counted(*need)?)));
+        let verbs = [
+            (Need::Missing, "create"),
+            (Need::Overwrite, "overwrite"),
+            (Need::Unfinished, "finish"),
+        ];
+        let mut parts = Vec::new();
+        for (status, verb) in verbs {
+            if let Some(count) = self.format_count(status) {
+                parts.push(format!("{count} to {verb}"));
+            }
+        }
+        let skipped =
+            self.znodes.iter().filter(|(.., status)| !status.needs_write()).count() as u64;
+        if skipped > 0 {
+            parts.push(format!("{} to skip", grouped(skipped)));
+        }
+        if !self.low_counters.is_empty() {
+            parts.push("sequence counters to raise".to_owned());
+        }
+
         let [first, last, by] =
-            ["first", "last", "by"].map(|name| cell(&self.head["deletions"][name]));
-        let moment = match self.head["deletions"] {
-            Value::Null => format!("as before {}", cell(&self.head["before"])),
+            ["first", "last", "by"].map(|name| cell(&self.header["deletions"][name]));
+        let moment = match self.header["deletions"] {
+            Value::Null => format!("as before {}", cell(&self.header["before"])),
             _ if first == last => format!("deleted at {first} by {by}"),
             _ => format!("deleted from {first} to {last} by {by}"),
         };
-        let counters = (!self.low_counters.is_empty()).then(|| "sequence counters to raise".into());
-        let skipped = self.znodes.iter().filter(|(.., need)| !need.is_write()).count() as u64;
-        let skipped = (skipped > 0).then(|| format!("{} to skip", grouped(skipped)));
-        let parts = parts.chain(skipped);
-        printable(&parts.chain(counters).chain([moment]).collect::<Vec<_>>().join(", "))
+        parts.push(moment);
+        printable(&parts.join(", "))
     }
 
     fn counters(&self) -> Counters {
         let mut counters = Counters::default();
-        self.znodes.iter().filter(|it| it.2 == Need::Create).for_each(|it| counters.expect(&it.0));
-        self.low_counters.iter().for_each(|path| counters.require(path));
+        for (path, _, status) in &self.znodes {
+            if *status == Need::Missing {
+                counters.expect(path);
+            }
+        }
+        for path in &self.low_counters {
+            counters.require(path);
+        }
         // An application may have created a parent again, with a counter below its old children.
-        self.znodes.iter().for_each(|(path, node, _)| counters.keep(path, node.counter));
+        for (path, node, _) in &self.znodes {
+            counters.keep(path, node.counter);
+        }
         counters
     }
 
@@ -327,12 +383,13 @@ impl Past {
         let existing = if overwrites { Existing::Overwrite } else { Existing::Skip };
         let mut writer = Writer::new(conn, existing, true, true, counters);
         let progress = Progress::start(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
+
         // After a failure, parents keep their first ACL, so that this user can go on below them.
-        for (path, node, need) in self.znodes {
+        for (path, node, status) in self.znodes {
             ctx.go_on()?;
             progress.add(1);
-            match need {
-                Need::FinalAcl => writer.put_unfinished(path, node)?,
+            match status {
+                Need::Unfinished => writer.put_unfinished(path, node)?,
                 _ => writer.put(path, node)?,
             }
         }

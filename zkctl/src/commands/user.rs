@@ -72,32 +72,39 @@ struct Files {
     lines: Vec<String>,
 }
 
-fn name_in(line: &str) -> Option<&str> {
-    Some(line.split_once(':').filter(|_| !line.starts_with('#'))?.0)
+fn parse_user_name(line: &str) -> Option<&str> {
+    if line.starts_with('#') {
+        return None;
+    }
+    line.split_once(':').map(|(name, _)| name)
 }
 
 impl Files {
     fn read(conf: &Path) -> Result<Files> {
         let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
         if conf.try_exists().is_ok_and(|exists| !exists) {
-            let what =
+            let message =
                 format!("there is no {}; name the server's settings by --conf", conf.display());
-            return Err(Failure::new(exit::FAILED, what));
+            return Err(Failure::new(exit::FAILED, message));
         }
+
         let settings = zoo_cfg::read(&conf)?;
         // The instances of zk-agent@.service share a folder.
-        let usual = match conf.ends_with("zoo.cfg") {
-            true => conf.with_file_name("users"),
-            false => conf.with_extension("users"),
+        let default_path = if conf.ends_with("zoo.cfg") {
+            conf.with_file_name("users")
+        } else {
+            conf.with_extension("users")
         };
-        let path = settings.path(USERS).map_or(usual, PathBuf::from);
-        let refused =
-            |why: String| Err(Failure::new(exit::FAILED, format!("{}: {why}", conf.display())));
+        let path = settings.path(USERS).map_or(default_path, PathBuf::from);
+        let refused = |reason: String| {
+            Err(Failure::new(exit::FAILED, format!("{}: {reason}", conf.display())))
+        };
         if path.is_relative() {
             return refused(format!(
                 "{USERS} depends on the server's folder; give it a whole path"
             ));
         }
+
         let exists = path.try_exists().map_err(|error| of_file(&path, &error))?;
         let text = if exists { host::read(&path)? } else { String::new() };
         if settings.value(USERS).is_none() && !text.is_empty() {
@@ -119,7 +126,7 @@ impl Files {
     }
 
     fn add(&mut self, name: &str, password: &str, is_super: bool) -> Result<()> {
-        self.lines.retain(|line| name_in(line) != Some(name));
+        self.lines.retain(|line| parse_user_name(line) != Some(name));
         self.lines.push(format!("{name}:{password}"));
         if self.settings.value(USERS).is_none() {
             self.settings.set(USERS, &self.path.to_string_lossy());
@@ -134,27 +141,28 @@ impl Files {
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
-        if !self.lines.iter().any(|line| name_in(line) == Some(name)) {
-            let what = format!("{} has no user {name}; see zkctl user list", self.path.display());
-            return Err(Failure::new(exit::NO, what));
+        if !self.lines.iter().any(|line| parse_user_name(line) == Some(name)) {
+            let message =
+                format!("{} has no user {name}; see zkctl user list", self.path.display());
+            return Err(Failure::new(exit::NO, message));
         }
-        self.lines.retain(|line| name_in(line) != Some(name));
+        self.lines.retain(|line| parse_user_name(line) != Some(name));
         let keys = self.super_keys(name);
-        self.settings.remove(|key| keys.iter().any(|it| it == key));
+        self.settings.remove(|key| keys.iter().any(|super_key| super_key == key));
         Ok(())
     }
 
     /// A new file of users is readable by its owner and by the server.
     fn create(&self) -> std::io::Result<()> {
-        let access = self.servers_group()?.map_or(FileAccess::PRIVATE, FileAccess::Group);
+        let access = self.server_group()?.map_or(FileAccess::PRIVATE, FileAccess::Group);
         write_file(&self.path, b"", access, IfExists::Fail)
     }
 
     /// The group of the data directory's owner, unless that is the caller. The package's unit creates
     /// the directory only at its first start.
-    fn servers_group(&self) -> std::io::Result<Option<u32>> {
+    fn server_group(&self) -> std::io::Result<Option<u32>> {
         let data = ServerConfig::of_document(&self.conf, &self.settings).data_dir();
-        let data = data.ok().flatten().and_then(|it| std::fs::metadata(it).ok());
+        let data = data.ok().flatten().and_then(|dir| std::fs::metadata(dir).ok());
         let group = |user: unistd::User| user.gid.as_raw();
         Ok(match data {
             Some(data) if data.uid() == unistd::geteuid().as_raw() => None,
@@ -166,26 +174,25 @@ impl Files {
         })
     }
 
-    fn write(&self, instead_of: &Files) -> Result<()> {
+    fn write(&self, previous: &Files) -> Result<()> {
         host::write(
             &self.path,
             &self.lines.iter().map(|line| format!("{line}\n")).collect::<String>(),
         )?;
-        match self.settings.bytes() {
-            bytes if bytes != instead_of.settings.bytes() => {
-                host::write_like(&self.conf, &bytes, &self.conf)
-            }
-            _ => Ok(()),
+        let bytes = self.settings.bytes();
+        if bytes != previous.settings.bytes() {
+            host::write_like(&self.conf, &bytes, &self.conf)?;
         }
+        Ok(())
     }
 
     fn check(&self) -> Result<()> {
-        let ran = host::run(Command::new(host::agent()?).arg("check-config").arg(&self.conf))?;
-        match ran.code {
+        let output = host::run(Command::new(host::agent()?).arg("check-config").arg(&self.conf))?;
+        match output.code {
             0 => Ok(()),
             _ => Err(Failure::new(
                 exit::FAILED,
-                format!("the server would refuse it, so nothing was changed: {}", ran.error),
+                format!("the server would refuse it, so nothing was changed: {}", output.error),
             )),
         }
     }
@@ -197,6 +204,7 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
         let old = Files::read(conf)?;
         let mut new = old.clone();
         edit(&mut new)?;
+
         let is_new = !new.path.exists();
         if is_new {
             new.create().map_err(|error| of_file(&new.path, &error))?;
@@ -210,33 +218,38 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
         }
         needs_restart |= new.settings.bytes() != old.settings.bytes();
     }
-    remark(match needs_restart {
-        true => {
-            "this takes effect at the server's next start; members on other hosts need the same command; restart one at a time"
-        }
-        false => {
-            "the server takes this within ten seconds; members on other hosts need the same command"
-        }
-    });
+
+    if needs_restart {
+        remark(
+            "this takes effect at the server's next start; members on other hosts need the same command; restart one at a time",
+        );
+    } else {
+        remark(
+            "the server takes this within ten seconds; members on other hosts need the same command",
+        );
+    }
     Ok(())
 }
 
 pub fn run(ctx: &mut Context<'_>, command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Add(Add { user, is_super, password }) => {
-            user.conf.conf.iter().try_for_each(|conf| Files::read(conf).map(drop))?;
+            // Report unreadable files before prompting for the password.
+            for conf in &user.conf.conf {
+                Files::read(conf)?;
+            }
             let password = password.read()?;
             change(&user.conf.conf, |files| files.add(&user.name, &password, *is_super))
         }
         UserCommand::Remove(user) => change(&user.conf.conf, |files| files.remove(&user.name)),
         UserCommand::List(Conf { conf }) => {
             let mut rows = Vec::new();
-            for files in conf.iter().map(|conf| Files::read(conf)) {
-                let files = files?;
+            for path in conf {
+                let files = Files::read(path)?;
                 let row = |name| {
                     vec![json!(name), json!(!files.super_keys(name).is_empty()), json!(files.path)]
                 };
-                rows.extend(files.lines.iter().filter_map(|line| name_in(line)).map(row));
+                rows.extend(files.lines.iter().filter_map(|line| parse_user_name(line)).map(row));
             }
             ctx.printer.rows(&["user", "super", "file"], rows)
         }

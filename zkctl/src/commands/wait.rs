@@ -31,26 +31,31 @@ pub struct Wait {
 
 impl Wait {
     /// Whether the condition holds. Leaves a watch, so that the feed reports when to check again.
-    fn holds(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
-        let found = match (&self.data, self.children) {
+    fn is_satisfied(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
+        let result = match (&self.data, self.children) {
             (Some(text), _) => conn.get_watched(path, feed).map(|data| data == text.as_bytes()),
-            (None, Some(least)) => conn.children_watched(path, feed).map(|count| count >= least),
+            (None, Some(minimum)) => {
+                conn.children_watched(path, feed).map(|count| count >= minimum)
+            }
             (None, None) => return Ok(conn.exists_watched(path, feed)? != self.gone),
         };
-        match found {
-            // The watch for its creation.
-            Err(failure) if failure.is_no_node() => match conn.exists_watched(path, feed)? {
-                true => self.holds(conn, path, feed),
-                false => Ok(false),
-            },
-            found => found,
+        match result {
+            Err(failure) if failure.is_no_node() => {
+                // Watch for the znode's creation, which may have happened since the read.
+                if conn.exists_watched(path, feed)? {
+                    self.is_satisfied(conn, path, feed)
+                } else {
+                    Ok(false)
+                }
+            }
+            result => result,
         }
     }
 
-    fn wanted(&self) -> String {
+    fn unmet_condition(&self) -> String {
         match (&self.data, self.children) {
             (Some(text), _) => format!("its data is not {text:?}"),
-            (None, Some(least)) => format!("it has fewer than {least} children"),
+            (None, Some(minimum)) => format!("it has fewer than {minimum} children"),
             (None, None) if self.gone => "it is still there".to_owned(),
             (None, None) => "it does not exist".to_owned(),
         }
@@ -61,15 +66,15 @@ pub fn wait(ctx: &mut Context<'_>, args: &Wait) -> Result<()> {
     let path = ctx.path(args.path.as_deref().unwrap_or_default())?;
     let conn = ctx.conn()?;
     let feed = Feed::default();
-    while !args.holds(&conn, &path, &feed)? {
+    while !args.is_satisfied(&conn, &path, &feed)? {
         // Wait for an event, then check again.
         loop {
             ctx.go_on()?;
             let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));
             if wait.is_zero() {
                 let ms = ctx.limit.unwrap_or_default().as_millis();
-                let what = format!("wait {path}: {} after {ms} ms", args.wanted());
-                return Err(Failure::new(exit::TIMEOUT, what));
+                let message = format!("wait {path}: {} after {ms} ms", args.unmet_condition());
+                return Err(Failure::new(exit::TIMEOUT, message));
             }
             if conn.next_of(&feed, wait)?.is_some() {
                 break;

@@ -112,33 +112,33 @@ pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
     if std::io::stderr().is_terminal() {
         remark(&format!("watching {path}; Ctrl-C stops"));
     }
-    let followed = follow(ctx, &conn, &feed, args);
+    let result = follow(ctx, &conn, &feed, args);
     // In the shell the session continues. Servers before 3.9 cannot remove such a watch, but its
     // events are dropped anyway.
     if ctx.cwd.is_some() {
         let _ = conn.unfollow(&path, mode, &feed);
     }
-    followed
+    result
 }
 
 /// Reports on standard error when a session loses its server, and when it has one again.
 struct Presence {
     connects: u64,
-    is_away: bool,
+    is_disconnected: bool,
 }
 
 impl Presence {
     fn report(&mut self, conn: &Conn) {
         // The count also shows a reconnect between two calls.
         let connects = conn.client().counters().connects;
-        let (is_new, is_connected) =
-            (connects != self.connects, conn.client().state().is_connected());
-        if !self.is_away && (is_new || !is_connected) {
-            self.is_away = true;
+        let has_reconnected = connects != self.connects;
+        let is_connected = conn.client().state().is_connected();
+        if !self.is_disconnected && (has_reconnected || !is_connected) {
+            self.is_disconnected = true;
             remark(&format!("watch: the connection to {} is lost; reconnecting", conn.servers()));
         }
-        if is_new && is_connected {
-            *self = Presence { connects, is_away: false };
+        if has_reconnected && is_connected {
+            *self = Presence { connects, is_disconnected: false };
             remark("watch: connected again; changes in the meantime may be missing");
         }
     }
@@ -146,7 +146,8 @@ impl Presence {
 
 fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Result<()> {
     let mut seen = 0;
-    let mut presence = Presence { connects: conn.client().counters().connects, is_away: false };
+    let mut monitor =
+        Presence { connects: conn.client().counters().connects, is_disconnected: false };
     while args.count.is_none_or(|count| seen < count) {
         ctx.go_on()?;
         let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));
@@ -154,31 +155,34 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
             return match args.count {
                 None => Ok(()),
                 Some(count) => {
-                    let what = format!("watch {}: {seen} of {count} changes seen", args.path);
-                    Err(Failure::new(exit::TIMEOUT, what))
+                    let message = format!("watch {}: {seen} of {count} changes seen", args.path);
+                    Err(Failure::new(exit::TIMEOUT, message))
                 }
             };
         }
+
         let event = conn.next_of(feed, wait)?;
-        presence.report(conn);
+        monitor.report(conn);
         let Some(event) = event else { continue };
         seen += 1;
         let has_data = matches!(event.kind, event::CREATED | event::DATA_CHANGED);
-        let data = match args.data && has_data {
+        let data = if args.data && has_data {
             // The znode may have been deleted since.
-            true => conn.get(&event.path, false).ok().map(|(data, _)| data.unwrap_or_default()),
-            false => None,
+            conn.get(&event.path, false).ok().map(|(data, _)| data.unwrap_or_default())
+        } else {
+            None
         };
         print_event(ctx, &event, data.as_deref())?;
+
         if let Some(command) = &args.exec {
-            let done = std::process::Command::new("/bin/sh")
+            let status = std::process::Command::new("/bin/sh")
                 .args(["-c", command])
                 .env("ZKCTL_EVENT", kind_name(event.kind))
                 .env("ZKCTL_PATH", &event.path)
                 .status();
-            if let Err(error) = done {
-                let what = format!("watch --exec {command:?}: {error}");
-                return Err(Failure::new(exit::FAILED, what));
+            if let Err(error) = status {
+                let message = format!("watch --exec {command:?}: {error}");
+                return Err(Failure::new(exit::FAILED, message));
             }
         }
     }
@@ -188,9 +192,10 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
 /// addWatch
 pub fn add_watch(ctx: &mut Context<'_>, args: &AddWatch) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let mode = match args.mode.eq_ignore_ascii_case("PERSISTENT") {
-        true => AddWatchMode::Persistent,
-        false => AddWatchMode::PersistentRecursive,
+    let mode = if args.mode.eq_ignore_ascii_case("PERSISTENT") {
+        AddWatchMode::Persistent
+    } else {
+        AddWatchMode::PersistentRecursive
     };
     ctx.conn()?.add_watch(&path, mode)
 }

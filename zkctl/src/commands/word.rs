@@ -18,22 +18,24 @@ pub struct Word {
 /// word, srvr
 pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
-        let what = format!("word: unknown word {:?}; there are {}", args.word, WORDS.join(", "));
-        return Err(Failure::usage(what));
+        let message = format!("word: unknown word {:?}; there are {}", args.word, WORDS.join(", "));
+        return Err(Failure::usage(message));
     }
-    let mut failed = None;
+
+    let mut last_failure = None;
     let servers = servers(ctx, false)?;
     for server in &servers {
         match ask(server, &args.word, limit(ctx)) {
             Answer::Text(text) if is_refusal(&text) => {
-                let what = format!("word {server}: {}", printable(text.trim_end()));
-                failed = Some(Failure::new(exit::FAILED, what));
+                let message = format!("word {server}: {}", printable(text.trim_end()));
+                last_failure = Some(Failure::new(exit::FAILED, message));
             }
             Answer::Text(text) if ctx.printer.json() => {
                 let fields = fields(&text);
-                match fields.is_empty() {
-                    true => ctx.printer.value(&json!({ "server": server, "text": text }))?,
-                    false => ctx.printer.value(&json!({ "server": server, "fields": fields }))?,
+                if fields.is_empty() {
+                    ctx.printer.value(&json!({ "server": server, "text": text }))?;
+                } else {
+                    ctx.printer.value(&json!({ "server": server, "fields": fields }))?;
                 }
             }
             Answer::Text(text) => {
@@ -46,18 +48,19 @@ pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
                 }
             }
             Answer::Forbidden => {
-                let what = format!("word {server}: {}", remedy(&args.word));
-                failed = Some(Failure::new(exit::FAILED, what));
+                let message = format!("word {server}: {}", remedy(&args.word));
+                last_failure = Some(Failure::new(exit::FAILED, message));
             }
             Answer::NotServing => {
-                let what = format!("word {server}: running, but has no quorum");
-                failed = Some(Failure::new(exit::FAILED, what));
+                let message = format!("word {server}: running, but has no quorum");
+                last_failure = Some(Failure::new(exit::FAILED, message));
             }
-            Answer::Unreached(why) => {
-                let what = format!("word {server}: not reached: {why}; choose another with -s");
-                failed = Some(Failure::new(exit::NOT_REACHED, what));
+            Answer::Unreached(reason) => {
+                let message =
+                    format!("word {server}: not reached: {reason}; choose another with -s");
+                last_failure = Some(Failure::new(exit::NOT_REACHED, message));
             }
         }
     }
-    failed.map_or(Ok(()), Err)
+    last_failure.map_or(Ok(()), Err)
 }

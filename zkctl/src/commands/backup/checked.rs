@@ -6,18 +6,18 @@ use simd_adler32::Adler32;
 
 const MAGIC: &[u8] = b"ZKSN";
 /// Apache's server may pack a snapshot, by gzip or snappy. Only a server can check those.
-const PACKED: [&[u8]; 2] = [b"\x1f\x8b", b"\x82SNA"];
+const COMPRESSED_MAGICS: [&[u8]; 2] = [b"\x1f\x8b", b"\x82SNA"];
 /// A snapshot ends with a checksum of eight bytes and these.
-const END: &[u8] = b"\0\0\0\x01/";
-const SEAL_BYTES: usize = 8 + END.len();
+const END_MARKER: &[u8] = b"\0\0\0\x01/";
+const TRAILER_BYTES: usize = 8 + END_MARKER.len();
 /// First bytes that are kept: enough for a server's error.
 const HEAD_BYTES_MAX: usize = 1024;
 
 /// Passes a snapshot on. The last bytes follow only when they fit, and anything else is not passed on.
 pub struct Checked<W> {
-    to: W,
+    inner: W,
     adler: Adler32,
-    held: Vec<u8>,
+    tail: Vec<u8>,
     /// The first bytes.
     pub head: Vec<u8>,
     /// Bytes so far.
@@ -27,51 +27,56 @@ pub struct Checked<W> {
 }
 
 impl<W: Write> Checked<W> {
-    pub fn new(to: W) -> Checked<W> {
+    pub fn new(inner: W) -> Checked<W> {
         Checked {
-            to,
+            inner,
             adler: Adler32::new(),
-            held: Vec::new(),
+            tail: Vec::new(),
             head: Vec::new(),
             bytes: 0,
             error: None,
         }
     }
 
-    fn is_packed(&self) -> bool {
-        PACKED.iter().any(|magic| self.head.starts_with(magic))
+    fn is_compressed(&self) -> bool {
+        COMPRESSED_MAGICS.iter().any(|magic| self.head.starts_with(magic))
     }
 
     /// What is wrong with the bytes, once all have been written.
     pub fn fault(&self) -> Option<&'static str> {
-        let seal = [&u64::from(self.adler.finish()).to_be_bytes()[..], END].concat();
-        match self.head.starts_with(MAGIC) {
-            true => {
-                (self.held != seal).then_some("is damaged or cut off: its checksum does not match")
-            }
-            false => (!self.is_packed()).then_some("is not a backup"),
+        if self.is_compressed() {
+            return None;
         }
+        if !self.head.starts_with(MAGIC) {
+            return Some("is not a backup");
+        }
+
+        let trailer = [&u64::from(self.adler.finish()).to_be_bytes()[..], END_MARKER].concat();
+        (self.tail != trailer).then_some("is damaged or cut off: its checksum does not match")
     }
 
     /// Writes the last bytes.
     pub fn finish(mut self) -> io::Result<W> {
-        self.to.write_all(&self.held).and_then(|()| self.to.flush()).map(|()| self.to)
+        self.inner.write_all(&self.tail)?;
+        self.inner.flush()?;
+        Ok(self.inner)
     }
 }
 
 impl<W: Write> Write for Checked<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.head.extend(bytes.iter().take(HEAD_BYTES_MAX - self.head.len()));
-        self.held.extend_from_slice(bytes);
+        self.tail.extend_from_slice(bytes);
         self.bytes += bytes.len() as u64;
-        let passing = self.held.len().saturating_sub(SEAL_BYTES);
-        if self.head.starts_with(MAGIC) || self.is_packed() {
-            self.adler.write(&self.held[..passing]);
-            self.to
-                .write_all(&self.held[..passing])
+
+        let ready_bytes = self.tail.len().saturating_sub(TRAILER_BYTES);
+        if self.head.starts_with(MAGIC) || self.is_compressed() {
+            self.adler.write(&self.tail[..ready_bytes]);
+            self.inner
+                .write_all(&self.tail[..ready_bytes])
                 .map_err(|error| self.error.insert(error).kind())?;
         }
-        self.held.drain(..passing);
+        self.tail.drain(..ready_bytes);
         Ok(bytes.len())
     }
 

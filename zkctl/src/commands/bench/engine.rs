@@ -18,15 +18,15 @@ use crate::commands::bench::link::{CHUNK, Done, Link};
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
 
 /// The loop spins when the next request is due within this time: a sleep can end up to 1 ms late.
-const SPIN: Duration = Duration::from_micros(1500);
+const SPIN_THRESHOLD: Duration = Duration::from_micros(1500);
 
 /// Longest sleep, so that an interrupt or the end of the run is noticed.
-const NAP: Duration = Duration::from_millis(50);
+const SLEEP_MAX: Duration = Duration::from_millis(50);
 
 /// A source of requests.
 pub trait Load {
     /// Puts the next request on a link; false when there are no more.
-    fn put(&mut self, at: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool;
+    fn put(&mut self, index: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool;
     /// Whether this result code counts as success.
     fn fine(&self, code: Code) -> bool;
 }
@@ -87,8 +87,8 @@ impl Outcome {
         }
         self.seconds = self.seconds.max(other.seconds);
         self.unsent += other.unsent;
-        for (what, count) in &other.errors {
-            *self.errors.entry(what.clone()).or_default() += count;
+        for (message, count) in &other.errors {
+            *self.errors.entry(message.clone()).or_default() += count;
         }
     }
 }
@@ -102,9 +102,9 @@ struct Run<'a> {
     /// Requests sent so far; in an open loop also the position in the schedule.
     sent: u64,
     /// The load has no more requests.
-    spent: bool,
+    is_exhausted: bool,
     /// The read buffer of all links.
-    shared: Vec<u8>,
+    read_buffer: Vec<u8>,
 }
 
 /// Drives links with a load until its end, or until `stop`.
@@ -114,43 +114,58 @@ pub fn run(
     pace: Pace,
     classes: usize,
     stop: &AtomicBool,
-    mut told: impl FnMut(u64),
+    mut on_replies: impl FnMut(u64),
 ) -> std::io::Result<Outcome> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(1024);
-    for (at, link) in links.iter_mut().enumerate() {
+    for (index, link) in links.iter_mut().enumerate() {
         let interest = Interest::READABLE | Interest::WRITABLE;
-        poll.registry().register(&mut link.stream, Token(at), interest)?;
+        poll.registry().register(&mut link.stream, Token(index), interest)?;
         link.sent_ns = 0;
     }
+
     let start = Instant::now();
     let outcome = Outcome::new(classes);
-    let mut run =
-        Run { links, load, pace, start, outcome, sent: 0, spent: false, shared: vec![0; CHUNK] };
+    let mut run = Run {
+        links,
+        load,
+        pace,
+        start,
+        outcome,
+        sent: 0,
+        is_exhausted: false,
+        read_buffer: vec![0; CHUNK],
+    };
     let end = pace.measured.map(|measured| pace.warmup + measured);
-    let mut done: Vec<Done> = Vec::new();
-    (0..run.links.len()).for_each(|at| run.refill(at));
+    let mut replies: Vec<Done> = Vec::new();
+    for index in 0..run.links.len() {
+        run.refill(index);
+    }
+
     loop {
         let now = start.elapsed();
-        if stop.load(Ordering::Relaxed) || end.is_some_and(|end| now >= end) || run.over() {
+        if stop.load(Ordering::Relaxed) || end.is_some_and(|end| now >= end) || run.is_finished() {
             break;
         }
-        poll.poll(&mut events, Some(run.nap(now, end)))?;
+        poll.poll(&mut events, Some(run.poll_timeout(now, end)))?;
         for event in &events {
-            let Token(at) = event.token();
+            let Token(index) = event.token();
             if event.is_readable() {
-                run.receive(at, &mut done);
-                told(done.len() as u64);
+                run.receive(index, &mut replies);
+                on_replies(replies.len() as u64);
             }
             if event.is_writable() {
-                run.links[at].flush();
+                run.links[index].flush();
             }
-            run.refill(at);
+            run.refill(index);
         }
-        run.due();
+        run.send_due();
         let now_ns = run.now_ns();
-        run.links.iter_mut().for_each(|link| link.ping_if_due(now_ns));
+        for link in run.links.iter_mut() {
+            link.ping_if_due(now_ns);
+        }
     }
+
     run.finish(&mut poll, &mut events, stop)?;
     for link in run.links.iter_mut() {
         poll.registry().deregister(&mut link.stream)?;
@@ -164,104 +179,113 @@ impl Run<'_> {
     }
 
     /// True when no more replies can arrive.
-    fn over(&self) -> bool {
-        let idle = |link: &Link| link.fault.is_some() || (self.spent && link.pending.is_empty());
+    fn is_finished(&self) -> bool {
+        let idle =
+            |link: &Link| link.fault.is_some() || (self.is_exhausted && link.pending.is_empty());
         self.links.iter().all(idle)
     }
 
     /// How long to sleep.
-    fn nap(&self, now: Duration, end: Option<Duration>) -> Duration {
-        let to_end = end.map_or(NAP, |end| end.saturating_sub(now)).min(NAP);
-        let Some(rate) = self.pace.rate.filter(|_| !self.spent) else { return to_end };
-        let next = Duration::from_secs_f64(self.sent as f64 / rate).saturating_sub(now);
-        match next < SPIN {
-            true => Duration::ZERO,
-            false => to_end.min(next - SPIN),
+    fn poll_timeout(&self, now: Duration, end: Option<Duration>) -> Duration {
+        let to_end = end.map_or(SLEEP_MAX, |end| end.saturating_sub(now)).min(SLEEP_MAX);
+        let Some(rate) = self.pace.rate else { return to_end };
+        if self.is_exhausted {
+            return to_end;
         }
+
+        let to_next = Duration::from_secs_f64(self.sent as f64 / rate).saturating_sub(now);
+        to_end.min(to_next.saturating_sub(SPIN_THRESHOLD))
     }
 
     /// When the last request may be due, in ns of the run; `None` for a run without an end.
-    fn last_ns(&self) -> Option<u64> {
+    fn end_ns(&self) -> Option<u64> {
         self.pace.measured.map(|measured| (self.pace.warmup + measured).as_nanos() as u64)
     }
 
     /// Closed loop: fills a link up to its depth.
-    fn refill(&mut self, at: usize) {
-        if self.pace.rate.is_some() || self.spent {
+    fn refill(&mut self, index: usize) {
+        if self.pace.rate.is_some() || self.is_exhausted {
             return;
         }
-        let link = &mut self.links[at];
-        let mut put = false;
+
+        let link = &mut self.links[index];
+        let mut has_queued = false;
         while link.fault.is_none() && link.pending.len() < self.pace.depth {
             let now_ns = self.start.elapsed().as_nanos() as u64;
-            if !self.load.put(at, link, now_ns, now_ns) {
-                self.spent = true;
+            if !self.load.put(index, link, now_ns, now_ns) {
+                self.is_exhausted = true;
                 break;
             }
             self.sent += 1;
-            put = true;
+            has_queued = true;
         }
-        if put {
+        if has_queued {
             link.flush();
         }
     }
 
     /// Open loop: sends the due requests on links that are below their depth.
-    fn due(&mut self) {
+    fn send_due(&mut self) {
         let Some(rate) = self.pace.rate else { return };
         let now_ns = self.now_ns();
-        let due = match self.last_ns() {
-            Some(last_ns) if last_ns <= now_ns => (last_ns as f64 / 1e9 * rate) as u64,
+        let due = match self.end_ns() {
+            Some(end_ns) if end_ns <= now_ns => (end_ns as f64 / 1e9 * rate) as u64,
             _ => (now_ns as f64 / 1e9 * rate) as u64 + 1,
         };
-        let mut full = 0;
-        let mut touched = 0;
-        while self.sent < due && !self.spent && full < self.links.len() {
-            let at = ((self.sent + full as u64) % self.links.len() as u64) as usize;
-            let link = &mut self.links[at];
+
+        let mut busy_links = 0;
+        let mut queued = 0;
+        while self.sent < due && !self.is_exhausted && busy_links < self.links.len() {
+            let index = ((self.sent + busy_links as u64) % self.links.len() as u64) as usize;
+            let link = &mut self.links[index];
             if link.fault.is_some() || link.pending.len() >= self.pace.depth {
-                full += 1;
+                busy_links += 1;
                 continue;
             }
             let intended_ns = (self.sent as f64 / rate * 1e9) as u64;
-            if !self.load.put(at, link, intended_ns, now_ns) {
-                self.spent = true;
+            if !self.load.put(index, link, intended_ns, now_ns) {
+                self.is_exhausted = true;
                 break;
             }
             self.sent += 1;
-            full = 0;
-            touched += 1;
+            busy_links = 0;
+            queued += 1;
         }
-        if touched > 0 {
-            self.links.iter_mut().for_each(Link::flush);
+
+        if queued > 0 {
+            for link in self.links.iter_mut() {
+                link.flush();
+            }
         }
     }
 
-    fn receive(&mut self, at: usize, done: &mut Vec<Done>) {
-        done.clear();
-        let alive = self.links[at].fault.is_none();
-        self.links[at].receive(&mut self.shared, done);
+    fn receive(&mut self, index: usize, replies: &mut Vec<Done>) {
+        replies.clear();
+        let was_alive = self.links[index].fault.is_none();
+        self.links[index].receive(&mut self.read_buffer, replies);
+
         let now_ns = self.now_ns();
         let from_ns = self.pace.warmup.as_nanos() as u64;
-        let to_ns = self.pace.measured.map_or(u64::MAX, |m| from_ns + m.as_nanos() as u64);
-        for done in done.iter() {
-            if !self.load.fine(done.code) {
-                *self.outcome.errors.entry(done.code.to_string()).or_default() += 1;
+        let to_ns = self.end_ns().unwrap_or(u64::MAX);
+        for reply in replies.iter() {
+            if !self.load.fine(reply.code) {
+                *self.outcome.errors.entry(reply.code.to_string()).or_default() += 1;
                 continue;
             }
-            let class = &mut self.outcome.classes[done.sent.class];
+            let class = &mut self.outcome.classes[reply.sent.class];
             // A request that was due during the warm-up counts if its reply arrives after the
             // warm-up.
-            if now_ns >= from_ns && done.sent.intended_ns < to_ns {
-                class.latency.saturating_record(now_ns - done.sent.intended_ns.min(now_ns));
+            if now_ns >= from_ns && reply.sent.intended_ns < to_ns {
+                class.latency.saturating_record(now_ns - reply.sent.intended_ns.min(now_ns));
             }
             if (from_ns..to_ns).contains(&now_ns) {
                 class.answered += 1;
             }
         }
-        if let (true, Some(fault)) = (alive, &self.links[at].fault) {
+
+        if was_alive && let Some(fault) = &self.links[index].fault {
             // The outstanding requests are lost with the connection.
-            let lost = self.links[at].pending.len().max(1) as u64;
+            let lost = self.links[index].pending.len().max(1) as u64;
             *self.outcome.errors.entry(fault.clone()).or_default() += lost;
         }
     }
@@ -276,39 +300,42 @@ impl Run<'_> {
         let elapsed = self.start.elapsed();
         if !stop.load(Ordering::Relaxed) {
             // Requests that became due during the last sleep.
-            self.due();
+            self.send_due();
         }
-        self.spent = true;
+        self.is_exhausted = true;
+
         let measured = elapsed.saturating_sub(self.pace.warmup);
         self.outcome.seconds =
             self.pace.measured.map_or(measured, |limit| measured.min(limit)).as_secs_f64();
         if let Some(rate) = self.pace.rate {
-            let last_ns = (elapsed.as_nanos() as u64).min(self.last_ns().unwrap_or(u64::MAX));
-            let due = (last_ns as f64 / 1e9 * rate) as u64;
+            let end_ns = (elapsed.as_nanos() as u64).min(self.end_ns().unwrap_or(u64::MAX));
+            let due = (end_ns as f64 / 1e9 * rate) as u64;
             self.outcome.unsent = due.saturating_sub(self.sent);
         }
+
         let deadline = Instant::now() + self.pace.patience;
-        let mut done = Vec::new();
-        while !self.over() && Instant::now() < deadline && !stop.load(Ordering::Relaxed) {
-            poll.poll(events, Some(NAP))?;
+        let mut replies = Vec::new();
+        while !self.is_finished() && Instant::now() < deadline && !stop.load(Ordering::Relaxed) {
+            poll.poll(events, Some(SLEEP_MAX))?;
             for event in events.iter() {
-                let Token(at) = event.token();
-                self.receive(at, &mut done);
-                self.links[at].flush();
+                let Token(index) = event.token();
+                self.receive(index, &mut replies);
+                self.links[index].flush();
             }
         }
         if stop.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let late: usize = self
+
+        let unanswered: usize = self
             .links
             .iter()
             .filter(|link| link.fault.is_none())
             .map(|link| link.pending.len())
             .sum();
-        if late > 0 {
-            let what = format!("no answer {} s after the end", self.pace.patience.as_secs());
-            *self.outcome.errors.entry(what).or_default() += late as u64;
+        if unanswered > 0 {
+            let message = format!("no answer {} s after the end", self.pace.patience.as_secs());
+            *self.outcome.errors.entry(message).or_default() += unanswered as u64;
         }
         Ok(())
     }

@@ -64,7 +64,7 @@ pub struct Link {
     pub fault: Option<String>,
 }
 
-fn exactly(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
+fn read_handshake_frame(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
     let mut head = [0; 4];
     stream.read_exact(&mut head)?;
     let length = u32::from_be_bytes(head) as usize;
@@ -77,20 +77,23 @@ fn exactly(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
 
 /// SASL, with a packet for each token.
 fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
-    let (mut body, mut token) = (Vec::new(), Vec::new());
+    let mut body = Vec::new();
+    let mut token = Vec::new();
     for xid in 1.. {
         let next = match exchange.step(&token) {
             ClientStep::Continue(next) => next,
             ClientStep::Done => break,
-            ClientStep::Refused(why) => return Err(io::Error::other(why)),
+            ClientStep::Refused(reason) => return Err(io::Error::other(reason)),
         };
+
         let mut out = Vec::new();
-        let at = frame::begin(&mut out);
+        let frame_start = frame::begin(&mut out);
         RequestHeader { xid, op: Op::SASL }.encode(&mut out);
         out.put_buffer(Some(&next));
-        frame::end(&mut out, at);
+        frame::end(&mut out, frame_start);
         stream.write_all(&out)?;
-        exactly(stream, &mut body)?;
+
+        read_handshake_frame(stream, &mut body)?;
         let mut reader = Reader::new(&body);
         let answer = ReplyHeader::decode(&mut reader).and_then(|header| match header.code {
             Code::OK => reader.buffer("SetSASLResponse.token").map(Ok),
@@ -110,8 +113,9 @@ impl Link {
         let security = secure::security();
         let mut stream = open(address, &security, limit)?;
         stream.socket.set_nodelay(true)?;
+
         let mut out = Vec::new();
-        let at = frame::begin(&mut out);
+        let frame_start = frame::begin(&mut out);
         ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
@@ -121,27 +125,30 @@ impl Link {
             read_only: Some(false),
         }
         .encode(&mut out);
-        frame::end(&mut out, at);
+        frame::end(&mut out, frame_start);
         stream.write_all(&out)?;
+
         let mut body = Vec::new();
-        exactly(&mut stream, &mut body)?;
+        read_handshake_frame(&mut stream, &mut body)?;
         let session = ConnectResponse::decode(&mut Reader::new(&body))
             .map_err(|error| io::Error::other(error.to_string()))?;
         if session.timeout_ms <= 0 || session.protocol_version == KEEPER_REFUSES {
             return Err(io::Error::other("the server refuses a session"));
         }
+
         if let Some(exchange) = security.exchange(host(address)) {
             authenticate(&mut stream, exchange)?;
         }
         for (scheme, credential) in &target.auth {
             out.clear();
-            let at = frame::begin(&mut out);
+            let frame_start = frame::begin(&mut out);
             RequestHeader { xid: xid::AUTH, op: Op::AUTH }.encode(&mut out);
             encode_auth(&mut out, scheme, credential);
-            frame::end(&mut out, at);
+            frame::end(&mut out, frame_start);
             stream.write_all(&out)?;
-            exactly(&mut stream, &mut body)?;
+            read_handshake_frame(&mut stream, &mut body)?;
         }
+
         out.clear();
         let Stream { socket, sealed } = stream;
         socket.set_nonblocking(true)?;
@@ -176,16 +183,16 @@ impl Link {
     }
 
     fn frame(&mut self, xid: i32, op: Op, body: impl FnOnce(&mut Vec<u8>)) {
-        let at = frame::begin(&mut self.out);
+        let frame_start = frame::begin(&mut self.out);
         RequestHeader { xid, op }.encode(&mut self.out);
         body(&mut self.out);
-        frame::end(&mut self.out, at);
+        frame::end(&mut self.out, frame_start);
     }
 
     /// Keeps the session alive when nothing was sent for long.
     pub fn ping_if_due(&mut self, now_ns: u64) {
-        let third_ns = self.timeout_ms as u64 * 1_000_000 / 3;
-        if self.fault.is_none() && now_ns.saturating_sub(self.sent_ns) > third_ns {
+        let interval_ns = self.timeout_ms as u64 * 1_000_000 / 3;
+        if self.fault.is_none() && now_ns.saturating_sub(self.sent_ns) > interval_ns {
             self.frame(xid::PING, Op::PING, |_| ());
             self.sent_ns = now_ns;
             self.flush();
@@ -201,11 +208,11 @@ impl Link {
     }
 
     /// Reads once. Returns the byte count, and whether more may be available.
-    fn read(&mut self, to: &mut [u8]) -> io::Result<(usize, bool)> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<(usize, bool)> {
         let Some(sealed) = &mut self.sealed else {
-            return self.stream.read(to).map(|count| (count, count == to.len()));
+            return self.stream.read(buffer).map(|count| (count, count == buffer.len()));
         };
-        let count = sealed.read(&mut self.stream, to)?;
+        let count = sealed.read(&mut self.stream, buffer)?;
         Ok((count, sealed.has_more() || !sealed.is_drained()))
     }
 
@@ -222,23 +229,26 @@ impl Link {
         }
         self.out.clear();
         self.written = 0;
-        if let Some(sealed) = self.sealed.as_mut().filter(|sealed| sealed.owed() > 0) {
+
+        if let Some(sealed) = &mut self.sealed
+            && sealed.owed() > 0
+        {
             // The next read detects a broken socket.
             let _ = sealed.flush(&mut self.stream);
         }
     }
 
     /// Reads the available replies, through a buffer that all links of a thread share.
-    pub fn receive(&mut self, shared: &mut [u8], done: &mut Vec<Done>) {
+    pub fn receive(&mut self, read_buffer: &mut [u8], replies: &mut Vec<Done>) {
         loop {
-            match self.read(shared) {
+            match self.read(read_buffer) {
                 Ok((0, _)) => {
                     self.fault = Some("the server closed the connection".to_owned());
                     break;
                 }
                 Ok((count, may_have_more)) => {
-                    self.input.extend_from_slice(&shared[..count]);
-                    self.cut(done);
+                    self.input.extend_from_slice(&read_buffer[..count]);
+                    self.parse_replies(replies);
                     if !may_have_more {
                         return;
                     }
@@ -254,10 +264,10 @@ impl Link {
     }
 
     /// Parses the complete replies in the input buffer.
-    fn cut(&mut self, done: &mut Vec<Done>) {
-        let mut from = 0;
+    fn parse_replies(&mut self, replies: &mut Vec<Done>) {
+        let mut offset = 0;
         while self.fault.is_none() {
-            let length = match frame::cut(&self.input[from..], REPLY_BYTES_MAX) {
+            let length = match frame::cut(&self.input[offset..], REPLY_BYTES_MAX) {
                 Cut::Frame { length } => length,
                 Cut::Wait { .. } => break,
                 Cut::TooLong { length } => {
@@ -265,8 +275,9 @@ impl Link {
                     break;
                 }
             };
-            let body = &self.input[from + 4..from + 4 + length];
-            from += 4 + length;
+
+            let body = &self.input[offset + 4..offset + 4 + length];
+            offset += 4 + length;
             let header = match ReplyHeader::decode(&mut Reader::new(body)) {
                 Ok(header) => header,
                 Err(error) => {
@@ -277,17 +288,18 @@ impl Link {
             if matches!(header.xid, xid::PING | xid::NOTIFICATION) {
                 continue;
             }
+
             match self.pending.pop_front() {
                 Some(sent) if sent.xid == header.xid => {
-                    done.push(Done { sent, code: header.code });
+                    replies.push(Done { sent, code: header.code });
                 }
                 sent => {
-                    let due = sent.map(|sent| sent.xid);
-                    self.fault = Some(format!("reply {} where {due:?} was due", header.xid));
+                    let expected = sent.map(|sent| sent.xid);
+                    self.fault = Some(format!("reply {} where {expected:?} was due", header.xid));
                 }
             }
         }
-        self.input.drain(..from);
+        self.input.drain(..offset);
     }
 
     /// Sends closeSession without waiting for the reply.

@@ -29,10 +29,10 @@ use plan::{Bulk, Mix, Names};
 const CONNECTIONS_MAX: i64 = 10_000;
 
 /// Default limit of outstanding requests per connection in an open loop.
-const OPEN_DEPTH: usize = 1000;
+const OPEN_LOOP_DEPTH: usize = 1000;
 
 /// Outstanding requests while znodes are prepared and cleaned up.
-const CHORE_DEPTH: usize = 64;
+const BULK_DEPTH: usize = 64;
 
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -54,45 +54,89 @@ pub struct Bench {
     #[arg(value_enum, default_value = "mixed")]
     pub kind: Kind,
     /// The number of connections to spread across the servers. Each has its own session
-    #[arg(short = 'n', long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=CONNECTIONS_MAX))]
+    #[arg(
+        short = 'n',
+        long,
+        default_value_t = 8,
+        value_name = "N",
+        value_parser = clap::value_parser!(i64).range(1..=CONNECTIONS_MAX)
+    )]
     pub connections: i64,
     /// The number of outstanding requests per connection (default: 1, or up to 1000 with --rate)
-    #[arg(short = 'd', long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(
+        short = 'd',
+        long,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=100_000)
+    )]
     pub depth: Option<u32>,
     /// Send this many requests per second in total, without waiting for replies (open loop)
-    #[arg(short = 'r', long, value_name = "PER_SECOND", value_parser = rate)]
+    #[arg(short = 'r', long, value_name = "PER_SECOND", value_parser = parse_rate)]
     pub rate: Option<f64>,
     /// How long to measure, such as 30 (seconds) or 2m
-    #[arg(short = 't', long, default_value = "10s", value_name = "DURATION", value_parser = measured)]
+    #[arg(
+        short = 't',
+        long,
+        default_value = "10s",
+        value_name = "DURATION",
+        value_parser = parse_duration
+    )]
     pub seconds: f64,
     /// How long to run before measuring
-    #[arg(long, default_value = "1s", value_name = "DURATION", value_parser = crate::base::duration::seconds)]
+    #[arg(
+        long,
+        default_value = "1s",
+        value_name = "DURATION",
+        value_parser = crate::base::duration::seconds
+    )]
     pub warmup: f64,
     /// The data size of each znode
-    #[arg(short = 'b', long, default_value_t = 100, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
+    #[arg(
+        short = 'b',
+        long,
+        default_value_t = 100,
+        value_name = "BYTES",
+        value_parser = clap::value_parser!(u32).range(0..=1_000_000)
+    )]
     pub bytes: u32,
     /// The number of znodes to read and write
-    #[arg(short = 'z', long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    #[arg(
+        short = 'z',
+        long,
+        default_value_t = 1000,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=10_000_000)
+    )]
     pub znodes: u32,
     /// Percentage of reads in the mixed workload
-    #[arg(long, default_value_t = 90, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(0..=100))]
+    #[arg(
+        long,
+        default_value_t = 90,
+        value_name = "PERCENT",
+        value_parser = clap::value_parser!(u32).range(0..=100)
+    )]
     pub reads: u32,
     /// The number of threads that generate load
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(
+        long,
+        default_value_t = 1,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=64)
+    )]
     pub threads: u32,
     /// Create the benchmark's temporary znodes under this path
     #[arg(long, default_value = "/", value_name = "PATH")]
     pub below: String,
 }
 
-fn rate(text: &str) -> std::result::Result<f64, String> {
+fn parse_rate(text: &str) -> std::result::Result<f64, String> {
     match text.parse::<f64>() {
         Ok(number) if number > 0.0 && number <= 1e9 => Ok(number),
         _ => Err("a number above 0".to_owned()),
     }
 }
 
-fn measured(text: &str) -> std::result::Result<f64, String> {
+fn parse_duration(text: &str) -> std::result::Result<f64, String> {
     match crate::base::duration::seconds(text)? {
         seconds if seconds > 0.0 && seconds <= 1e9 => Ok(seconds),
         _ => Err("give a duration above 0 and below 30 years".to_owned()),
@@ -102,58 +146,58 @@ fn measured(text: &str) -> std::result::Result<f64, String> {
 /// Names of the histograms, by class.
 const CLASSES: [&str; 3] = ["read", "write", "create"];
 
-fn open(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
+fn open_connections(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
     let mut servers = addresses(&ctx.target.servers)?;
     let mut links = Vec::with_capacity(count);
     while links.len() < count {
         ctx.go_on()?;
-        let at = links.len() % servers.len();
-        match Link::open(&servers[at], &ctx.target) {
+        let index = links.len() % servers.len();
+        match Link::open(&servers[index], &ctx.target) {
             Ok(link) => links.push(link),
             // The other servers get its connections.
             Err(error) if servers.len() > 1 => {
-                eprintln!("zkctl: bench {}: {error}; skipping this server", servers.remove(at));
+                eprintln!("zkctl: bench {}: {error}; skipping this server", servers.remove(index));
             }
             Err(error) => {
-                let what = format!(
+                let message = format!(
                     "bench {}: connection {} of {count}: {error}; lower -n, or change -s",
-                    servers[at],
+                    servers[index],
                     links.len() + 1
                 );
-                return Err(Failure::new(exit::NOT_REACHED, what));
+                return Err(Failure::new(exit::NOT_REACHED, message));
             }
         }
     }
     Ok(links)
 }
 
-fn failed(error: std::io::Error) -> Failure {
+fn io_failure(error: std::io::Error) -> Failure {
     Failure::new(exit::FAILED, format!("bench: {error}"))
 }
 
 /// Creates or deletes the znodes of a run, as fast as possible.
-fn chore(
+fn run_bulk(
     ctx: &Context<'_>,
     links: &mut [Link],
-    chores: &mut Bulk<'_>,
-    what: &'static str,
+    load: &mut Bulk<'_>,
+    phase: &'static str,
     stop: &AtomicBool,
 ) -> Result<()> {
-    let progress = Progress::start(ctx.shows_progress(), what, chores.total());
+    let progress = Progress::start(ctx.shows_progress(), phase, load.total());
     let pace = Pace {
-        depth: CHORE_DEPTH,
+        depth: BULK_DEPTH,
         rate: None,
         warmup: Duration::ZERO,
         measured: None,
         patience: Duration::ZERO,
     };
-    let outcome = engine::run(links, chores, pace, 1, stop, |count| progress.add(count));
-    let outcome = outcome.map_err(failed)?;
+    let outcome = engine::run(links, load, pace, 1, stop, |count| progress.add(count));
+    let outcome = outcome.map_err(io_failure)?;
     match outcome.errors.first_key_value() {
         None => Ok(()),
         Some((error, count)) => {
-            let what = format!("bench: {what}: {count} times: {error}");
-            Err(Failure::new(exit::FAILED, what))
+            let message = format!("bench: {phase}: {count} times: {error}");
+            Err(Failure::new(exit::FAILED, message))
         }
     }
 }
@@ -166,21 +210,22 @@ fn measure(
     mixes: &mut [Mix<'_>],
 ) -> Result<Outcome> {
     let threads = mixes.len();
-    let share = links.len().div_ceil(threads);
+    let links_per_thread = links.len().div_ceil(threads);
     let closed = args.rate.is_none();
     let pace = Pace {
-        depth: args.depth.map_or(if closed { 1 } else { OPEN_DEPTH }, |depth| depth as usize),
-        rate: args.rate.map(|rate| rate / links.chunks(share).len() as f64),
+        depth: args.depth.map_or(if closed { 1 } else { OPEN_LOOP_DEPTH }, |depth| depth as usize),
+        rate: args.rate.map(|rate| rate / links.chunks(links_per_thread).len() as f64),
         warmup: Duration::from_secs_f64(args.warmup.clamp(0.0, 3600.0)),
         measured: Some(Duration::from_secs_f64(args.seconds)),
         patience: Duration::from_millis(ctx.target.call_timeout_ms),
     };
+
     let stop = &*ctx.stop;
     let run = |links: &mut [Link], mix: &mut Mix<'_>| {
         engine::run(links, mix, pace, CLASSES.len(), stop, |_| ())
     };
     let outcomes: Vec<std::io::Result<Outcome>> = std::thread::scope(|scope| {
-        let pairs = links.chunks_mut(share).zip(mixes);
+        let pairs = links.chunks_mut(links_per_thread).zip(mixes);
         let handles: Vec<_> =
             pairs.map(|(links, mix)| scope.spawn(move || run(links, mix))).collect();
         let join = |handle: std::thread::ScopedJoinHandle<'_, _>| match handle.join() {
@@ -189,9 +234,10 @@ fn measure(
         };
         handles.into_iter().map(join).collect()
     });
+
     let mut sum: Option<Outcome> = None;
     for outcome in outcomes {
-        let outcome = outcome.map_err(failed)?;
+        let outcome = outcome.map_err(io_failure)?;
         match &mut sum {
             None => sum = Some(outcome),
             Some(sum) => sum.add(&outcome),
@@ -210,49 +256,54 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
         &Acl::open(),
         Mode::Persistent,
     )?;
+
     let names = Names::new(&format!("{}{root}", conn.chroot()));
     let mut mixes = Vec::new();
-    let measured = prepare(ctx, args, &names, &mut mixes);
+    let measured = prepare_and_measure(ctx, args, &names, &mut mixes);
+
     // Clean up even after a failure.
     let created: Vec<(usize, u64)> = mixes.iter().flat_map(Mix::created).collect();
-    let never = AtomicBool::new(false);
-    let cleaned = open_quietly(ctx).and_then(|mut links| {
-        let mut chores = Bulk::delete(&names, args.znodes_of(), created);
-        let done = chore(ctx, &mut links, &mut chores, "cleaning up", &never);
-        links.into_iter().for_each(Link::close);
-        done
+    let never_stop = AtomicBool::new(false);
+    let cleaned = open_for_cleanup(ctx).and_then(|mut links| {
+        let mut load = Bulk::delete(&names, args.prepared_znodes(), created);
+        let result = run_bulk(ctx, &mut links, &mut load, "cleaning up", &never_stop);
+        for link in links {
+            link.close();
+        }
+        result
     });
     let removed = cleaned.and_then(|()| conn.delete(&root, -1));
+
     let outcome = measured?;
     removed.map_err(|failure| {
-        let what = format!("bench: cannot delete {root}: {failure}; use zkctl rm -R");
-        Failure { what, ..failure }
+        let message = format!("bench: cannot delete {root}: {failure}; use zkctl rm -R");
+        Failure { what: message, ..failure }
     })?;
     report(ctx, args, &outcome)?;
     ctx.go_on()
 }
 
 /// One connection for cleaning up, also after an interrupt.
-fn open_quietly(ctx: &Context<'_>) -> Result<Vec<Link>> {
+fn open_for_cleanup(ctx: &Context<'_>) -> Result<Vec<Link>> {
     let servers = addresses(&ctx.target.servers)?;
-    let mut last = None;
+    let mut last_error = None;
     for server in &servers {
         match Link::open(server, &ctx.target) {
             Ok(link) => return Ok(vec![link]),
-            Err(error) => last = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
-    Err(failed(last.expect("a list of servers is not empty")))
+    Err(io_failure(last_error.expect("a list of servers is not empty")))
 }
 
 impl Bench {
     /// Znodes that the run makes beforehand.
-    fn znodes_of(&self) -> u64 {
+    fn prepared_znodes(&self) -> u64 {
         if self.kind == Kind::Create { 0 } else { self.znodes.into() }
     }
 
     /// The percentage of reads.
-    fn percent(&self) -> u32 {
+    fn reads_percent(&self) -> u32 {
         match self.kind {
             Kind::Read => 100,
             Kind::Mixed => self.reads,
@@ -261,35 +312,40 @@ impl Bench {
     }
 }
 
-fn prepare<'a>(
+fn prepare_and_measure<'a>(
     ctx: &Context<'_>,
     args: &Bench,
     names: &'a Names,
     mixes: &mut Vec<Mix<'a>>,
 ) -> Result<Outcome> {
     let count = args.connections as usize;
-    let mut links = open(ctx, count)?;
+    let mut links = open_connections(ctx, count)?;
+
     let data = vec![b'x'; args.bytes as usize];
-    let mut chores = Bulk::create(names, args.znodes_of(), &data);
-    chore(ctx, &mut links, &mut chores, "preparing", &ctx.stop)?;
+    let mut load = Bulk::create(names, args.prepared_znodes(), &data);
+    run_bulk(ctx, &mut links, &mut load, "preparing", &ctx.stop)?;
     ctx.go_on()?;
+
     let threads = (args.threads as usize).min(count);
-    let share = count.div_ceil(threads);
-    for (thread, links) in links.chunks(share).enumerate() {
-        let first = thread * share;
+    let links_per_thread = count.div_ceil(threads);
+    for (thread, links) in links.chunks(links_per_thread).enumerate() {
+        let first = thread * links_per_thread;
         let creates = args.kind == Kind::Create;
-        let znodes = args.znodes_of();
+        let znodes = args.prepared_znodes();
         mixes.push(Mix::new(
             names,
             first..first + links.len(),
             znodes,
-            args.percent(),
+            args.reads_percent(),
             creates,
             &data,
         ));
     }
+
     let outcome = measure(ctx, args, &mut links, mixes)?;
-    links.into_iter().for_each(Link::close);
+    for link in links {
+        link.close();
+    }
     Ok(outcome)
 }
 
@@ -313,6 +369,7 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
             us(latency.max()),
         ]);
     }
+
     let columns =
         ["op", "answers", "per_second", "mean_us", "p50_us", "p99_us", "p999_us", "max_us"];
     if ctx.printer.json() {
@@ -334,6 +391,7 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
     } else {
         ctx.printer.rows(&columns, rows)?;
     }
+
     if outcome.unsent > 0 {
         eprintln!(
             "zkctl: bench: {} requests were due and never sent: the servers cannot keep up \
@@ -341,12 +399,10 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
             outcome.unsent
         );
     }
-    match outcome.errors.is_empty() {
-        true => Ok(()),
-        false => {
-            let errors: Vec<String> =
-                outcome.errors.iter().map(|(what, count)| format!("{count} x {what}")).collect();
-            Err(Failure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
-        }
+    if outcome.errors.is_empty() {
+        return Ok(());
     }
+    let errors: Vec<String> =
+        outcome.errors.iter().map(|(error, count)| format!("{count} x {error}")).collect();
+    Err(Failure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
 }

@@ -93,16 +93,18 @@ impl<'a> Mix<'a> {
 }
 
 impl Load for Mix<'_> {
-    fn put(&mut self, at: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool {
+    fn put(&mut self, index: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool {
         if let Some(counts) = &mut self.counts {
-            let path = self.names.created(self.links.start + at, counts[at]);
-            counts[at] += 1;
-            let (data, acl) = (&self.data, &self.names.acl);
+            let path = self.names.created(self.links.start + index, counts[index]);
+            counts[index] += 1;
+            let data = &self.data;
+            let acl = &self.names.acl;
             link.put(Op::CREATE, CREATE, intended_ns, now_ns, |out| {
                 encode_create(out, &path, Some(data), acl, flags::PERSISTENT, None);
             });
             return true;
         }
+
         let path = &self.paths[self.random.below(self.paths.len() as u64) as usize];
         if self.random.below(100) < u64::from(self.reads_percent) {
             link.put(Op::GET_DATA, READ, intended_ns, now_ns, |out| {
@@ -194,17 +196,19 @@ mod tests {
     #[test]
     fn chores_name_everything_once() {
         let names = Names::new("/r");
-        let chores = Bulk::delete(&names, 2, vec![(0, 1), (5, 2)]);
-        let all: Vec<String> = (0..chores.total()).filter_map(|n| chores.name(n)).collect();
+        let load = Bulk::delete(&names, 2, vec![(0, 1), (5, 2)]);
+        let all: Vec<String> = (0..load.total()).filter_map(|n| load.name(n)).collect();
         assert_eq!(all, ["/r/z0", "/r/z1", "/r/c0-0", "/r/c5-0", "/r/c5-1"]);
-        assert_eq!(chores.name(5), None);
+        assert_eq!(load.name(5), None);
     }
 
     #[test]
     fn chance_reaches_everything() {
         let mut random = Random(1);
         let mut seen = [0; 10];
-        (0..10_000).for_each(|_| seen[random.below(10) as usize] += 1);
+        for _ in 0..10_000 {
+            seen[random.below(10) as usize] += 1;
+        }
         assert!(seen.iter().all(|count| (800..1200).contains(count)), "{seen:?}");
     }
 }

@@ -22,7 +22,7 @@ use crate::session::conn::addresses;
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The variable that names the file.
-const VARIABLE: &str = "ZKCTL_CONFIG";
+const PATH_VARIABLE: &str = "ZKCTL_CONFIG";
 
 /// The type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub struct Entry {
     /// Without quotes.
     pub value: String,
     /// The index in [`File::lines`].
-    pub at: usize,
+    pub line_index: usize,
 }
 
 /// A context.
@@ -73,7 +73,7 @@ pub struct Section {
     /// Unique in the file.
     pub name: String,
     /// The index of the heading in [`File::lines`].
-    pub at: usize,
+    pub line_index: usize,
     /// One of them is `servers`.
     pub entries: Vec<Entry>,
 }
@@ -92,19 +92,26 @@ pub struct File {
 }
 
 /// A variable that is set and not empty.
-fn variable(name: &str) -> Option<PathBuf> {
+fn path_from_env(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 /// The place of the file; `None` for a user without a home.
-fn place() -> Option<PathBuf> {
-    let usual = || variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
-    variable(VARIABLE).or_else(|| Some(usual()?.join("zkctl/contexts")))
+fn file_path() -> Option<PathBuf> {
+    if let Some(path) = path_from_env(PATH_VARIABLE) {
+        return Some(path);
+    }
+    let config_dir = match path_from_env("XDG_CONFIG_HOME") {
+        Some(dir) => dir,
+        None => path_from_env("HOME")?.join(".config"),
+    };
+    Some(config_dir.join("zkctl/contexts"))
 }
 
 /// Whether a file exists or was named.
 pub fn is_expected() -> bool {
-    variable(VARIABLE).is_some() || place().is_some_and(|path| path.symlink_metadata().is_ok())
+    path_from_env(PATH_VARIABLE).is_some()
+        || file_path().is_some_and(|path| path.symlink_metadata().is_ok())
 }
 
 /// The type of a key, or the message for an unknown one.
@@ -112,17 +119,17 @@ pub fn kind_of(key: &str) -> std::result::Result<Kind, String> {
     let names = KEYS.map(|(name, _)| name);
     let known = KEYS.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
     known.ok_or_else(|| match nearest(key, names) {
-        Some(near) => format!("unknown key {key:?}; did you mean {near}?"),
+        Some(suggestion) => format!("unknown key {key:?}; did you mean {suggestion}?"),
         None => format!("unknown key; the keys are {}", names.join(", ")),
     })
 }
 
 /// Checks the name of a context.
 pub fn check_name(name: &str) -> std::result::Result<(), String> {
-    match !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)) {
-        true => Ok(()),
-        false => Err("a context's name consists of letters, digits, '-', '_' and '.'".to_owned()),
+    if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)) {
+        return Err("a context's name consists of letters, digits, '-', '_' and '.'".to_owned());
     }
+    Ok(())
 }
 
 /// Checks the value of a key.
@@ -138,36 +145,41 @@ pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
         }
         _ => Ok(()),
     };
-    checked.map_err(|why| format!("{key}: {why}"))
+    checked.map_err(|reason| format!("{key}: {reason}"))
 }
 
 /// The line for a key.
 pub fn line_of(key: &str, value: &str) -> String {
-    match unquoted(value.trim()) == Ok(value) {
-        true => format!("{key} = {value}"),
-        false => format!("{key} = \"{value}\""),
+    if unquoted(value.trim()) == Ok(value) {
+        format!("{key} = {value}")
+    } else {
+        format!("{key} = \"{value}\"")
     }
 }
 
 impl File {
     /// Reads the user's file. A missing one is empty if `may_lack`.
-    pub fn load(may_lack: bool) -> Result<File> {
-        let no_home = || Failure::usage(format!("contexts: HOME is not set; set it or {VARIABLE}"));
-        let path = place().ok_or_else(no_home)?;
+    pub fn load(allow_missing: bool) -> Result<File> {
+        let no_home =
+            || Failure::usage(format!("contexts: HOME is not set; set it or {PATH_VARIABLE}"));
+        let path = file_path().ok_or_else(no_home)?;
         let mut bytes = Vec::new();
         let read = std::fs::File::open(&path)
             .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-        let wrong = |why: &str| Failure::usage(format!("{}: {why}", path.display()));
+
+        let usage_error = |reason: &str| Failure::usage(format!("{}: {reason}", path.display()));
         match read {
             Ok(count) if count as u64 > FILE_BYTES_MAX => {
-                Err(wrong("the file is larger than 1 MiB"))
+                Err(usage_error("the file is larger than 1 MiB"))
             }
-            Ok(_) => File::parse(&path, &decode(&bytes).map_err(wrong)?),
+            Ok(_) => File::parse(&path, &decode(&bytes).map_err(usage_error)?),
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 Err(of_file(&path, &error))
             }
-            Err(_) if may_lack => File::parse(&path, ""),
-            Err(_) => Err(wrong("no such file of contexts; create one with zkctl context set")),
+            Err(_) if allow_missing => File::parse(&path, ""),
+            Err(_) => {
+                Err(usage_error("no such file of contexts; create one with zkctl context set"))
+            }
         }
     }
 
@@ -176,49 +188,59 @@ impl File {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let lines = text.lines().map(str::to_owned).collect();
         let mut file = File { path: path.to_owned(), lines, ..File::default() };
-        let wrong = |at: usize, why: String| {
-            Failure::usage(format!("{}:{}: {why}", path.display(), at + 1))
+
+        let usage_error = |line_index: usize, reason: String| {
+            Failure::usage(format!("{}:{}: {reason}", path.display(), line_index + 1))
         };
-        for (at, line) in text.lines().enumerate() {
-            file.parse_line(at, line.trim()).map_err(|why| wrong(at, why))?;
+        for (line_index, line) in text.lines().enumerate() {
+            file.parse_line(line_index, line.trim())
+                .map_err(|reason| usage_error(line_index, reason))?;
         }
+
         match file.sections.iter().find(|section| section.get("servers").is_none()) {
             None => Ok(file),
-            Some(Section { name, at, .. }) => {
-                Err(wrong(*at, format!("context {name} has no servers; add servers = host:port")))
-            }
+            Some(Section { name, line_index, .. }) => Err(usage_error(
+                *line_index,
+                format!("context {name} has no servers; add servers = host:port"),
+            )),
         }
     }
 
-    fn parse_line(&mut self, at: usize, line: &str) -> std::result::Result<(), String> {
-        let twice = |what: &str, first: usize| format!("{what} is already on line {}", first + 1);
+    fn parse_line(&mut self, line_index: usize, line: &str) -> std::result::Result<(), String> {
+        let duplicate =
+            |subject: &str, first: usize| format!("{subject} is already on line {}", first + 1);
         if line.is_empty() || line.starts_with(['#', ';']) {
             return Ok(());
         }
+
         if let Some(rest) = line.strip_prefix('[') {
             let name = rest.strip_suffix(']').ok_or("write [name] alone on its line")?;
             let name = unquoted(name.trim())?;
             check_name(name)?;
             if let Some(first) = self.sections.iter().find(|section| section.name == name) {
-                return Err(twice(&format!("context {name}"), first.at));
+                return Err(duplicate(&format!("context {name}"), first.line_index));
             }
-            self.sections.push(Section { name: name.to_owned(), at, entries: Vec::new() });
+            self.sections.push(Section { name: name.to_owned(), line_index, entries: Vec::new() });
             return Ok(());
         }
+
         let (key, value) = line.split_once('=').ok_or("expected [name] or key = value")?;
-        let (key, value) = (key.trim(), unquoted(value.trim())?);
-        let entry = Entry { key: key.to_owned(), value: value.to_owned(), at };
+        let key = key.trim();
+        let value = unquoted(value.trim())?;
+        let entry = Entry { key: key.to_owned(), value: value.to_owned(), line_index };
         match (self.sections.last_mut(), key) {
             (None, "current") => match self.current.replace(entry) {
-                Some(first) => Err(twice(key, first.at)),
+                Some(first) => Err(duplicate(key, first.line_index)),
                 None => Ok(()),
             },
             (None, _) => Err("only the key current may come before the first [name]".to_owned()),
             (Some(_), "current") => Err("current must come before the first [name]".to_owned()),
             (Some(section), _) => {
                 check_value(key, value)?;
-                if let Some(first) = section.get(key).filter(|_| key != "auth") {
-                    return Err(twice(key, first.at));
+                if key != "auth"
+                    && let Some(first) = section.get(key)
+                {
+                    return Err(duplicate(key, first.line_index));
                 }
                 section.entries.push(entry);
                 Ok(())
@@ -230,7 +252,7 @@ impl File {
     pub fn section(&self, name: &str) -> Result<&Section> {
         self.sections.iter().find(|section| section.name == name).ok_or_else(|| {
             let remedy = match nearest(name, self.sections.iter().map(|section| &*section.name)) {
-                Some(near) => format!("did you mean {near}?"),
+                Some(suggestion) => format!("did you mean {suggestion}?"),
                 None => "see zkctl context list".to_owned(),
             };
             Failure::usage(format!("no context {name:?} in {}; {remedy}", self.path.display()))
@@ -239,11 +261,11 @@ impl File {
 
     /// A path of the file, which may begin with `~/` or be relative to the file's directory.
     pub fn resolve(&self, path: &str) -> String {
-        let whole = match (path.strip_prefix("~/"), variable("HOME")) {
+        let resolved = match (path.strip_prefix("~/"), path_from_env("HOME")) {
             (Some(rest), Some(home)) => home.join(rest),
             _ => self.path.with_file_name("").join(path),
         };
-        whole.to_string_lossy().into_owned()
+        resolved.to_string_lossy().into_owned()
     }
 
     /// Replaces the file atomically by `lines`, readable only by its owner.
@@ -268,7 +290,7 @@ impl Section {
 
     /// The index of the line after the last entry.
     pub fn end(&self) -> usize {
-        self.entries.last().map_or(self.at, |entry| entry.at) + 1
+        self.entries.last().map_or(self.line_index, |entry| entry.line_index) + 1
     }
 }
 

@@ -68,12 +68,13 @@ pub fn chosen(name: Option<&str>) -> Result<Option<(String, Options)>> {
     if name.is_none() && !file::is_expected() {
         return Ok(None);
     }
+
     let file = File::load(false)?;
     let Some(name) = name.or(file.current.as_ref().map(|entry| &*entry.value)) else {
         return Ok(None);
     };
     let option = |entry: &file::Entry| {
-        let value = with_path(&entry.key, &entry.value, |path| file.resolve(path));
+        let value = map_path(&entry.key, &entry.value, |path| file.resolve(path));
         (entry.key.clone(), value)
     };
     Ok(Some((name.to_owned(), file.section(name)?.entries.iter().map(option).collect())))
@@ -88,7 +89,7 @@ pub fn word(key: &str, value: &str) -> Option<String> {
 }
 
 /// A value with `change` applied to the path in it, if it has one.
-fn with_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
+fn map_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
     match (key, value.split_once(':')) {
         ("auth", Some((scheme, credential)))
             if credential.starts_with('@') && credential != "@-" =>
@@ -108,7 +109,7 @@ pub fn run(ctx: &mut Context<'_>, command: &ContextCommand) -> Result<()> {
             Err(Failure::usage("context: a shell keeps its context; run this command outside it"))
         }
         ContextCommand::Set(args) => set(&file, args),
-        ContextCommand::Use(args) => choose(&file, args.name.as_deref()),
+        ContextCommand::Use(args) => set_current(&file, args.name.as_deref()),
         ContextCommand::Remove(args) => remove(&file, &args.name),
     }
 }
@@ -132,41 +133,48 @@ fn list(ctx: &mut Context<'_>, file: &File) -> Result<()> {
 }
 
 fn set(file: &File, args: &Set) -> Result<()> {
-    let wrong = |why: String| Failure::usage(format!("context set {}: {why}", args.name));
-    file::check_name(&args.name).map_err(wrong)?;
-    args.unset.iter().try_for_each(|key| file::kind_of(key).map(drop)).map_err(wrong)?;
+    let usage_error =
+        |reason: String| Failure::usage(format!("context set {}: {reason}", args.name));
+    file::check_name(&args.name).map_err(usage_error)?;
+    for key in &args.unset {
+        file::kind_of(key).map_err(usage_error)?;
+    }
+
     let absolute = |path: &str| match std::path::absolute(path) {
-        Ok(whole) if !path.starts_with("~/") => whole.to_string_lossy().into_owned(),
+        Ok(resolved) if !path.starts_with("~/") => resolved.to_string_lossy().into_owned(),
         _ => path.to_owned(),
     };
     let mut added = Vec::new();
     for (key, value) in &args.options {
-        file::check_value(key, value).map_err(wrong)?;
-        added.push(file::line_of(key, &with_path(key, value, absolute)));
+        file::check_value(key, value).map_err(usage_error)?;
+        added.push(file::line_of(key, &map_path(key, value, absolute)));
     }
+
     let is_given = |key: &str| args.options.iter().any(|(given, _)| given == key);
     let old = file.section(&args.name).ok();
     if !is_given("servers") && (old.is_none() || args.unset.iter().any(|key| key == "servers")) {
-        return Err(wrong("a context needs servers; give --servers host:port".to_owned()));
+        return Err(usage_error("a context needs servers; give --servers host:port".to_owned()));
     }
+
     let mut lines = file.lines.clone();
     match old {
         Some(_) if added.is_empty() && args.unset.is_empty() => {
-            return Err(wrong("nothing to change; give options such as --servers".to_owned()));
+            return Err(usage_error(
+                "nothing to change; give options such as --servers".to_owned(),
+            ));
         }
         Some(section) => {
             lines.splice(section.end()..section.end(), added);
-            let goes =
-                |entry: &&file::Entry| is_given(&entry.key) || args.unset.contains(&entry.key);
-            section
-                .entries
-                .iter()
-                .rev()
-                .filter(goes)
-                .for_each(|entry| drop(lines.remove(entry.at)));
+            for entry in section.entries.iter().rev() {
+                if is_given(&entry.key) || args.unset.contains(&entry.key) {
+                    lines.remove(entry.line_index);
+                }
+            }
         }
         None => {
-            lines.extend(lines.last().is_some_and(|last| !last.is_empty()).then(String::new));
+            if lines.last().is_some_and(|last| !last.is_empty()) {
+                lines.push(String::new());
+            }
             lines.push(format!("[{}]", args.name));
             lines.extend(added);
         }
@@ -174,12 +182,13 @@ fn set(file: &File, args: &Set) -> Result<()> {
     file.save(&lines)
 }
 
-fn choose(file: &File, name: Option<&str>) -> Result<()> {
+fn set_current(file: &File, name: Option<&str>) -> Result<()> {
     let section = name.map(|name| file.section(name)).transpose()?;
     let mut lines = file.lines.clone();
-    let old = file.current.as_ref().map_or(0..0, |entry| entry.at..entry.at + 1);
+    let old = file.current.as_ref().map_or(0..0, |entry| entry.line_index..entry.line_index + 1);
     lines.splice(old, section.map(|section| file::line_of("current", &section.name)));
     file.save(&lines)?;
+
     for variable in ["ZKCTL_CONTEXT", "ZKCTL_SERVERS"] {
         if std::env::var(variable).is_ok_and(|value| !value.trim().is_empty()) {
             remark(&format!("{variable} is set and takes precedence; unset it"));
@@ -197,8 +206,10 @@ fn remove(file: &File, name: &str) -> Result<()> {
              another name, or with --none"
         )));
     }
+
     let mut lines = file.lines.clone();
-    let has_gap = lines[..section.at].last().is_some_and(String::is_empty);
-    lines.drain(section.at - usize::from(has_gap)..section.end());
+    let follows_blank_line = lines[..section.line_index].last().is_some_and(String::is_empty);
+    let start = if follows_blank_line { section.line_index - 1 } else { section.line_index };
+    lines.drain(start..section.end());
     file.save(&lines)
 }

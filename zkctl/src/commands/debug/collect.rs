@@ -28,7 +28,7 @@ const MEMBERS_MAX: usize = 64;
 const SETTINGS: &str = "settings.cfg";
 
 /// The files from zk-agent's admin port, and their paths there.
-const OURS: [(&str, &str); 7] = [
+const AGENT_FILES: [(&str, &str); 7] = [
     (SETTINGS, "/api/settings"),
     ("log.txt", "/api/log"),
     ("metrics.txt", "/metrics"),
@@ -39,7 +39,7 @@ const OURS: [(&str, &str); 7] = [
 ];
 
 /// The same for Apache's AdminServer.
-const APACHES: [(&str, &str); 3] = [
+const ZOOKEEPER_FILES: [(&str, &str); 3] = [
     ("configuration.json", "/commands/configuration"),
     ("monitor.json", "/commands/monitor"),
     ("server_stats.json", "/commands/server_stats"),
@@ -71,12 +71,13 @@ impl Source {
         self.files.push((name, text.lines().map(|line| harmless(line) + "\n").collect()));
     }
 
-    fn miss(&mut self, what: &'static str, why: &str) {
-        self.missing.push((what, printable(why)));
+    fn add_missing(&mut self, item: &'static str, reason: &str) {
+        self.missing.push((item, printable(reason)));
     }
 
     fn describe(&mut self, version: Option<&str>, mode: Option<&str>) {
-        (self.version, self.mode) = (version.map(printable), mode.map(printable));
+        self.version = version.map(printable);
+        self.mode = mode.map(printable);
     }
 
     fn file(&self, name: &str) -> Option<&str> {
@@ -88,27 +89,32 @@ impl Source {
 pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
     let named = addresses(&ctx.target.servers)?;
     let limit = limit(ctx);
-    let mut sources = in_parallel(clients, of_admin_port);
-    sources.extend(in_parallel(&named, |server| of_client_port(server, limit)));
+    let mut sources = in_parallel(clients, collect_admin_port);
+    sources.extend(in_parallel(&named, |server| collect_client_port(server, limit)));
+
     let mut ensemble = Source::new("ensemble", &named.join(","));
     match members(ctx, &named, &sources) {
         Ok(None) => return Ok(sources),
         Ok(Some(members)) => {
-            let places = ClientAddresses::new(&named);
-            let mut others: Vec<String> = members.servers.values().map(|m| places.of(m)).collect();
+            let client_addresses = ClientAddresses::new(&named);
+            let mut others: Vec<String> =
+                members.servers.values().map(|member| client_addresses.of(member)).collect();
             others.sort();
             others.dedup();
             others.retain(|server| !named.contains(server));
             if others.len() > MEMBERS_MAX {
-                let why = format!("{} were not asked; name them in -s", others.len() - MEMBERS_MAX);
-                ensemble.miss("members", &why);
+                let reason =
+                    format!("{} were not asked; name them in -s", others.len() - MEMBERS_MAX);
+                ensemble.add_missing("members", &reason);
                 others.truncate(MEMBERS_MAX);
             }
-            sources.extend(in_parallel(&others, |server| of_client_port(server, limit)));
+            sources.extend(in_parallel(&others, |server| collect_client_port(server, limit)));
         }
-        Err(failure) => ensemble.miss("members", &failure.what),
+        Err(failure) => ensemble.add_missing("members", &failure.what),
     }
-    sources.extend(Some(ensemble).filter(|ensemble| !ensemble.missing.is_empty()));
+    if !ensemble.missing.is_empty() {
+        sources.push(ensemble);
+    }
     Ok(sources)
 }
 
@@ -118,19 +124,21 @@ fn members(ctx: &Context<'_>, named: &[String], sources: &[Source]) -> Result<Op
     if servers.clone().all(|source| source.mode.as_deref() == Some("standalone")) {
         return Ok(None);
     }
+
     let unknown =
         || Failure::new(exit::NO_QUORUM, "unknown while no server of -s serves; name all in -s");
     let serves = |source: &Source| source.mode.as_ref().is_some_and(|mode| mode != NO_QUORUM);
-    let by_session = if servers.any(serves) { by_session(ctx, named) } else { Err(unknown()) };
-    by_session.or_else(|failure| {
+    let from_session =
+        if servers.any(serves) { read_membership(ctx, named) } else { Err(unknown()) };
+    from_session.or_else(|failure| {
         let settings = sources.iter().filter_map(|source| source.file(SETTINGS));
         // A dynamic file is on the server's host, so only the lines in the text itself count.
-        let mut found = settings.filter_map(|text| Document::parse(text.as_bytes()).ok());
-        found.find_map(|settings| zoo_cfg::listed(&settings).ok()?).map(Some).ok_or(failure)
+        let mut documents = settings.filter_map(|text| Document::parse(text.as_bytes()).ok());
+        documents.find_map(|settings| zoo_cfg::listed(&settings).ok()?).map(Some).ok_or(failure)
     })
 }
 
-fn by_session(ctx: &Context<'_>, named: &[String]) -> Result<Option<Ensemble>> {
+fn read_membership(ctx: &Context<'_>, named: &[String]) -> Result<Option<Ensemble>> {
     // The addresses come without a chroot, which would hide the configuration.
     let conn = Conn::open(&Target { servers: named.join(","), ..ctx.target.clone() })?;
     let (data, _) = conn.get(CONFIG, false)?;
@@ -141,7 +149,7 @@ fn by_session(ctx: &Context<'_>, named: &[String]) -> Result<Option<Ensemble>> {
 /// The mode of a server that does not serve.
 const NO_QUORUM: &str = "no quorum";
 
-fn of_client_port(server: &str, limit: Duration) -> Source {
+fn collect_client_port(server: &str, limit: Duration) -> Source {
     let mut source = Source::new("server", server);
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
         match ask(server, word, limit) {
@@ -153,15 +161,15 @@ fn of_client_port(server: &str, limit: Duration) -> Source {
             Answer::Text(text) => source.add(name, &without_secrets(&text)),
             Answer::Forbidden => {
                 source.mode.get_or_insert_with(|| "unknown".to_owned());
-                source.miss(name, &remedy(word));
+                source.add_missing(name, &remedy(word));
             }
             Answer::NotServing => {
                 source.mode = Some(NO_QUORUM.to_owned());
-                source.miss(name, "the server runs but has no quorum");
+                source.add_missing(name, "the server runs but has no quorum");
             }
-            Answer::Unreached(why) => {
-                let what = if word == "srvr" { "everything" } else { "the rest" };
-                source.miss(what, &format!("not reached: {why}"));
+            Answer::Unreached(reason) => {
+                let item = if word == "srvr" { "everything" } else { "the rest" };
+                source.add_missing(item, &format!("not reached: {reason}"));
                 break;
             }
         }
@@ -169,30 +177,38 @@ fn of_client_port(server: &str, limit: Duration) -> Source {
     source
 }
 
-fn of_admin_port(client: &Client) -> Source {
+fn collect_admin_port(client: &Client) -> Source {
     let mut source = Source::new("admin", &client.address.to_string());
     let client = client.clone().without_address_in_errors();
-    let wanted: &[_] = match client.probe(checks::READY) {
+    let files: &[_] = match client.probe(checks::READY) {
         Ok(response) if checks::parse(&response).is_some() => {
             source.add("health.txt", &response.body);
-            &OURS
+            &AGENT_FILES
         }
         Ok(response) if response.status == 404 => {
-            source.miss("health, log and slow requests", "only zk-agent's admin port has them");
-            &APACHES
+            source.add_missing(
+                "health, log and slow requests",
+                "only zk-agent's admin port has them",
+            );
+            &ZOOKEEPER_FILES
         }
-        other => {
-            let refused = |response| client.refused(checks::READY, &response);
-            source.miss("everything", &other.map_or_else(|failure| failure, refused).what);
+        Ok(response) => {
+            source.add_missing("everything", &client.refused(checks::READY, &response).what);
+            return source;
+        }
+        Err(failure) => {
+            source.add_missing("everything", &failure.what);
             return source;
         }
     };
-    for (name, path) in wanted {
+
+    for (name, path) in files {
         match fetch(&client, path) {
             Ok(text) => source.add(name, &text),
-            Err(failure) => source.miss(name, &failure.what),
+            Err(failure) => source.add_missing(name, &failure.what),
         }
     }
+
     let status = source.file("status.json").and_then(|text| serde_json::from_str(text).ok());
     let status: Value = status.unwrap_or_default();
     source.describe(status["version"].as_str(), status["mode"].as_str());

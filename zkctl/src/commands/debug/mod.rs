@@ -48,16 +48,18 @@ struct Archive {
 
 pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -> Result<()> {
     let time = Timestamp::now();
-    let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", name(time)).into());
+    let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", archive_name(time)).into());
     let is_piped = path == Path::new("-");
     if is_piped && io::stdout().is_terminal() {
         return Err(Failure::usage("debug bundle -: redirect standard output to a file"));
     }
+
     let clients = Client::each(ctx, false)?;
     let route = TlsRoute::to_own_server(ctx);
     let archive = Archive { time, sources: with_route(ctx, route, |ctx| collect(ctx, &clients))? };
-    let is_plain = path.extension().is_some_and(|ending| ending == "tar");
-    let bytes = archive.encode(is_plain).expect("writing to memory does not fail");
+    let is_uncompressed = path.extension().is_some_and(|extension| extension == "tar");
+    let bytes = archive.encode(is_uncompressed).expect("writing to memory does not fail");
+
     let missing = archive.missing();
     if is_piped {
         ctx.printer.bytes(&bytes)?;
@@ -65,31 +67,33 @@ pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -
         save(&path, &bytes)?;
         let file = path.display().to_string();
         let files: Vec<String> = archive.files().map(|(name, _)| name).collect();
-        match ctx.printer.json() {
-            true => {
-                let entry = |[server, what, why]: &[&str; 3]| json!({ "server": server, "what": what, "why": why });
-                let missing: Vec<Value> = missing.iter().map(entry).collect();
-                ctx.printer.value(&json!({ "file": file, "files": files, "missing": missing }))?;
+        if ctx.printer.json() {
+            let mut entries: Vec<Value> = Vec::new();
+            for [server, item, reason] in &missing {
+                entries.push(json!({ "server": server, "what": item, "why": reason }));
             }
-            false => ctx.printer.line(&file)?,
+            ctx.printer.value(&json!({ "file": file, "files": files, "missing": entries }))?;
+        } else {
+            ctx.printer.line(&file)?;
         }
     }
     if is_piped || !ctx.printer.json() {
-        for [server, what, why] in &missing {
-            eprintln!("zkctl: not collected from {server}: {what}: {why}");
+        for [server, item, reason] in &missing {
+            eprintln!("zkctl: not collected from {server}: {item}: {reason}");
         }
     }
-    match archive.sources.iter().any(|source| !source.files.is_empty() || source.mode.is_some()) {
-        true => Ok(()),
-        false => Err(Failure::new(
+
+    if archive.sources.iter().all(|source| source.files.is_empty() && source.mode.is_none()) {
+        return Err(Failure::new(
             exit::NOT_REACHED,
             "debug bundle: no server answered; name them with -s and --admin",
-        )),
+        ));
     }
+    Ok(())
 }
 
 /// The name of the archive, and of the folder in it.
-fn name(time: Timestamp) -> String {
+fn archive_name(time: Timestamp) -> String {
     format!("zk-debug-{}", time.strftime("%Y%m%dT%H%M%SZ"))
 }
 
@@ -104,35 +108,39 @@ fn save(path: &Path, bytes: &[u8]) -> Result<()> {
 }
 
 impl Archive {
-    fn folder(&self, at: usize) -> String {
-        let Source { kind, address, .. } = &self.sources[at];
-        let plain = |c: char| if c.is_ascii_alphanumeric() || ".-".contains(c) { c } else { '_' };
-        let address: String = address.chars().take(ADDRESS_CHARS_MAX).map(plain).collect();
-        format!("{}-{kind}-{}", at + 1, address.trim_matches('_'))
+    fn dir_name(&self, index: usize) -> String {
+        let Source { kind, address, .. } = &self.sources[index];
+        let sanitize =
+            |c: char| if c.is_ascii_alphanumeric() || ".-".contains(c) { c } else { '_' };
+        let address: String = address.chars().take(ADDRESS_CHARS_MAX).map(sanitize).collect();
+        format!("{}-{kind}-{}", index + 1, address.trim_matches('_'))
     }
 
     /// Name and content of each collected file.
     fn files(&self) -> impl Iterator<Item = (String, &str)> {
-        self.sources.iter().enumerate().flat_map(move |(at, source)| {
+        self.sources.iter().enumerate().flat_map(move |(index, source)| {
             let files = source.files.iter();
-            files.map(move |(name, text)| (format!("{}/{name}", self.folder(at)), text.as_str()))
+            files.map(move |(name, text)| {
+                (format!("{}/{name}", self.dir_name(index)), text.as_str())
+            })
         })
     }
 
     /// Server, what and why.
     fn missing(&self) -> Vec<[&str; 3]> {
-        let each = self.sources.iter().flat_map(|source| {
-            source.missing.iter().map(|(what, why)| [source.address.as_str(), what, why])
+        let items = self.sources.iter().flat_map(|source| {
+            source.missing.iter().map(|(item, reason)| [source.address.as_str(), item, reason])
         });
-        each.collect()
+        items.collect()
     }
 
     fn index(&self) -> String {
         let ports = self.sources.iter().enumerate().filter(|(_, source)| source.kind != "ensemble");
-        let rows = ports.map(|(at, source)| {
-            let folder = (!source.files.is_empty()).then(|| self.folder(at));
-            vec![json!(source.address), json!(source.mode), json!(folder), json!(source.version)]
+        let rows = ports.map(|(index, source)| {
+            let dir_name = (!source.files.is_empty()).then(|| self.dir_name(index));
+            vec![json!(source.address), json!(source.mode), json!(dir_name), json!(source.version)]
         });
+
         let mut text = format!(
             "Made by zkctl {} at {}.\n\n\
              The files hold no passwords and no data of znodes. They do hold names of hosts and\n\
@@ -142,26 +150,33 @@ impl Archive {
             self.time.strftime("%Y-%m-%d %H:%M:%S UTC"),
             table(&["address", "mode", "folder", "version"], &rows.collect::<Vec<_>>()),
         );
+
         let missing = self.missing();
-        for [server, what, why] in &missing {
-            text.push_str(&format!("  {server}: {what}: {why}\n"));
+        for [server, item, reason] in &missing {
+            text.push_str(&format!("  {server}: {item}: {reason}\n"));
         }
-        text + if missing.is_empty() { "  nothing\n" } else { "" }
+        if missing.is_empty() {
+            text.push_str("  nothing\n");
+        }
+        text
     }
 
-    fn encode(&self, is_plain: bool) -> io::Result<Vec<u8>> {
-        let (top, mtime_s) = (name(self.time), self.time.as_second().max(0) as u64);
-        let (index, mut bytes) = (self.index(), Vec::new());
-        for (name, text) in [("index.txt".to_owned(), &*index)].into_iter().chain(self.files()) {
-            tar::append(&mut bytes, &format!("{top}/{name}"), text.as_bytes(), mtime_s)?;
+    fn encode(&self, is_uncompressed: bool) -> io::Result<Vec<u8>> {
+        let root = archive_name(self.time);
+        let mtime_s = self.time.as_second().max(0) as u64;
+        let mut bytes = Vec::new();
+        tar::append(&mut bytes, &format!("{root}/index.txt"), self.index().as_bytes(), mtime_s)?;
+        for (name, text) in self.files() {
+            tar::append(&mut bytes, &format!("{root}/{name}"), text.as_bytes(), mtime_s)?;
         }
         tar::finish(&mut bytes)?;
-        if is_plain {
+        if is_uncompressed {
             return Ok(bytes);
         }
-        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
-        packed.write_all(&bytes)?;
-        packed.finish()
+
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&bytes)?;
+        encoder.finish()
     }
 }
 

@@ -15,23 +15,27 @@ const BLOCK_BYTES: usize = 512;
 const NAME_BYTES_MAX: usize = 100;
 
 /// Appends a file that only its owner may read.
-pub fn append(to: &mut dyn Write, name: &str, content: &[u8], mtime_s: u64) -> io::Result<()> {
+pub fn append(out: &mut dyn Write, name: &str, content: &[u8], mtime_s: u64) -> io::Result<()> {
     assert!(name.len() <= NAME_BYTES_MAX, "{name} is too long for tar");
     let mut header = [0; BLOCK_BYTES];
-    let (mode, owner, bytes) = (0o600, 0, content.len());
+    let mode = 0o600;
+    let owner = 0;
+    let bytes = content.len();
     let numbers = format!("{mode:07o}\0{owner:07o}\0{owner:07o}\0{bytes:011o}\0{mtime_s:011o}\0");
+
     // While the sum is taken, its own field counts as blanks.
-    for (at, text) in [(0, name), (100, &numbers), (148, "        0"), (257, "ustar\x0000")] {
-        header[at..at + text.len()].copy_from_slice(text.as_bytes());
+    for (offset, text) in [(0, name), (100, &numbers), (148, "        0"), (257, "ustar\x0000")] {
+        header[offset..offset + text.len()].copy_from_slice(text.as_bytes());
     }
-    let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
-    header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
-    to.write_all(&header)?;
-    to.write_all(content)?;
-    to.write_all(&[0; BLOCK_BYTES][..content.len().next_multiple_of(BLOCK_BYTES) - content.len()])
+    let checksum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
+    header[148..155].copy_from_slice(format!("{checksum:06o}\0").as_bytes());
+
+    out.write_all(&header)?;
+    out.write_all(content)?;
+    out.write_all(&[0; BLOCK_BYTES][..content.len().next_multiple_of(BLOCK_BYTES) - content.len()])
 }
 
 /// Ends the archive.
-pub fn finish(to: &mut dyn Write) -> io::Result<()> {
-    to.write_all(&[0; 2 * BLOCK_BYTES])
+pub fn finish(out: &mut dyn Write) -> io::Result<()> {
+    out.write_all(&[0; 2 * BLOCK_BYTES])
 }

@@ -39,24 +39,30 @@ pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
     if ctx.admin.is_some() && !synced {
         return health::until_healthy(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
     }
-    let mut left = crate::ensemble::servers::servers(ctx, false)?;
+
+    let mut pending = crate::ensemble::servers::servers(ctx, false)?;
     // The socket may appear during the wait.
     health::until_healthy(ctx, |ctx| {
         let (client, report) = match local_report(ctx) {
-            Ok(Some(found)) => found,
-            Ok(None) => return Ok(health::first_unhealthy(ctx, &mut left, synced)),
+            Ok(Some(local)) => local,
+            Ok(None) => return Ok(health::first_unhealthy(ctx, &mut pending, synced)),
             Err(failure) if matches!(failure.exit, exit::USAGE | exit::NO_AUTH) => {
                 return Err(failure);
             }
             Err(failure) => return Ok(Some((ctx.target.servers.clone(), failure.what))),
         };
-        let lags = (client.address.to_string(), "it lags behind the leader".to_owned());
-        Ok(first_unready(&[client]).or_else(|| match &report.synced {
-            _ if !synced || report.list.is_none() => None,
-            Some(ids) => (!ids.contains(&report.id)).then_some(lags),
-            None if report.serves => health::first_unhealthy(ctx, &mut left, synced),
-            None => Some(lags),
-        }))
+        let lagging = (client.address.to_string(), "it lags behind the leader".to_owned());
+        if let Some(unready) = first_unready(&[client]) {
+            return Ok(Some(unready));
+        }
+        if !synced || report.list.is_none() {
+            return Ok(None);
+        }
+        Ok(match &report.synced {
+            Some(ids) if ids.contains(&report.id) => None,
+            None if report.serves => health::first_unhealthy(ctx, &mut pending, synced),
+            _ => Some(lagging),
+        })
     })
 }
 
@@ -77,8 +83,9 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     if args.all || args.synced {
         return Err(Failure::usage("health: --all and --synced use the client port; omit --admin"));
     }
+
     let path = if args.alive { LIVE } else { READY };
-    let mut found = Rows::of(&Client::each(ctx, false)?, |client| {
+    let mut results = Rows::of(&Client::each(ctx, false)?, |client| {
         let response = client.probe(path)?;
         // A server that still loads its data is alive, and has no check to list yet.
         let is_bare = args.alive && response.status == 200 && response.body == "ok\n";
@@ -92,20 +99,28 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         };
         Ok(checks.into_iter().map(row).collect())
     });
+
     // As without --admin, a server that does not answer in time counts as not reached.
-    let late = found.failures.iter_mut().filter(|failure| failure.exit == exit::TIMEOUT);
-    late.for_each(|failure| failure.exit = exit::NOT_REACHED);
-    for row in found.rows.iter().filter(|row| !row[3].is_null()) {
-        let [server, check, reason] = [0, 1, 3].map(|at| row[at].as_str().unwrap_or_default());
+    for failure in &mut results.failures {
+        if failure.exit == exit::TIMEOUT {
+            failure.exit = exit::NOT_REACHED;
+        }
+    }
+    for row in results.rows.iter().filter(|row| !row[3].is_null()) {
+        let [server, check, reason] =
+            [0, 1, 3].map(|column| row[column].as_str().unwrap_or_default());
         let code = if check == "quorum" { exit::NO_QUORUM } else { exit::NO };
-        found.failures.push(Failure::new(code, format!("health {server}: {check}: {reason}")));
+        results.failures.push(Failure::new(code, format!("health {server}: {check}: {reason}")));
     }
-    if found.failures.windows(2).any(|pair| pair[0].exit != pair[1].exit) {
-        found.failures.iter_mut().for_each(|failure| failure.exit = exit::NO);
+    if results.failures.windows(2).any(|pair| pair[0].exit != pair[1].exit) {
+        for failure in &mut results.failures {
+            failure.exit = exit::NO;
+        }
     }
+
     // Kubernetes shows only the first line of a probe that fails.
-    found.rows.sort_by_key(|row| row[3].is_null());
-    found.print(ctx, &["server", "check", "health", "remark"])
+    results.rows.sort_by_key(|row| row[3].is_null());
+    results.print(ctx, &["server", "check", "health", "remark"])
 }
 
 #[cfg(test)]
@@ -114,12 +129,12 @@ mod tests {
 
     #[test]
     fn checks_and_status_must_agree() {
-        let of = |status, body: &str| Response { status, body: body.to_owned() };
+        let response = |status, body: &str| Response { status, body: body.to_owned() };
         let failing = "[+]loop ok\n[-]quorum failed: 1 of 3 failed: x\nfailing\n";
-        let wanted = vec![("loop", None), ("quorum", Some("1 of 3 failed: x"))];
-        assert_eq!(parse(&of(503, failing)), Some(wanted));
-        assert_eq!(parse(&of(200, failing)), None);
-        assert_eq!(parse(&of(503, "[+]loop ok\nfailing\n")), None);
-        assert_eq!(parse(&of(200, "<html>")), None);
+        let expected = vec![("loop", None), ("quorum", Some("1 of 3 failed: x"))];
+        assert_eq!(parse(&response(503, failing)), Some(expected));
+        assert_eq!(parse(&response(200, failing)), None);
+        assert_eq!(parse(&response(503, "[+]loop ok\nfailing\n")), None);
+        assert_eq!(parse(&response(200, "<html>")), None);
     }
 }

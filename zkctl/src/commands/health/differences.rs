@@ -19,9 +19,9 @@ pub fn warnings(members: &[Seen]) -> Vec<String> {
         Some(format!("warning: the {subject} differ between {groups}; {remedy}"))
     };
     let warnings = [
-        check(|all| all.users, "users or superusers", "the output of zkctl user list"),
-        check(|all| all.client_cas, "trusted CAs for clients", "the trust store"),
-        check(|all| all.quorum_cas, "trusted CAs for members", "the quorum trust store"),
+        check(|sums| sums.users, "users or superusers", "the output of zkctl user list"),
+        check(|sums| sums.client_cas, "trusted CAs for clients", "the trust store"),
+        check(|sums| sums.quorum_cas, "trusted CAs for members", "the quorum trust store"),
     ];
     warnings.into_iter().flatten().collect()
 }

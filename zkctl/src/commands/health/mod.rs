@@ -20,13 +20,13 @@ use crate::session::context::Context;
 use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, remedy};
 
 /// Pause between two polls.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A server with more outstanding requests is unhealthy.
 const OUTSTANDING_MAX: i64 = 1000;
 
 /// A certificate that expires within this many days gets a remark.
-const CERTIFICATE_DAYS: i64 = 30;
+const EXPIRY_WARNING_DAYS: i64 = 30;
 
 /// Checks each server; exit code 7, 10, 12 or 13 if one is unhealthy.
 #[derive(Clone, Debug, clap::Args)]
@@ -48,9 +48,9 @@ enum State {
     /// It serves, in a quorum or standalone.
     Healthy,
     /// It does not answer.
-    Away,
+    Unreachable,
     /// It runs and has no quorum: it does not serve, or only reads.
-    Apart,
+    NoQuorum,
     /// It serves, but lags behind the leader.
     Behind,
     /// It is overloaded, cannot be reached by a peer, has a full disk or wrong data, or reports no mode or leader.
@@ -62,8 +62,8 @@ impl State {
     fn exit(self) -> u8 {
         match self {
             State::Healthy => 0,
-            State::Away => exit::NOT_REACHED,
-            State::Apart => exit::NO_QUORUM,
+            State::Unreachable => exit::NOT_REACHED,
+            State::NoQuorum => exit::NO_QUORUM,
             State::Behind => exit::BEHIND,
             State::Unhealthy => exit::NO,
         }
@@ -79,14 +79,22 @@ struct Finding {
 }
 
 impl Finding {
-    fn away(server: &str, remark: &str) -> Finding {
-        let (server, remark) = (server.to_owned(), remark.to_owned());
-        Finding { server, state: State::Away, status: ServerStatus::default(), remark }
+    fn unreachable(server: &str, remark: &str) -> Finding {
+        Finding {
+            server: server.to_owned(),
+            state: State::Unreachable,
+            status: ServerStatus::default(),
+            remark: remark.to_owned(),
+        }
     }
 }
 
 /// Runs `work` in a new session with one server.
-fn session(ctx: &Context<'_>, server: &str, work: impl FnOnce(&Conn) -> Result<()>) -> Result<()> {
+fn with_session(
+    ctx: &Context<'_>,
+    server: &str,
+    work: impl FnOnce(&Conn) -> Result<()>,
+) -> Result<()> {
     let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
     work(&conn)?;
     conn.close()
@@ -94,10 +102,10 @@ fn session(ctx: &Context<'_>, server: &str, work: impl FnOnce(&Conn) -> Result<(
 
 /// Checks a server; with `synced` also that it catches up with the leader.
 fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
-    let mut finding = look(ctx, server);
+    let mut finding = probe(ctx, server);
     if synced && finding.state == State::Healthy {
         // The leader answers a sync after everything that it has sent before.
-        if let Err(failure) = session(ctx, server, |conn| conn.sync("/")) {
+        if let Err(failure) = with_session(ctx, server, |conn| conn.sync("/")) {
             finding.state = State::Behind;
             finding.remark = format!("not synchronised: {failure}");
         }
@@ -105,28 +113,28 @@ fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
     finding
 }
 
-fn look(ctx: &Context<'_>, server: &str) -> Finding {
-    let mut finding = Finding::away(server, "");
+fn probe(ctx: &Context<'_>, server: &str) -> Finding {
+    let mut finding = Finding::unreachable(server, "");
     match ask(server, "srvr", limit(ctx)) {
         Answer::Text(text) => finding.status = ServerStatus::parse(&text),
         Answer::NotServing => {
-            finding.state = State::Apart;
+            finding.state = State::NoQuorum;
             finding.remark = "it runs and does not serve: it has no quorum".to_owned();
             return finding;
         }
-        Answer::Unreached(why) => {
-            finding.remark = format!("not reached: {why}");
+        Answer::Unreached(reason) => {
+            finding.remark = format!("not reached: {reason}");
             return finding;
         }
         // `srvr` is forbidden: a session shows whether the server serves.
         Answer::Forbidden => {
-            match session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
+            match with_session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
                 Ok(()) => {
                     finding.state = State::Healthy;
                     finding.remark = remedy("srvr");
                 }
                 Err(failure) => {
-                    finding.state = State::Apart;
+                    finding.state = State::NoQuorum;
                     finding.remark = failure.to_string();
                 }
             }
@@ -142,13 +150,16 @@ fn assess(status: &ServerStatus) -> (State, String) {
     if let Some(trouble) = &status.trouble {
         return (State::Unhealthy, crate::output::printer::printable(trouble));
     }
+
     let waiting = status.outstanding_requests.unwrap_or(0);
     match status.mode {
         None => (State::Unhealthy, "it does not say its mode".to_owned()),
-        Some(ServerMode::ReadOnly) => (State::Apart, "read-only: it has no quorum".to_owned()),
+        Some(ServerMode::ReadOnly) => (State::NoQuorum, "read-only: it has no quorum".to_owned()),
         Some(_) if status.is_disk_full => {
-            let mut remark = DISK_IS_FULL.to_owned();
-            remark.extend(status.space_warning.as_ref().map(|cause| format!("; {cause}")));
+            let remark = match &status.space_warning {
+                Some(cause) => format!("{DISK_IS_FULL}; {cause}"),
+                None => DISK_IS_FULL.to_owned(),
+            };
             (State::Unhealthy, remark)
         }
         Some(_) if waiting > OUTSTANDING_MAX => {
@@ -168,7 +179,7 @@ pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
     let (purpose, days) = status.certificate_days.iter().min_by_key(|(_, days)| *days)?;
     let expiry = match *days {
         ..0 => "has expired".to_owned(),
-        0..=CERTIFICATE_DAYS => format!("expires in {days} days"),
+        0..=EXPIRY_WARNING_DAYS => format!("expires in {days} days"),
         _ => return None,
     };
     Some(format!("its certificate for {purpose} {expiry}: put a new one in its place"))
@@ -180,12 +191,15 @@ fn add_member_faults(findings: &mut Vec<Finding>, members: &[Seen]) {
     for Seen { id, address, status, .. } in members {
         let Some(address) = address else {
             let fault = status.fault().unwrap_or_default();
-            findings.push(Finding::away(&format!("server.{id}"), &fault));
+            findings.push(Finding::unreachable(&format!("server.{id}"), &fault));
             continue;
         };
-        let healthy =
-            findings.iter_mut().find(|it| it.server == *address && it.state == State::Healthy);
-        if let Some((finding, fault)) = healthy.zip(reachability.fault(*id)) {
+        let healthy = findings
+            .iter_mut()
+            .find(|finding| finding.server == *address && finding.state == State::Healthy);
+        if let Some(finding) = healthy
+            && let Some(fault) = reachability.fault(*id)
+        {
             finding.state = State::Unhealthy;
             finding.remark = format!("it {fault}");
         }
@@ -197,35 +211,47 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     let mut findings: Vec<Finding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
-    differences::warnings(&members).iter().for_each(|text| printer::remark(text));
-    ctx.go_on()?;
-    let leaders = findings.iter().filter(|f| f.status.mode == Some(ServerMode::Leader)).count();
-    let followers = findings.iter().filter(|f| f.status.mode == Some(ServerMode::Follower)).count();
-    if args.all && leaders == 0 && followers > 0 {
-        let well = findings.iter_mut().filter(|finding| finding.state == State::Healthy);
-        well.for_each(|finding| finding.state = State::Unhealthy);
+    for warning in differences::warnings(&members) {
+        printer::remark(&warning);
     }
+    ctx.go_on()?;
+
+    let has_mode = |mode| findings.iter().any(|finding| finding.status.mode == Some(mode));
+    if args.all && !has_mode(ServerMode::Leader) && has_mode(ServerMode::Follower) {
+        for finding in &mut findings {
+            if finding.state == State::Healthy {
+                finding.state = State::Unhealthy;
+            }
+        }
+    }
+
     let is_leader = |finding: &&mut Finding| finding.status.mode == Some(ServerMode::Leader);
-    let epochs = findings.iter_mut().filter(is_leader).filter_map(|it| it.status.zxid);
+    let epochs = findings.iter_mut().filter(is_leader).filter_map(|finding| finding.status.zxid);
     // One leader may have been named twice.
     if BTreeSet::from_iter(epochs.map(Zxid::epoch)).len() > 1 {
         for finding in findings.iter_mut().filter(is_leader) {
-            finding.state = if args.all { State::Unhealthy } else { finding.state };
+            if args.all {
+                finding.state = State::Unhealthy;
+            }
             finding.remark = "another one leads too, in another epoch; if these servers are one \
                               ensemble, stop the old members"
                 .to_owned();
         }
     }
-    let well = |state: State| state == State::Healthy || args.alive && state != State::Away;
-    let sick: Vec<&Finding> = findings.iter().filter(|f| !well(f.state)).collect();
-    let verdict = verdict(&sick);
+
+    let passes =
+        |state: State| state == State::Healthy || args.alive && state != State::Unreachable;
+    let unhealthy: Vec<&Finding> =
+        findings.iter().filter(|finding| !passes(finding.state)).collect();
+    let verdict = verdict(&unhealthy);
+
     let is_table = ctx.printer.output == Output::Table;
     let rows = findings.iter().map(|finding| {
         let status = &finding.status;
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
         vec![
             json!(finding.server),
-            json!(if well(finding.state) { "well" } else { "sick" }),
+            json!(if passes(finding.state) { "well" } else { "sick" }),
             json!(status.mode.map(ServerMode::name)),
             json!(version.map(|text| if is_table { short_version(text) } else { text })),
             json!(status.zxid.map(|zxid| zxid.to_string())),
@@ -237,10 +263,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
                 ms
             })),
             json!(status.znodes),
-            match finding.remark.is_empty() {
-                true => Value::Null,
-                false => json!(finding.remark),
-            },
+            if finding.remark.is_empty() { Value::Null } else { json!(finding.remark) },
             json!(status.certificate_days.iter().map(|(_, days)| days).min()),
         ]
     });
@@ -266,10 +289,12 @@ fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
     if ctx.printer.output == Output::Table {
         columns.splice(5..8, ["conns", "queued", "avg_ms"]);
         columns[10] = "cert_days";
-        for at in (0..columns.len()).rev() {
-            if rows.iter().all(|row| row[at].is_null()) {
-                columns.remove(at);
-                rows.iter_mut().for_each(|row| drop(row.remove(at)));
+        for index in (0..columns.len()).rev() {
+            if rows.iter().all(|row| row[index].is_null()) {
+                columns.remove(index);
+                for row in &mut rows {
+                    row.remove(index);
+                }
             }
         }
     }
@@ -278,29 +303,30 @@ fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
 
 /// The release in a server's version: zk-agent's own, or Apache's, without the commit.
 pub fn short_version(version: &str) -> &str {
-    let own = version.split_once("-zk-agent-").map_or(version, |(_, own)| own);
-    own.split(['-', ',']).next().unwrap_or(own)
+    let release = version.split_once("-zk-agent-").map_or(version, |(_, release)| release);
+    release.split(['-', ',']).next().unwrap_or(release)
 }
 
 /// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
-fn verdict(sick: &[&Finding]) -> Result<()> {
-    let Some(first) = sick.first() else { return Ok(()) };
-    let same = sick.iter().all(|finding| finding.state == first.state);
+fn verdict(unhealthy: &[&Finding]) -> Result<()> {
+    let Some(first) = unhealthy.first() else { return Ok(()) };
+    let same = unhealthy.iter().all(|finding| finding.state == first.state);
     let code = if same { first.state.exit() } else { exit::NO };
-    let names: Vec<&str> = sick.iter().map(|finding| finding.server.as_str()).collect();
+    let names: Vec<&str> = unhealthy.iter().map(|finding| finding.server.as_str()).collect();
     Err(Failure::new(code, format!("health: unhealthy: {}", names.join(", "))))
 }
 
 /// Removes the healthy servers from `left`. Returns the first other one, and what is wrong there.
 pub fn first_unhealthy(
     ctx: &Context<'_>,
-    left: &mut Vec<String>,
+    pending: &mut Vec<String>,
     synced: bool,
 ) -> Option<(String, String)> {
-    let looked = left.drain(..).map(|server| examine(ctx, &server, synced));
-    let sick: Vec<Finding> = looked.filter(|finding| finding.state != State::Healthy).collect();
-    left.extend(sick.iter().map(|finding| finding.server.clone()));
-    sick.into_iter().next().map(|first| (first.server, first.remark))
+    let findings = pending.drain(..).map(|server| examine(ctx, &server, synced));
+    let unhealthy: Vec<Finding> =
+        findings.filter(|finding| finding.state != State::Healthy).collect();
+    pending.extend(unhealthy.iter().map(|finding| finding.server.clone()));
+    unhealthy.into_iter().next().map(|first| (first.server, first.remark))
 }
 
 /// Polls until `first_unhealthy` finds no server. It returns a server's address and what is wrong there.
@@ -312,10 +338,10 @@ pub fn until_healthy(
         ctx.go_on()?;
         if ctx.left().is_some_and(|left| left.is_zero()) {
             let ms = ctx.limit.unwrap_or_default().as_millis();
-            let what = format!("wait {server}: after {ms} ms {remark}");
-            return Err(Failure::new(exit::TIMEOUT, what));
+            let message = format!("wait {server}: after {ms} ms {remark}");
+            return Err(Failure::new(exit::TIMEOUT, message));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
@@ -339,7 +365,7 @@ mod tests {
         }
         let soon = remark("Certificate days left: clients 31, servers 30");
         assert!(soon.starts_with("its certificate for servers expires in 30 days"), "{soon}");
-        let over = remark("Certificate days left: clients -1");
-        assert!(over.starts_with("its certificate for clients has expired"), "{over}");
+        let expired = remark("Certificate days left: clients -1");
+        assert!(expired.starts_with("its certificate for clients has expired"), "{expired}");
     }
 }

@@ -24,6 +24,7 @@ fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
     let is_zone_name = |word: &&str| word.bytes().all(|byte| byte.is_ascii_uppercase());
     let (names, words): (Vec<_>, Vec<_>) = text.split_whitespace().partition(is_zone_name);
     let Some(local) = parse_local(&words.join(" ")) else { return Ok(None) };
+
     let ambiguous = || zone.to_ambiguous_timestamp(local);
     let mut times: Vec<Timestamp> =
         [ambiguous().earlier(), ambiguous().later()].into_iter().flatten().collect();
@@ -32,6 +33,7 @@ fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
         let abbreviation = ZonedDateTime::new(*time, zone.clone()).strftime("%Z").to_string();
         names.iter().all(|name| *name == abbreviation && *name != "UTC")
     });
+
     match times[..] {
         [] => Ok(None),
         [time] if zone.to_datetime(time) == local => Ok(Some(time)),

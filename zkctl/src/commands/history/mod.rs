@@ -51,25 +51,40 @@ pub struct History {
 pub fn history(ctx: &mut Context<'_>, args: &History) -> Result<()> {
     let needs_path = "history needs the path of a znode; without one it works only in zkctl shell";
     let path = ctx.path(args.path.as_deref().ok_or_else(|| Failure::usage(needs_path))?)?;
-    args.session.as_deref().map(session_id).transpose()?;
-    let output = [(args.data, "--data"), (args.export, "--export")].into_iter().find(|it| it.0);
-    let mut options =
-        vec![output.map_or("--json", |it| it.1).to_owned(), format!("-n{}", args.limit)];
-    options.extend(args.recursive.then(|| "-R".to_owned()));
-    for (name, moment) in [("since", &args.since), ("before", &args.before)] {
-        options.extend(moment.as_deref().map(|text| moment_option(name, text)).transpose()?);
+    if let Some(id) = &args.session {
+        session_id(id)?;
     }
-    options.extend(args.session.iter().map(|id| format!("--session={id}")));
-    let (out, result) = args.source.read(ctx, &path, &options)?;
-    if output.is_none() && !out.is_empty() {
+
+    let output_flag = if args.data {
+        "--data"
+    } else if args.export {
+        "--export"
+    } else {
+        "--json"
+    };
+    let mut options = vec![output_flag.to_owned(), format!("-n{}", args.limit)];
+    if args.recursive {
+        options.push("-R".to_owned());
+    }
+    for (name, moment) in [("since", &args.since), ("before", &args.before)] {
+        if let Some(text) = moment {
+            options.push(moment_option(name, text)?);
+        }
+    }
+    if let Some(id) = &args.session {
+        options.push(format!("--session={id}"));
+    }
+
+    let (stdout, result) = args.source.read(ctx, &path, &options)?;
+    if !args.data && !args.export && !stdout.is_empty() {
         // A list that damage has ended is printed too.
-        return result.and(print_list(ctx, args, &out));
+        return result.and(print_list(ctx, args, &stdout));
     }
     result?;
     if args.data {
-        return print_data(ctx, &path, &out);
+        return print_data(ctx, &path, &stdout);
     }
-    print_export(ctx, &out)?;
+    print_export(ctx, &stdout)?;
     finish_stdout(&mut ctx.printer)
 }
 
@@ -77,29 +92,37 @@ fn strip_chroot(chroot: &str, object: &mut Value) {
     object["path"] = json!(object["path"].as_str().and_then(|path| without_chroot(chroot, path)));
 }
 
-fn print_list(ctx: &mut Context<'_>, args: &History, out: &[u8]) -> Result<()> {
-    let mut list: Value = serde_json::from_slice(out).map_err(|_| unknown_output())?;
+fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()> {
+    let mut list: Value = serde_json::from_slice(stdout).map_err(|_| unknown_output())?;
     let mut changes = std::mem::take(list["changes"].as_array_mut().ok_or_else(unknown_output)?);
     // The tool lists whole txns.
-    let left_out = changes.drain(..changes.len().saturating_sub(args.limit)).count();
-    let (chroot, is_empty) = (chroot(ctx), changes.is_empty() && list["error"].is_null());
-    changes.iter_mut().for_each(|change| strip_chroot(&chroot, change));
+    let omitted = changes.drain(..changes.len().saturating_sub(args.limit)).count();
+    let is_empty = changes.is_empty() && list["error"].is_null();
+    let chroot = chroot(ctx);
+    for change in &mut changes {
+        strip_chroot(&chroot, change);
+    }
+
     if ctx.printer.json() {
         ctx.printer.value(&Value::Array(changes))?;
     } else {
-        let columns = ["time", "zxid", "change", "version", "bytes", "by", "path"];
-        let columns = &columns[..columns.len() - usize::from(!args.recursive)];
+        let mut columns = vec!["time", "zxid", "change", "version", "bytes", "by"];
+        if args.recursive {
+            columns.push("path");
+        }
         // A name with a tab or a line feed must not look like further fields or changes.
-        let row =
-            |it: &Value| columns.iter().map(|name| json!(printable(&cell(&it[name])))).collect();
-        ctx.printer.rows(columns, changes.iter().map(row).collect())?;
+        let row = |change: &Value| {
+            columns.iter().map(|name| json!(printable(&cell(&change[name])))).collect()
+        };
+        ctx.printer.rows(&columns, changes.iter().map(row).collect())?;
     }
     if ctx.printer.output == Output::Table && list["error"].is_null() {
         ctx.printer.line(&format!("history begins {}", cell(&list["begins"])))?;
     }
     ctx.printer.flush()?;
+
     match list["more_before"].as_str() {
-        _ if left_out > 0 => remark("there are older changes; raise -n"),
+        _ if omitted > 0 => remark("there are older changes; raise -n"),
         Some(zxid) => {
             remark(&format!("there are older changes; raise -n, or give --before {zxid}"))
         }

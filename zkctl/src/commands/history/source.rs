@@ -17,7 +17,7 @@ use crate::session::context::{Context, join};
 use crate::session::four_letter::connect;
 
 /// Time limit for finding out whether something listens on the default port.
-const PROBE_LIMIT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whose files are read.
 #[derive(Clone, Debug, clap::Args)]
@@ -32,7 +32,7 @@ pub struct Source {
 }
 
 impl Source {
-    fn is_named(&self) -> bool {
+    fn is_explicit(&self) -> bool {
         self.conf.is_some() || self.data_dir.is_some()
     }
 
@@ -45,21 +45,29 @@ impl Source {
     ) -> Result<(Vec<u8>, Result<()>)> {
         let mut command = Command::new(host::agent()?);
         command.arg("history").arg(join("/", &format!("{}{path}", chroot(ctx)))).args(options);
-        let conf = if self.is_named() {
+        let conf = if self.is_explicit() {
             self.conf.clone()
         } else {
-            match find(&ctx.target.servers) {
+            match find_config(&ctx.target.servers) {
                 Ok(Some(conf)) => Some(conf),
-                not_found => demo_server::config_file(ctx).map_or(not_found, |it| Ok(Some(it)))?,
+                not_found => match demo_server::config_file(ctx) {
+                    Some(conf) => Some(conf),
+                    None => not_found?,
+                },
             }
         };
         for (option, value) in [("--config", &conf), ("--data-dir", &self.data_dir)] {
-            command.args(value.iter().flat_map(|value| [option.as_ref(), value.as_os_str()]));
+            if let Some(value) = value {
+                command.arg(option).arg(value);
+            }
         }
-        let ran = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-        let ran = ran.map_err(|error| Failure::new(exit::FAILED, format!("zk-agent: {error}")))?;
+
+        let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
+        let output =
+            output.map_err(|error| Failure::new(exit::FAILED, format!("zk-agent: {error}")))?;
         ctx.go_on()?;
-        let result = match ran.status.code().map(|code| code as u8) {
+
+        let result = match output.status.code().map(|code| code as u8) {
             Some(0) => Ok(()),
             Some(code @ (exit::FAILED | exit::USAGE | exit::NO_NODE | exit::NO_AUTH)) => {
                 Err(Failure::new(code, ""))
@@ -69,22 +77,22 @@ impl Source {
                 exit::FAILED,
                 format!(
                     "zk-agent history: {}; a past state can need twice the server's memory",
-                    ran.status
+                    output.status
                 ),
             )),
         };
-        Ok((ran.stdout, result))
+        Ok((output.stdout, result))
     }
 }
 
 pub fn unknown_output() -> Failure {
-    let what = "zk-agent history has an unknown output; install the version of this zkctl";
-    Failure::new(exit::FAILED, what)
+    let message = "zk-agent history has an unknown output; install the version of this zkctl";
+    Failure::new(exit::FAILED, message)
 }
 
 /// The chroot of the servers; empty if there is none.
 pub fn chroot(ctx: &Context<'_>) -> String {
-    ConnectString::parse(&ctx.target.servers).map(|it| it.chroot).unwrap_or_default()
+    ConnectString::parse(&ctx.target.servers).map(|parsed| parsed.chroot).unwrap_or_default()
 }
 
 /// A path of the files as a session with this chroot sees it; `None` if it is above that.
@@ -93,48 +101,64 @@ pub fn without_chroot<'p>(chroot: &str, path: &'p str) -> Option<&'p str> {
 }
 
 /// The settings on this host that have the port of one of these servers; `None` for a server without any.
-fn find(servers: &str) -> Result<Option<PathBuf>> {
-    let places =
-        addresses(servers)?.into_iter().flat_map(|it| it.to_socket_addrs().unwrap_or_default());
-    let here = places.filter(|it| it.ip().is_loopback() || host::is_here(&it.ip().to_string()));
-    let here: Vec<_> = here.collect();
-    let has_port =
-        |conf: &Path| ports(conf).map(|ports| here.iter().any(|it| ports.contains(&it.port())));
+fn find_config(servers: &str) -> Result<Option<PathBuf>> {
+    let resolved = addresses(servers)?
+        .into_iter()
+        .flat_map(|address| address.to_socket_addrs().unwrap_or_default());
+    let local = resolved
+        .filter(|address| address.ip().is_loopback() || host::is_here(&address.ip().to_string()));
+    let local: Vec<_> = local.collect();
+    let has_port = |conf: &Path| {
+        client_ports(conf).map(|ports| local.iter().any(|address| ports.contains(&address.port())))
+    };
+
     // A running demo holds its ports on loopback, whatever other settings name them.
     let mut demo = demo::running_configs().into_iter().filter(|conf| has_port(conf) == Ok(true));
-    if let Some(conf) = demo.next().filter(|_| here.iter().all(|it| it.ip().is_loopback())) {
+    if let Some(conf) = demo.next()
+        && local.iter().all(|address| address.ip().is_loopback())
+    {
         return Ok(Some(conf));
     }
-    let (installed, mut found) = (installed(), Vec::new());
-    for conf in installed.iter().filter(|_| !here.is_empty()) {
-        match has_port(conf) {
-            Err(failure) if failure.exit == exit::NO_AUTH => {
-                return Err(Failure::new(exit::NO_AUTH, format!("{failure}, with sudo")));
+
+    let installed = installed_configs();
+    let mut matching = Vec::new();
+    if !local.is_empty() {
+        for conf in &installed {
+            match has_port(conf) {
+                Ok(true) => matching.push(conf),
+                Ok(false) => {}
+                Err(failure) if failure.exit == exit::NO_AUTH => {
+                    return Err(Failure::new(exit::NO_AUTH, format!("{failure}, with sudo")));
+                }
+                Err(failure) => return Err(failure),
             }
-            fits => found.extend(fits?.then_some(conf)),
         }
     }
+
     // Without `-s`, the command means this host's server even if that has closed the default port.
-    if found.is_empty()
+    if matching.is_empty()
         && servers == SERVERS
         && let Some(conf) = default_tls_server(&installed)
-        && connect(SERVERS, PROBE_LIMIT).is_err()
+        && connect(SERVERS, PROBE_TIMEOUT).is_err()
     {
         return Ok(Some(conf.clone()));
     }
-    let why = match found[..] {
+
+    let reason = match matching[..] {
         [conf] => return Ok(Some(conf.clone())),
-        [] if installed.is_empty() && here.iter().any(|it| it.port() == DEFAULT_PORT) => {
+        [] if installed.is_empty()
+            && local.iter().any(|address| address.port() == DEFAULT_PORT) =>
+        {
             return Ok(None);
         }
-        [] if here.is_empty() => format!("{servers} is not this host; run this on a member, or"),
+        [] if local.is_empty() => format!("{servers} is not this host; run this on a member, or"),
         [] => format!("no settings for {servers} were found;"),
-        [one, other, ..] => {
-            format!("both {} and {} have that port;", one.display(), other.display())
+        [first, second, ..] => {
+            format!("both {} and {} have that port;", first.display(), second.display())
         }
     };
     Err(Failure::usage(format!(
-        "the history is in a server's files, and {why} name the server's settings with --conf"
+        "the history is in a server's files, and {reason} name the server's settings with --conf"
     )))
 }
 
@@ -149,29 +173,39 @@ fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
 }
 
 /// The settings of the packages and their instances, and of a container.
-fn installed() -> Vec<PathBuf> {
+fn installed_configs() -> Vec<PathBuf> {
     let packaged = Path::new(zoo_cfg::PACKAGED);
-    let beside = std::fs::read_dir(host::parent(packaged)).into_iter().flatten().flatten();
-    let instances = beside
-        .map(|it| it.path())
-        .filter(|it| it != packaged && it.extension() == packaged.extension());
-    let folder = |name, usual: &str| PathBuf::from(std::env::var_os(name).unwrap_or(usual.into()));
-    let contained = [folder("ZOO_CONF_DIR", "/conf"), folder("ZOO_DATA_DIR", "/data").join("conf")];
-    let contained = contained.into_iter().map(|it| it.join("zoo.cfg")).find(|it| it.exists());
-    // In a folder that this user may not enter, it counts as present.
-    let packaged = packaged.try_exists().unwrap_or(true).then(|| packaged.to_owned());
-    packaged.into_iter().chain(instances).chain(contained).collect()
+    let mut configs = Vec::new();
+    // If this user cannot access the directory, assume that the file exists.
+    if packaged.try_exists().unwrap_or(true) {
+        configs.push(packaged.to_owned());
+    }
+    if let Ok(entries) = std::fs::read_dir(host::parent(packaged)) {
+        let paths = entries.flatten().map(|entry| entry.path());
+        configs.extend(
+            paths.filter(|path| path != packaged && path.extension() == packaged.extension()),
+        );
+    }
+
+    let env_dir =
+        |name, default: &str| PathBuf::from(std::env::var_os(name).unwrap_or(default.into()));
+    let container_configs = [
+        env_dir("ZOO_CONF_DIR", "/conf").join("zoo.cfg"),
+        env_dir("ZOO_DATA_DIR", "/data").join("conf/zoo.cfg"),
+    ];
+    configs.extend(container_configs.into_iter().find(|path| path.exists()));
+    configs
 }
 
 /// The ports for clients in these settings, those of the other members included.
-fn ports(conf: &Path) -> Result<Vec<u16>> {
+fn client_ports(conf: &Path) -> Result<Vec<u16>> {
     let config = zoo_cfg::load(conf)?;
     let lines = zoo_cfg::server_lines(&config)?;
     let mut ports = Vec::new();
     for id in lines.servers.keys().copied().map(Some).chain([None]) {
         // Invalid ports in one instance's file must not hide the other instances.
         let endpoints = config.client_endpoints(&lines, id).unwrap_or_default();
-        ports.extend(endpoints.iter().map(|place| place.port));
+        ports.extend(endpoints.iter().map(|endpoint| endpoint.port));
     }
     Ok(if ports.is_empty() { vec![DEFAULT_PORT] } else { ports })
 }

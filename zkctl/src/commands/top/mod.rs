@@ -59,7 +59,13 @@ pub struct Top {
     #[arg(short = 'n', long, default_value_t = 20, value_name = "N", requires = "view")]
     pub limit: usize,
     /// Refresh interval, such as 2 (seconds) or 500ms
-    #[arg(short = 'i', long, default_value = "1s", value_name = "DURATION", value_parser = crate::base::duration::seconds)]
+    #[arg(
+        short = 'i',
+        long,
+        default_value = "1s",
+        value_name = "DURATION",
+        value_parser = crate::base::duration::seconds
+    )]
     pub interval: f64,
     /// Stop after N refreshes
     #[arg(short = 'c', long, value_name = "N")]
@@ -71,33 +77,34 @@ pub struct Top {
 
 /// One server's statistics at one time.
 pub struct Sample {
-    at: Instant,
+    taken_at: Instant,
     pub status: ServerStatus,
     watches: Option<u64>,
     remark: Option<&'static str>,
     /// Why the server was not reached.
-    unreached: Option<String>,
+    connect_error: Option<String>,
 }
 
 impl Sample {
     fn take(server: &str, limit: Duration) -> Sample {
         let answer = ask(server, "srvr", limit);
         let mut sample = Sample {
-            at: Instant::now(),
+            taken_at: Instant::now(),
             status: ServerStatus::default(),
             watches: None,
             remark: None,
-            unreached: None,
+            connect_error: None,
         };
         match answer {
             Answer::Text(text) => sample.status = ServerStatus::parse(&text),
             Answer::Forbidden => sample.remark = Some("srvr is forbidden"),
             Answer::NotServing => sample.remark = Some("does not serve"),
-            Answer::Unreached(why) => {
+            Answer::Unreached(reason) => {
                 sample.remark = Some("not reached");
-                sample.unreached = Some(why.to_string());
+                sample.connect_error = Some(reason.to_string());
             }
         }
+
         // Only mntr reports watches, and it is often forbidden.
         if sample.remark.is_none()
             && let Answer::Text(text) = ask(server, "mntr", limit)
@@ -107,18 +114,19 @@ impl Sample {
         sample
     }
 
-    fn row(&self, server: &str, before: Option<&Sample>) -> Vec<Value> {
+    fn row(&self, server: &str, previous: Option<&Sample>) -> Vec<Value> {
         let status = &self.status;
         let rate = |counter: fn(&ServerStatus) -> Option<i64>| {
-            let before = before?;
-            let seconds = self.at.duration_since(before.at).as_secs_f64();
-            let count = counter(status)?.checked_sub(counter(&before.status)?)?;
+            let previous = previous?;
+            let seconds = self.taken_at.duration_since(previous.taken_at).as_secs_f64();
+            let count = counter(status)?.checked_sub(counter(&previous.status)?)?;
             // A restart resets the counters, and a new epoch makes the zxid jump.
-            match (count, seconds > 0.0) {
-                (0..=0xffff_ffff, true) => Some((count as f64 / seconds).round() as u64),
-                _ => None,
+            if !(0..=0xffff_ffff).contains(&count) || seconds <= 0.0 {
+                return None;
             }
+            Some((count as f64 / seconds).round() as u64)
         };
+
         let mode = status.mode.map(ServerMode::name).or(self.remark);
         vec![
             json!(server),
@@ -142,17 +150,20 @@ pub fn follow(
     board: &mut Board,
     server: &str,
     limit: Duration,
-    more: impl Fn(Option<&Sample>) -> Vec<Value> + Send + 'static,
+    extra_cells: impl Fn(Option<&Sample>) -> Vec<Value> + Send + 'static,
 ) -> Result<()> {
-    let mut silent = vec![json!(server), json!("no answer")];
-    silent.resize(ON_SCREEN.len(), Value::Null);
-    silent.extend(more(None));
-    let (address, mut before) = (server.to_owned(), None);
-    board.add(server, vec![silent], move || {
+    let mut placeholder = vec![json!(server), json!("no answer")];
+    placeholder.resize(ON_SCREEN.len(), Value::Null);
+    placeholder.extend(extra_cells(None));
+
+    let address = server.to_owned();
+    let mut previous = None;
+    board.add(server, vec![placeholder], move || {
         let sample = Sample::take(&address, limit);
-        let row = [sample.row(&address, before.as_ref()), more(Some(&sample))].concat();
-        let remark = sample.unreached.as_ref().map(|why| format!("{address}: not reached: {why}"));
-        before = Some(sample);
+        let row = [sample.row(&address, previous.as_ref()), extra_cells(Some(&sample))].concat();
+        let remark =
+            sample.connect_error.as_ref().map(|reason| format!("{address}: not reached: {reason}"));
+        previous = Some(sample);
         Found { rows: vec![row], is_unreached: remark.is_some(), remark }
     })
 }
@@ -161,19 +172,24 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     if let Some(view) = args.view {
         return top_view(ctx, args, view);
     }
-    let (servers, limit) = (servers(ctx, args.all)?, limit(ctx));
+    let servers = servers(ctx, args.all)?;
+    let limit = limit(ctx);
     // The session was needed only for the list of members.
     if ctx.cwd.is_none() {
         ctx.close()?;
     }
+
     if is_full_screen(ctx) {
-        let mut board = Board::new(Grid::new(&ON_SCREEN, 0), args.pause());
-        servers.iter().try_for_each(|server| follow(&mut board, server, limit, |_| Vec::new()))?;
+        let mut board = Board::new(Grid::new(&ON_SCREEN, 0), args.refresh_interval());
+        for server in &servers {
+            follow(&mut board, server, limit, |_| Vec::new())?;
+        }
         return show(ctx, args, &mut board);
     }
+
     let is_table = ctx.printer.output == Output::Table;
     let columns = if is_table { ON_SCREEN.map(|(name, _)| name) } else { COLUMNS };
-    let mut before: Vec<Sample> = Vec::new();
+    let mut previous: Vec<Sample> = Vec::new();
     let mut round = 0;
     loop {
         let samples: Vec<Sample> =
@@ -181,12 +197,15 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
         if ctx.go_on().is_err() {
             return Ok(());
         }
-        let rows = samples.iter().enumerate().map(|(at, it)| it.row(&servers[at], before.get(at)));
+        let rows = samples
+            .iter()
+            .enumerate()
+            .map(|(index, sample)| sample.row(&servers[index], previous.get(index)));
         ctx.printer.rows(&columns, rows.collect())?;
         ctx.printer.flush()?;
-        before = samples;
+        previous = samples;
         round += 1;
-        if !goes_on(ctx, args, round) {
+        if !wait_for_next_round(ctx, args, round) {
             return Ok(());
         }
     }
@@ -199,44 +218,50 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
     if ctx.cwd.is_none() {
         ctx.close()?;
     }
+
     let output = ctx.printer.output;
     let mut round = 0;
     loop {
-        let found = view.rows(&clients, output, args.limit);
-        let is_hopeless = round == 0 && found.failures.len() == clients.len();
+        let results = view.rows(&clients, output, args.limit);
+        let all_failed_at_start = round == 0 && results.failures.len() == clients.len();
         round += 1;
         // With a count, the exit code is that of the last round, so each round is printed.
-        if args.count.is_none() && is_full_screen(ctx) && !is_hopeless {
-            return show(ctx, args, &mut board_of(view, clients, args)?);
+        if args.count.is_none() && is_full_screen(ctx) && !all_failed_at_start {
+            return show(ctx, args, &mut view_board(view, clients, args)?);
         }
-        if found.rows.is_empty() && clients.len() == 1 && output == Output::Table && !is_hopeless {
+        if results.rows.is_empty()
+            && clients.len() == 1
+            && output == Output::Table
+            && !all_failed_at_start
+        {
             remark("a member counts only its own clients; run this on each");
         }
         let is_last = args.count.is_none_or(|count| round >= count);
-        match found.print(ctx, view.columns(output)) {
-            printed if is_last || is_hopeless => return printed,
+        match results.print(ctx, view.columns(output)) {
+            printed if is_last || all_failed_at_start => return printed,
             Err(failure) if failure.exit == exit::PIPE => return Err(failure),
             // The server may be back in the next round.
             Err(failure) => complain(&failure.what),
             Ok(()) => {}
         }
-        if !goes_on(ctx, args, round) {
+        if !wait_for_next_round(ctx, args, round) {
             return Ok(());
         }
     }
 }
 
-fn board_of(view: View, clients: Vec<Client>, args: &Top) -> Result<Board> {
-    let ((ranks, sorted_by), limit) = (view.ranks(), args.limit);
+fn view_board(view: View, clients: Vec<Client>, args: &Top) -> Result<Board> {
+    let (ranks, sorted_by) = view.ranks();
+    let limit = args.limit;
     let columns: Vec<Column> =
         view.columns(Output::Table).iter().copied().zip(ranks.iter().copied()).collect();
-    let mut board = Board::new(Grid::new(&columns, sorted_by), args.pause());
+    let mut board = Board::new(Grid::new(&columns, sorted_by), args.refresh_interval());
     for client in clients {
         board.add(&client.address.to_string(), Vec::new(), move || {
-            let mut found = view.rows(std::slice::from_ref(&client), Output::Table, limit);
-            let failure = found.failures.pop().map(|failure| failure.what);
+            let mut results = view.rows(std::slice::from_ref(&client), Output::Table, limit);
+            let failure = results.failures.pop().map(|failure| failure.what);
             let is_unreached = failure.is_some();
-            Found { rows: found.rows, remark: failure.or(found.remarks.pop()), is_unreached }
+            Found { rows: results.rows, remark: failure.or(results.remarks.pop()), is_unreached }
         })?;
     }
     Ok(board)
@@ -259,23 +284,30 @@ fn show(ctx: &mut Context<'_>, args: &Top, board: &mut Board) -> Result<()> {
         if is_last {
             break (lines, size.columns);
         }
+
         lines.resize(inner.rows, Line::default());
-        lines.push(match Screen::has_keys() {
-            true => Line::of_keys(&keys, size.columns),
-            false => Line::of(Tone::Plain, "Ctrl-C quits"),
-        });
+        let footer = if Screen::has_keys() {
+            Line::of_keys(&keys, size.columns)
+        } else {
+            Line::of(Tone::Plain, "Ctrl-C quits")
+        };
+        lines.push(footer);
         screen.draw(&lines, size)?;
         for key in screen.keys()? {
             is_last |= matches!(key, Key::Char('q') | Key::Control('c'));
             board.grid.on_key(key, inner.rows.saturating_sub(1));
         }
     };
+
     drop(screen);
-    last.iter().try_for_each(|line| ctx.printer.line(line.clipped(columns).plain().trim_end()))
+    for line in &last {
+        ctx.printer.line(line.clipped(columns).plain().trim_end())?;
+    }
+    Ok(())
 }
 
 impl Top {
-    fn pause(&self) -> Duration {
+    fn refresh_interval(&self) -> Duration {
         Duration::from_secs_f64(self.interval.clamp(0.05, 3600.0))
     }
 }
@@ -286,11 +318,11 @@ fn is_over(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
 }
 
 /// Waits for the next round; false if there is none.
-fn goes_on(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
+fn wait_for_next_round(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
     if is_over(ctx, args, rounds_done) {
         return false;
     }
-    let interval = args.pause();
+    let interval = args.refresh_interval();
     let next = Instant::now() + interval;
     while Instant::now() < next {
         if ctx.go_on().is_err() {
@@ -307,19 +339,19 @@ mod tests {
 
     #[test]
     fn rates_are_of_the_time_between() {
-        let at = Instant::now();
-        let look = |seconds, text| Sample {
-            at: at + Duration::from_secs(seconds),
+        let start = Instant::now();
+        let sample = |seconds, text| Sample {
+            taken_at: start + Duration::from_secs(seconds),
             status: ServerStatus::parse(text),
             watches: Some(3),
             remark: None,
-            unreached: None,
+            connect_error: None,
         };
-        let before = look(0, "Received: 10\nZxid: 0x5\nMode: leader\n");
-        let after = look(2, "Received: 30\nZxid: 0x9\nMode: leader\n");
+        let before = sample(0, "Received: 10\nZxid: 0x5\nMode: leader\n");
+        let after = sample(2, "Received: 30\nZxid: 0x9\nMode: leader\n");
         let row = after.row("h:1", Some(&before));
         assert_eq!(row[1..5], [json!("leader"), json!(10), Value::Null, json!(2)]);
-        let restarted = look(4, "Received: 1\nZxid: 0x100000001\nMode: leader\n");
+        let restarted = sample(4, "Received: 1\nZxid: 0x100000001\nMode: leader\n");
         let row = restarted.row("h:1", Some(&after));
         assert_eq!(row[2], Value::Null, "it counts from zero");
     }

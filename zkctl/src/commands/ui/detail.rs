@@ -30,10 +30,10 @@ pub fn lines(detail: &Detail, columns: usize) -> Vec<Line> {
             let fields = stat_shown(stat);
             for group in FIELDS {
                 let mut line = Line::default();
-                for key in group
-                    .iter()
-                    .filter(|key| **key != "ephemeralOwner" || stat.ephemeral_owner != 0)
-                {
+                for key in group {
+                    if *key == "ephemeralOwner" && stat.ephemeral_owner == 0 {
+                        continue;
+                    }
                     let text = format!(" {}  ", cell(&fields[*key]));
                     let field = Line::of(Tone::Faint, key).and(Tone::Plain, &text);
                     if line.width() > 0 && line.width() + field.width() > columns + 2 {
@@ -44,37 +44,39 @@ pub fn lines(detail: &Detail, columns: usize) -> Vec<Line> {
                 lines.push(line.trimmed());
             }
         }
-        Err(why) => lines.push(name("stat").and(Tone::Bad, why)),
+        Err(reason) => lines.push(name("stat").and(Tone::Bad, reason)),
     }
+
     match &detail.acl {
         Ok(list) => {
-            let room = columns.saturating_sub(NAME_COLUMNS);
-            for (at, acl) in list.iter().enumerate() {
-                let parts = wrapped(Tone::Plain, &acl_text::entry(acl), room).enumerate();
-                let head = |part| name(if (at, part) == (0, 0) { "ACL" } else { "" });
+            let width = columns.saturating_sub(NAME_COLUMNS);
+            for (index, acl) in list.iter().enumerate() {
+                let parts = wrapped(Tone::Plain, &acl_text::entry(acl), width).enumerate();
+                let head = |part| name(if index == 0 && part == 0 { "ACL" } else { "" });
                 lines.extend(parts.map(|(part, line)| head(part).then(line)));
             }
         }
-        Err(why) => lines.push(name("ACL").and(Tone::Bad, why)),
+        Err(reason) => lines.push(name("ACL").and(Tone::Bad, reason)),
     }
+
     match &detail.data {
         Ok(None) => lines.push(name("data").and(Tone::Plain, "null")),
         Ok(Some(data)) => {
             let size = format!("{} bytes", grouped(data.len() as u64));
             lines.push(name("data").and(Tone::Plain, &size));
-            let text = text_of(data).replace('\t', "    ");
+            let text = format_data(data).replace('\t', "    ");
             lines.extend(text.lines().flat_map(|line| wrapped(Tone::Plain, line, columns)));
             if data.len() > DATA_BYTES_MAX {
                 lines.push(Line::of(Tone::Notice, "the rest is not shown; use zkctl get"));
             }
         }
-        Err(why) => lines.push(name("data").and(Tone::Bad, why)),
+        Err(reason) => lines.push(name("data").and(Tone::Bad, reason)),
     }
     lines
 }
 
 /// Text as it is, and other data as a hex dump.
-fn text_of(data: &[u8]) -> String {
+fn format_data(data: &[u8]) -> String {
     let start = &data[..data.len().min(DATA_BYTES_MAX)];
     match std::str::from_utf8(data) {
         Ok(text) if !text.contains('\0') => String::from_utf8_lossy(start).into_owned(),
@@ -87,10 +89,10 @@ fn wrapped(tone: Tone, text: &str, columns: usize) -> impl Iterator<Item = Line>
     let text = printable(text);
     let mut next = Some(0);
     std::iter::from_fn(move || {
-        let at = next?;
+        let offset = next?;
         // Any character fits into the least width, so each line advances.
-        let part = start_of(&text[at..], columns.max(4));
-        next = Some(at + part.len()).filter(|end| *end < text.len());
+        let part = start_of(&text[offset..], columns.max(4));
+        next = Some(offset + part.len()).filter(|end| *end < text.len());
         Some(Line::of(tone, part))
     })
 }
@@ -101,8 +103,9 @@ mod tests {
 
     #[test]
     fn wrapping_loses_nothing() {
-        let of = |text| wrapped(Tone::Plain, text, 5).map(|line| line.plain()).collect::<Vec<_>>();
-        assert_eq!(of("ab日本語\x1b"), ["ab日", "本語\\", "u001b"]);
-        assert_eq!(of(""), [""]);
+        let wrap =
+            |text| wrapped(Tone::Plain, text, 5).map(|line| line.plain()).collect::<Vec<_>>();
+        assert_eq!(wrap("ab日本語\x1b"), ["ab日", "本語\\", "u001b"]);
+        assert_eq!(wrap(""), [""]);
     }
 }

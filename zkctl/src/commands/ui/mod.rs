@@ -74,6 +74,7 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
         Err(failure) if matches!(failure.exit, exit::TIMEOUT | exit::NO_QUORUM) => None,
         Err(failure) => return Err(failure),
     };
+
     let reader = Reader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
     let mut pages = Pages {
         servers: ctx.target.servers.clone(),
@@ -89,8 +90,9 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
         shows_help: false,
     };
     if conn.is_none() {
-        pages.turn_to(ENSEMBLE)?;
+        pages.switch_to(ENSEMBLE)?;
     }
+
     let mut screen = Screen::open()?;
     loop {
         ctx.go_on()?;
@@ -105,7 +107,7 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
 }
 
 impl Pages {
-    fn turn_to(&mut self, page: usize) -> Result<()> {
+    fn switch_to(&mut self, page: usize) -> Result<()> {
         if page != self.page {
             self.board = match page {
                 SESSIONS => Some(servers::sessions(&self.members, self.limit)?),
@@ -125,9 +127,9 @@ impl Pages {
             key if self.tree.is_typing => self.tree.on_key(key),
             Key::Char('q') => return Ok(false),
             Key::Char('?') => self.shows_help = true,
-            Key::Char(digit @ '1'..='3') => self.turn_to(digit as usize - '1' as usize)?,
-            Key::Tab => self.turn_to((self.page + 1) % PAGES.len())?,
-            Key::BackTab => self.turn_to((self.page + PAGES.len() - 1) % PAGES.len())?,
+            Key::Char(digit @ '1'..='3') => self.switch_to(digit as usize - '1' as usize)?,
+            Key::Tab => self.switch_to((self.page + 1) % PAGES.len())?,
+            Key::BackTab => self.switch_to((self.page + PAGES.len() - 1) % PAGES.len())?,
             key => match &mut self.board {
                 Some(board) => board.grid.on_key(key, size.rows.saturating_sub(3)),
                 None => self.tree.on_key(key),
@@ -156,23 +158,26 @@ impl Pages {
 
     fn heading(&self) -> Line {
         let mut line = Line::default();
-        for (at, name) in PAGES.iter().enumerate() {
-            let count = self.board.as_ref().filter(|_| at == self.page).map(|it| it.grid.count());
-            let count = count.map(|count| format!("({}) ", grouped(count as u64)));
-            let tone = if at == self.page { Tone::Selected } else { Tone::Plain };
-            line = line.and(tone, &format!(" {} {name} {}", at + 1, count.unwrap_or_default()));
+        for (index, name) in PAGES.iter().enumerate() {
+            let is_current = index == self.page;
+            let count = match &self.board {
+                Some(board) if is_current => format!("({}) ", grouped(board.grid.count() as u64)),
+                _ => String::new(),
+            };
+            let tone = if is_current { Tone::Selected } else { Tone::Plain };
+            line = line.and(tone, &format!(" {} {name} {count}", index + 1));
         }
         line.and(Tone::Faint, &format!("  {}  read-only", self.servers))
     }
 
     fn keys(&self) -> Vec<(&'static str, &'static str)> {
-        let always = [("q", "quit"), ("?", "help"), ("Tab", "page")];
-        let of_tree = [("↑↓", "select"), ("→", "open"), ("←", "back"), ("/", "filter")];
+        let common_keys = [("q", "quit"), ("?", "help"), ("Tab", "page")];
+        let tree_keys = [("↑↓", "select"), ("→", "open"), ("←", "back"), ("/", "filter")];
         match &self.board {
             _ if self.shows_help => vec![("Any key", "closes the help")],
-            Some(_) => [always, Grid::KEYS].concat(),
+            Some(_) => [common_keys, Grid::KEYS].concat(),
             None if self.tree.is_typing => vec![("Enter", "keep the filter"), ("Esc", "clear it")],
-            None => [&always[..], &of_tree, &[("Space b", "scroll")]].concat(),
+            None => [&common_keys[..], &tree_keys, &[("Space b", "scroll")]].concat(),
         }
     }
 }

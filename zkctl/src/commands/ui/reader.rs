@@ -68,7 +68,7 @@ pub struct Reader {
 }
 
 /// Separates a server's refusal, which is shown in place, from the lack of an answer.
-fn part<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T>> {
+fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T>> {
     match answer {
         Err(Error::Server(Code::NO_NODE)) => Ok(Err("no such znode".to_owned())),
         Err(Error::Server(Code::NO_AUTH)) => Ok(Err("not permitted; start with --auth".to_owned())),
@@ -84,55 +84,65 @@ impl Reader {
     }
 
     /// Reads what a wish names.
-    pub fn read(&mut self, wish: &Wish) -> Result<Snapshot> {
+    pub fn read(&mut self, request: &Wish) -> Result<Snapshot> {
         let client = match self.client.take() {
             Some(client) => client,
             None => Conn::open(&self.target)?.client().clone(),
         };
-        let read = self.snapshot(&client, wish);
-        if !matches!(read, Err(Error::SessionExpired | Error::Closing)) {
+        let result = self.snapshot(&client, request);
+        if !matches!(result, Err(Error::SessionExpired | Error::Closing)) {
             self.client = Some(client);
         }
-        read.map_err(|error| Failure::of("read", &wish.selected, &error))
+        result.map_err(|error| Failure::of("read", &request.selected, &error))
     }
 
-    fn snapshot(&mut self, client: &Client, wish: &Wish) -> zkclient::Result<Snapshot> {
-        let listing = self.listing(client, &wish.parent)?;
-        let (done, answers) = channel();
-        for name in &wish.visible {
-            let (path, done) = (child(&wish.parent, name), done.clone());
+    fn snapshot(&mut self, client: &Client, request: &Wish) -> zkclient::Result<Snapshot> {
+        let listing = self.listing(client, &request.parent)?;
+
+        let (sender, receiver) = channel();
+        for name in &request.visible {
+            let path = child(&request.parent, name);
+            let sender = sender.clone();
             let key = path.clone();
             // A child without a stat is shown by its name alone. The next call reports a lost session.
-            let _ =
-                client.start(calls::exists(&path, false), move |stat| drop(done.send((key, stat))));
+            let _ = client.start(calls::exists(&path, false), move |stat| {
+                let _ = sender.send((key, stat));
+            });
         }
-        drop(done);
-        let stats = answers.iter().filter_map(|(path, stat)| Some((path, stat.ok()?))).collect();
-        Ok(Snapshot { listing, stats, detail: self.detail(client, &wish.selected)? })
+        drop(sender);
+        let stats = receiver.iter().filter_map(|(path, stat)| Some((path, stat.ok()?))).collect();
+        Ok(Snapshot { listing, stats, detail: self.detail(client, &request.selected)? })
     }
 
     fn listing(&mut self, client: &Client, parent: &str) -> zkclient::Result<Arc<Listing>> {
-        let stat = part(client.exists(parent, false))?;
-        let of_children = |stat: &Part<Stat>| stat.as_ref().ok().map(|s| (s.pzxid, s.aversion));
-        let is_current = |old: &Arc<Listing>| {
-            old.parent == parent && of_children(&old.stat) == of_children(&stat)
+        let stat = split_server_error(client.exists(parent, false))?;
+        let cache_key =
+            |stat: &Part<Stat>| stat.as_ref().ok().map(|stat| (stat.pzxid, stat.aversion));
+        let is_current = |cached: &Arc<Listing>| {
+            cached.parent == parent && cache_key(&cached.stat) == cache_key(&stat)
         };
-        if let Some(old) = self.listing.clone().filter(is_current) {
-            return Ok(old);
+        if let Some(cached) = self.listing.clone().filter(is_current) {
+            return Ok(cached);
         }
-        let mut names = part(client.children(parent, false))?;
-        names.iter_mut().for_each(|names| names.sort_unstable());
+
+        let mut names = split_server_error(client.children(parent, false))?;
+        if let Ok(names) = &mut names {
+            names.sort_unstable();
+        }
         let listing = Listing { parent: parent.to_owned(), names, stat };
         Ok(Arc::clone(self.listing.insert(Arc::new(listing))))
     }
 
     fn detail(&mut self, client: &Client, path: &str) -> zkclient::Result<Arc<Detail>> {
-        let stat = part(client.exists(path, false))?;
-        if let Some(old) = self.detail.clone().filter(|old| old.path == path && old.stat == stat) {
-            return Ok(old);
+        let stat = split_server_error(client.exists(path, false))?;
+        if let Some(cached) =
+            self.detail.clone().filter(|cached| cached.path == path && cached.stat == stat)
+        {
+            return Ok(cached);
         }
-        let acl = part(client.get_acl(path))?.map(|(acl, _)| acl);
-        let data = part(client.get(path, false))?.map(|(data, _)| data);
+
+        let acl = split_server_error(client.get_acl(path))?.map(|(acl, _)| acl);
+        let data = split_server_error(client.get(path, false))?.map(|(data, _)| data);
         let detail = Detail { path: path.to_owned(), stat, acl, data };
         Ok(Arc::clone(self.detail.insert(Arc::new(detail))))
     }

@@ -17,8 +17,8 @@ use crate::session::conn::Conn;
 use crate::session::four_letter::{Answer, Connection, ask, connections, remedy};
 
 /// Pause between two refreshes. `cons` is long on a busy server.
-const ENSEMBLE_PAUSE: Duration = Duration::from_secs(1);
-const SESSIONS_PAUSE: Duration = Duration::from_secs(2);
+const ENSEMBLE_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+const SESSIONS_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The columns of the sessions after the first three, with their fields in `cons`.
 const FIELDS: [(Column, &str); 6] = [
@@ -31,7 +31,7 @@ const FIELDS: [(Column, &str); 6] = [
 ];
 
 /// The columns that the ensemble has after those of `top`.
-const MEMBER: [Column; 4] = [("id", 1), ("voter", 9), ("zxid", 2), ("version", 5)];
+const MEMBER_COLUMNS: [Column; 4] = [("id", 1), ("voter", 9), ("zxid", 2), ("version", 5)];
 
 /// A server.
 pub struct Member {
@@ -44,59 +44,63 @@ pub struct Member {
 pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Member> {
     // Without the configuration the pages are still useful.
     let client = conn.map(|conn| conn.client().clone());
-    let read = crate::base::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
-    let config = read.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
-    let known = survey.members(&config).into_iter().filter_map(|seen| {
-        let voter = if config.servers[&seen.id].observer { "no" } else { "yes" };
-        Some(Member { address: seen.address?, id_and_voter: Some((seen.id, voter)) })
+    let data = crate::base::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
+    let config = data.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
+    let known = survey.members(&config).into_iter().filter_map(|member| {
+        let voter = if config.servers[&member.id].observer { "no" } else { "yes" };
+        Some(Member { address: member.address?, id_and_voter: Some((member.id, voter)) })
     });
     let known: Vec<Member> = known.collect();
-    match known.is_empty() {
-        true => named.iter().map(|to| Member { address: to.clone(), id_and_voter: None }).collect(),
-        false => known,
+    if !known.is_empty() {
+        return known;
     }
+    named.iter().map(|address| Member { address: address.clone(), id_and_voter: None }).collect()
 }
 
 /// The page of the ensemble; `limit` is for one answer.
-pub fn ensemble(members: &[Member], limit: Duration) -> Result<Board> {
-    let columns = [&top::ON_SCREEN[..], &MEMBER].concat();
-    let mut board = Board::new(Grid::new(&columns, 0), ENSEMBLE_PAUSE);
+pub fn ensemble(members: &[Member], timeout: Duration) -> Result<Board> {
+    let columns = [&top::ON_SCREEN[..], &MEMBER_COLUMNS].concat();
+    let mut board = Board::new(Grid::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
     for member in members {
         let (id, voter) = member.id_and_voter.unzip();
-        let more = move |sample: Option<&Sample>| {
-            let zxid = sample.and_then(|it| it.status.zxid).map(|zxid| zxid.to_string());
-            let version = sample.and_then(|it| it.status.version.as_deref()).map(short_version);
+        let extra_cells = move |sample: Option<&Sample>| {
+            let zxid = sample.and_then(|sample| sample.status.zxid).map(|zxid| zxid.to_string());
+            let version =
+                sample.and_then(|sample| sample.status.version.as_deref()).map(short_version);
             vec![json!(id), json!(voter), json!(zxid), json!(version)]
         };
-        top::follow(&mut board, &member.address, limit, more)?;
+        top::follow(&mut board, &member.address, timeout, extra_cells)?;
     }
     Ok(board)
 }
 
 /// The page of the sessions; `limit` is for one answer.
-pub fn sessions(members: &[Member], limit: Duration) -> Result<Board> {
+pub fn sessions(members: &[Member], timeout: Duration) -> Result<Board> {
     let first: [Column; 3] = [("session", 0), ("client", 1), ("server", 3)];
     let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
-    let mut board = Board::new(Grid::new(&columns, 0), SESSIONS_PAUSE);
+    let mut board = Board::new(Grid::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
     for member in members {
         let server = member.address.clone();
-        board.add(&member.address, Vec::new(), move || sessions_of(&server, limit))?;
+        board.add(&member.address, Vec::new(), move || sessions_of(&server, timeout))?;
     }
     Ok(board)
 }
 
-fn sessions_of(server: &str, limit: Duration) -> Found {
-    let (why, is_unreached) = match ask(server, "cons", limit) {
+fn sessions_of(server: &str, timeout: Duration) -> Found {
+    let (reason, is_unreached) = match ask(server, "cons", timeout) {
         Answer::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
         Answer::Text(text) => {
-            let rows = connections(&text).iter().filter_map(|it| row(server, it)).collect();
+            let rows = connections(&text)
+                .iter()
+                .filter_map(|connection| row(server, connection))
+                .collect();
             return Found { rows, ..Found::default() };
         }
         Answer::Forbidden => (remedy("cons"), false),
         Answer::NotServing => ("running, but has no quorum".to_owned(), false),
-        Answer::Unreached(why) => (format!("not reached: {why}"), true),
+        Answer::Unreached(reason) => (format!("not reached: {reason}"), true),
     };
-    Found { rows: Vec::new(), remark: Some(format!("{server}: {why}")), is_unreached }
+    Found { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreached }
 }
 
 /// `None` for a connection without a session.

@@ -14,20 +14,20 @@ use crate::output::style::{Tone, clipped, grouped, padded, width};
 use crate::session::context::{child, join};
 
 /// Pause between two refreshes.
-const PAUSE: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// On a narrower screen the selected znode is shown below the list.
-const BESIDE_COLUMNS_MIN: usize = 72;
+const SIDE_BY_SIDE_COLUMNS_MIN: usize = 72;
 
 /// Most keys that wait for a listing. Further ones are dropped.
-const AHEAD_MAX: usize = 64;
+const PENDING_KEYS_MAX: usize = 64;
 
 /// The state of the page.
 pub struct Tree {
     poller: Poller<Result<Snapshot>>,
-    wish: Arc<Mutex<Wish>>,
+    request: Arc<Mutex<Wish>>,
     /// Why the last refresh failed.
-    trouble: Option<String>,
+    last_error: Option<String>,
     /// The znode whose children are listed.
     parent: String,
     /// Of `parent`; `None` until it has arrived.
@@ -44,31 +44,34 @@ pub struct Tree {
     /// The child to select when the listing arrives.
     came_from: Option<String>,
     /// Keys that were pressed before the listing arrived.
-    ahead: Vec<Key>,
+    pending_keys: Vec<Key>,
     detail: Option<Arc<Detail>>,
     /// The lines of `detail`, and the width that they were made for.
     detail_lines: Option<(usize, Vec<Line>)>,
     first_detail_line: usize,
-    /// The visible rows of the list and of the selected znode.
-    pages: (usize, usize),
+    /// The number of visible rows in the child list.
+    list_page_rows: usize,
+    /// The number of lines by which one key press scrolls the detail pane.
+    detail_page_rows: usize,
 }
 
 impl Tree {
     /// Starts at the children of `parent`.
     pub fn open(mut reader: Reader, parent: String) -> Result<Tree> {
         let first = Wish { parent: parent.clone(), visible: Vec::new(), selected: parent.clone() };
-        let wish = Arc::new(Mutex::new(first));
-        let theirs = Arc::clone(&wish);
-        let poller = Poller::start(PAUSE, move || {
-            let wish = theirs.lock().expect("nothing panics while it holds the wish").clone();
-            let read = reader.read(&wish);
-            let has_answered = read.is_ok();
-            (read, has_answered)
+        let request = Arc::new(Mutex::new(first));
+        let shared_request = Arc::clone(&request);
+        let poller = Poller::start(REFRESH_INTERVAL, move || {
+            let request =
+                shared_request.lock().expect("nothing panics while it holds the wish").clone();
+            let result = reader.read(&request);
+            let has_answered = result.is_ok();
+            (result, has_answered)
         })?;
         Ok(Tree {
             poller,
-            wish,
-            trouble: None,
+            request,
+            last_error: None,
             parent,
             listing: None,
             stats: BTreeMap::new(),
@@ -78,11 +81,12 @@ impl Tree {
             cursor: 0,
             first_row: 0,
             came_from: None,
-            ahead: Vec::new(),
+            pending_keys: Vec::new(),
             detail: None,
             detail_lines: None,
             first_detail_line: 0,
-            pages: (1, 1),
+            list_page_rows: 1,
+            detail_page_rows: 1,
         })
     }
 
@@ -103,16 +107,18 @@ impl Tree {
     fn select(&mut self, name: Option<&str>) {
         let names = self.names();
         let matching: Vec<usize> =
-            (0..names.len()).filter(|at| names[*at].contains(&self.filter)).collect();
-        let row = |name| matching.partition_point(|at| names[*at].as_str() < name) + 1;
+            (0..names.len()).filter(|index| names[*index].contains(&self.filter)).collect();
+        let row = |name| matching.partition_point(|index| names[*index].as_str() < name) + 1;
         self.cursor = name.map_or(0, row).min(matching.len());
         self.matching = matching;
     }
 
     fn go_to(&mut self, parent: String, came_from: Option<String>) {
-        (self.parent, self.came_from, self.listing) = (parent, came_from, None);
+        self.parent = parent;
+        self.came_from = came_from;
+        self.listing = None;
         self.filter.clear();
-        self.ahead.clear();
+        self.pending_keys.clear();
         self.select(None);
     }
 
@@ -130,7 +136,8 @@ impl Tree {
             }
             Key::Enter if self.is_typing => self.is_typing = false,
             Key::Escape => {
-                (self.is_typing, self.filter) = (false, String::new());
+                self.is_typing = false;
+                self.filter.clear();
                 self.select(old.as_deref());
             }
             Key::Char('/') => self.is_typing = true,
@@ -144,13 +151,18 @@ impl Tree {
                 self.go_to(join(&self.parent, ".."), Some(name));
             }
             key if self.listing.is_none() => {
-                self.ahead.extend((self.ahead.len() < AHEAD_MAX).then_some(key));
+                if self.pending_keys.len() < PENDING_KEYS_MAX {
+                    self.pending_keys.push(key);
+                }
             }
-            Key::Char(' ') => self.first_detail_line += self.pages.1,
+            Key::Char(' ') => self.first_detail_line += self.detail_page_rows,
             Key::Char('b') => {
-                self.first_detail_line = self.first_detail_line.saturating_sub(self.pages.1);
+                self.first_detail_line =
+                    self.first_detail_line.saturating_sub(self.detail_page_rows);
             }
-            key => self.cursor = key.moved(self.cursor, self.matching.len() + 1, self.pages.0),
+            key => {
+                self.cursor = key.moved(self.cursor, self.matching.len() + 1, self.list_page_rows);
+            }
         }
     }
 
@@ -160,31 +172,49 @@ impl Tree {
         if listing.parent == self.parent && !is_known {
             let name = self.came_from.take().or_else(|| self.name(self.cursor).cloned());
             let is_first = self.listing.replace(listing).is_none();
-            let first_match = (is_first && !self.filter.is_empty()).then(String::new);
-            self.select(first_match.or(name).as_deref());
-            std::mem::take(&mut self.ahead).into_iter().for_each(|key| self.on_key(key));
+            if is_first && !self.filter.is_empty() {
+                // The empty name sorts first, so this selects the first match.
+                self.select(Some(""));
+            } else {
+                self.select(name.as_deref());
+            }
+            for key in std::mem::take(&mut self.pending_keys) {
+                self.on_key(key);
+            }
         }
+
         self.stats = stats;
         if !self.detail.as_ref().is_some_and(|old| Arc::ptr_eq(old, &detail)) {
             if self.detail.as_ref().is_none_or(|old| old.path != detail.path) {
                 self.first_detail_line = 0;
             }
-            (self.detail, self.detail_lines) = (Some(detail), None);
+            self.detail = Some(detail);
+            self.detail_lines = None;
         }
     }
 
     /// The page with the newest answers. Also asks for what it lacks.
     pub fn lines(&mut self, size: Size) -> Vec<Line> {
-        if let Some(read) = self.poller.take_result() {
-            self.trouble = read.map(|snapshot| self.on_snapshot(snapshot)).err().map(|f| f.what);
+        match self.poller.take_result() {
+            Some(Ok(snapshot)) => {
+                self.on_snapshot(snapshot);
+                self.last_error = None;
+            }
+            Some(Err(failure)) => self.last_error = Some(failure.what),
+            None => {}
         }
+
         let mut lines = vec![self.heading()];
-        let silence =
-            self.poller.silent_s().map(|s| format!("the server has not answered for {s} s"));
-        let troubles = silence.into_iter().chain(self.trouble.clone());
-        lines.extend(troubles.map(|text| Line::of(Tone::Bad, &text)));
+        if let Some(seconds) = self.poller.silent_s() {
+            let message = format!("the server has not answered for {seconds} s");
+            lines.push(Line::of(Tone::Bad, &message));
+        }
+        if let Some(error) = &self.last_error {
+            lines.push(Line::of(Tone::Bad, error));
+        }
+
         let rows = size.rows.saturating_sub(lines.len());
-        if size.columns >= BESIDE_COLUMNS_MIN {
+        if size.columns >= SIDE_BY_SIDE_COLUMNS_MIN {
             let columns = (size.columns * 2 / 5).min(60);
             let list = self.list(Size { columns, rows });
             let detail = self.detail(Size { columns: size.columns - columns - 3, rows });
@@ -196,17 +226,17 @@ impl Tree {
             lines.push(Line::of(Tone::Faint, &"─".repeat(size.columns)));
             lines.extend(self.detail(Size { rows: rows.saturating_sub(above + 1), ..size }));
         }
-        self.ask();
+        self.update_request();
         lines
     }
 
-    fn ask(&self) {
-        let rows = self.first_row..self.first_row + self.pages.0;
+    fn update_request(&self) {
+        let rows = self.first_row..self.first_row + self.list_page_rows;
         let visible = rows.filter_map(|row| self.name(row).cloned()).collect();
         let fresh = Wish { parent: self.parent.clone(), visible, selected: self.selected() };
-        let mut wish = self.wish.lock().expect("nothing panics while it holds the wish");
-        if *wish != fresh {
-            *wish = fresh;
+        let mut request = self.request.lock().expect("nothing panics while it holds the wish");
+        if *request != fresh {
+            *request = fresh;
             self.poller.hurry();
         }
     }
@@ -215,7 +245,7 @@ impl Tree {
         let line = Line::of(Tone::Parent, &self.parent).and(Tone::Plain, "  ");
         let count = match self.listing.as_ref().map(|listing| &listing.names) {
             None => return line.and(Tone::Faint, "reading…"),
-            Some(Err(why)) => return line.and(Tone::Bad, why),
+            Some(Err(reason)) => return line.and(Tone::Bad, reason),
             Some(Ok(names)) if names.len() == 1 => "1 child".to_owned(),
             Some(Ok(names)) => format!("{} children", grouped(names.len() as u64)),
         };
@@ -229,14 +259,18 @@ impl Tree {
 
     /// Exactly `size`.
     fn list(&mut self, size: Size) -> Vec<Line> {
-        self.pages.0 = size.rows.max(1);
-        let last_first = (self.matching.len() + 1).saturating_sub(self.pages.0).min(self.cursor);
-        self.first_row =
-            self.first_row.min(last_first).max((self.cursor + 1).saturating_sub(self.pages.0));
+        self.list_page_rows = size.rows.max(1);
+        // Scroll just far enough to keep the cursor visible.
+        let row_count = self.matching.len() + 1;
+        let first_row_max = row_count.saturating_sub(self.list_page_rows).min(self.cursor);
+        let first_row_min = (self.cursor + 1).saturating_sub(self.list_page_rows);
+        self.first_row = self.first_row.min(first_row_max).max(first_row_min);
+
         let line = |row: usize| {
-            let Some(name) = self.name(row).map(String::as_str).or((row == 0).then_some("."))
-            else {
-                return Line::default().fitted(size.columns);
+            let name = match self.name(row) {
+                Some(name) => name.as_str(),
+                None if row == 0 => ".",
+                None => return Line::default().fitted(size.columns),
             };
             let (tone, note) = match self.stats.get(&child(&self.parent, name)) {
                 Some(stat) if stat.num_children > 0 => {
@@ -245,9 +279,12 @@ impl Tree {
                 Some(stat) if stat.ephemeral_owner != 0 => (Tone::Notice, " ephemeral".to_owned()),
                 _ => (Tone::Plain, String::new()),
             };
-            let room = size.columns.saturating_sub(width(&note));
-            let name =
-                padded(&clipped(&crate::output::printer::printable(name), room), room, false);
+            let name_width = size.columns.saturating_sub(width(&note));
+            let name = padded(
+                &clipped(&crate::output::printer::printable(name), name_width),
+                name_width,
+                false,
+            );
             let tone = if row == self.cursor { Tone::Selected } else { tone };
             Line::of(tone, &(name + &note)).fitted(size.columns)
         };
@@ -257,16 +294,19 @@ impl Tree {
     /// Exactly `size.rows` lines. Until the selected znode has arrived, they show the previous one,
     /// which begins with its own path.
     fn detail(&mut self, size: Size) -> Vec<Line> {
-        self.pages.1 = size.rows.saturating_sub(1).max(1);
+        self.detail_page_rows = size.rows.saturating_sub(1).max(1);
         self.detail_lines.take_if(|(columns, _)| *columns != size.columns);
         let (_, all) = self.detail_lines.get_or_insert_with(|| {
             let lines = self.detail.as_ref().map(|detail| detail::lines(detail, size.columns));
             (size.columns, lines.unwrap_or_default())
         });
+
         self.first_detail_line = self.first_detail_line.min(all.len().saturating_sub(size.rows));
         let rest = &all[self.first_detail_line..];
         let mut lines: Vec<Line> = rest.iter().take(size.rows).cloned().collect();
-        if let Some(last) = lines.last_mut().filter(|_| rest.len() > size.rows) {
+        if rest.len() > size.rows
+            && let Some(last) = lines.last_mut()
+        {
             let more = grouped((rest.len() - size.rows + 1) as u64);
             *last = Line::of(Tone::Notice, &format!("{more} more lines: Space"));
         }
