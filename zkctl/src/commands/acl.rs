@@ -1,4 +1,4 @@
-//! Permissions and identities: acl get and set, whoami, addauth.
+//! The commands for permissions and identities: `acl get`, `acl set`, `whoami` and `addauth`.
 
 use serde_json::{Map, Value, json};
 
@@ -74,7 +74,7 @@ pub fn run(ctx: &mut Context<'_>, command: &AclCommand) -> Result<()> {
     }
 }
 
-/// acl get, getAcl
+/// Runs `acl get`, which zkCli.sh calls `getAcl`.
 pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
@@ -102,7 +102,7 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
     if args.stat { crate::tree::znode::print_stat(ctx, &stat) } else { Ok(()) }
 }
 
-/// acl set, setAcl
+/// Runs `acl set`, which zkCli.sh calls `setAcl`.
 pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let acl = acl_text::parse(&args.acl)?;
@@ -122,7 +122,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     let paths = walk::paths(&conn, &path)?;
     let progress = Progress::start(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
     let mut changed = 0;
-    // Children first: the new ACL may deny this session access.
+    // Update children before their parents, because the new ACL may lock this session out.
     for path in paths.iter().rev() {
         ctx.go_on()?;
         match conn.set_acl(path, &acl, -1) {
@@ -140,7 +140,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     Ok(())
 }
 
-/// whoami
+/// Prints the identities that the server has authenticated for this session.
 pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
     let identities = ctx.conn()?.who_am_i()?;
     if ctx.target.sasl.is_some() && identities.iter().all(|(scheme, _)| scheme != "sasl") {
@@ -150,7 +150,6 @@ pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
     ctx.printer.rows(&["scheme", "user"], rows.collect())
 }
 
-/// addauth
 pub fn add_auth(ctx: &mut Context<'_>, args: &AddAuth) -> Result<()> {
     ctx.conn()?.auth(&args.scheme, args.auth.as_bytes())
 }

@@ -1,4 +1,4 @@
-//! config: prints the configuration of the ensemble.
+//! The `config` command, which prints the ensemble's dynamic configuration.
 
 use serde_json::json;
 use zk_wire::ensemble::Ensemble;
@@ -9,7 +9,7 @@ use crate::ensemble::servers::{CONFIG, parse_config};
 use crate::session::context::Context;
 use crate::tree::znode::print_stat;
 
-/// Prints the configuration as the servers keep it.
+/// Prints the configuration that is stored in `/zookeeper/config`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Config {
     /// Print only the version and the client addresses
@@ -20,7 +20,7 @@ pub struct Config {
     pub stat: bool,
 }
 
-/// The addresses for clients without TLS, where one is named.
+/// Returns the plaintext client address of each member that has one.
 fn client_addresses(config: &Option<Ensemble>) -> Vec<String> {
     let Some(config) = config else { return Vec::new() };
     config.servers.values().filter_map(plain).collect()

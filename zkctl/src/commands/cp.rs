@@ -1,4 +1,4 @@
-//! cp: copies a subtree.
+//! The `cp` command, which copies a subtree.
 
 use crate::base::failure::Result;
 use crate::session::context::Context;

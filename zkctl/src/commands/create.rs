@@ -1,4 +1,4 @@
-//! create: makes a znode.
+//! The `create` command, which creates a znode.
 
 use serde_json::json;
 use zk_wire::Acl;
@@ -64,7 +64,7 @@ impl Create {
 }
 
 pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
-    // The name of a sequential znode may be empty: /a/ gives /a/0000000000.
+    // A sequential znode may have an empty prefix. For example, `/a/` creates `/a/0000000000`.
     let path = match args.path.strip_suffix('/') {
         Some(parent) if args.sequential => format!("{}/", ctx.path(parent)?),
         _ => ctx.path(&args.path)?,
@@ -73,7 +73,7 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
         Some(text) => acl_text::parse(text)?,
         None => Acl::open(),
     };
-    // No data means empty data: many readers do not expect null.
+    // Default to empty data rather than null, which many clients do not expect.
     let data = args.data.read(ctx.cwd.is_some())?.unwrap_or_default();
 
     let conn = ctx.conn()?;

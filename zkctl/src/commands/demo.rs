@@ -1,7 +1,7 @@
-//! demo: a local ensemble for trying things out.
+//! The `demo` commands, which run a local ensemble for experiments.
 //!
-//! Settings, data, logs and process ids are stored in one directory of the user, and reused by the
-//! next `up`. The servers listen on loopback only and need neither root nor systemd.
+//! The configuration, data, logs and process IDs are stored in one per-user directory, which the
+//! next `demo up` reuses. The servers listen only on loopback and need neither root nor systemd.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,20 +19,20 @@ use crate::output::printer::remark;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask_plain};
 
-/// Time limit for a clean shutdown.
+/// How long to wait for a server to shut down cleanly.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Time limit for one answer.
+/// How long to wait for a server to respond to `srvr`.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The ports for TLS and the admin ports lie this far above the client ports, if those are free.
+/// The preferred TLS and admin ports are at these offsets from a server's client port.
 const TLS_PORT_OFFSET: u16 = 100;
 const ADMIN_PORT_OFFSET: u16 = 10_000;
 
-/// The folder of the certificates.
+/// The subdirectory that contains the certificates.
 const TLS_DIR: &str = "tls";
 
-/// Starts, stops and shows an ensemble on this machine.
+/// Manages a demo ensemble on this machine.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DemoCommand {
     /// Start the demo servers, and wait until they are ready
@@ -49,7 +49,7 @@ pub enum DemoCommand {
     Kill(Kill),
 }
 
-/// The directory of a demo.
+/// The option that selects the demo's directory.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DemoDir {
     /// The demo's directory (default: zk-agent/demo in $XDG_STATE_HOME or ~/.local/state)
@@ -83,7 +83,7 @@ pub struct Down {
     pub purge: bool,
 }
 
-/// Kills a server of a demo.
+/// Kills a demo server.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Kill {
     /// The server to kill: leader, follower or a server ID
@@ -92,14 +92,14 @@ pub struct Kill {
     pub dir: DemoDir,
 }
 
-/// One server of a demo.
+/// The directory and addresses of one demo server.
 struct Node {
     id: usize,
     folder: PathBuf,
     address: String,
-    /// The address for TLS.
+    /// The address of the TLS client port.
     secure: Option<String>,
-    /// The URL of its admin port.
+    /// The URL of the admin port.
     admin: Option<String>,
 }
 
@@ -117,7 +117,7 @@ impl DemoDir {
         }
     }
 
-    /// The servers that are configured in the directory.
+    /// Returns the servers that are configured in this directory.
     fn nodes(&self) -> Result<Vec<Node>> {
         let root = self.folder()?;
         let mut nodes = Vec::new();
@@ -151,7 +151,7 @@ impl DemoDir {
     }
 }
 
-/// The settings of the running servers of the demo in the usual directory.
+/// Returns the configuration files of the running servers in the default demo directory.
 pub fn running_configs() -> Vec<PathBuf> {
     let nodes = DemoDir { dir: None }.nodes().unwrap_or_default().into_iter();
     nodes.filter(|node| node.process().is_some()).map(|node| node.folder.join("zoo.cfg")).collect()
@@ -173,20 +173,21 @@ impl Node {
     fn start(&self, agent: &Path) -> Result<()> {
         let mut command = Command::new(agent);
         command.arg("--config").arg(self.folder.join("zoo.cfg")).env_remove("NOTIFY_SOCKET");
-        // The server opens its admin socket there, which only this user and root can use.
+        // The server creates its admin socket in this directory. Only this user and root can use
+        // it.
         command.env("RUNTIME_DIRECTORY", &self.folder);
         let process = Process::start(&mut command, &self.folder.join("log"))?;
         write(&self.folder.join("pid"), &process.line())
     }
 
-    /// The last line of the server's log, for an error.
+    /// Returns the last line of the server's log, for use in an error message.
     fn last_log_line(&self) -> String {
         let text = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
         text.lines().last().unwrap_or("its log is empty").to_owned()
     }
 }
 
-/// The settings of `count` servers, each with its own ports.
+/// Allocates ports for `count` servers and returns the contents of their configuration files.
 fn generate_configs(count: usize, port: u16, has_tls: bool, root: &Path) -> Result<Vec<String>> {
     // Port 0 stands for any free port.
     let mut preferred = Vec::new();
@@ -243,7 +244,7 @@ fn generate_configs(count: usize, port: u16, has_tls: bool, root: &Path) -> Resu
     Ok(configs.collect())
 }
 
-/// Writes the files of a new demo, or compares the options with the existing one.
+/// Creates the files for a new demo. If a demo already exists, checks that it matches the options.
 fn prepare(args: &Up, root: &Path) -> Result<()> {
     let nodes = args.dir.nodes()?;
     if let Some(first) = nodes.first() {
@@ -402,7 +403,7 @@ fn show(ctx: &mut Context<'_>, nodes: &[Node]) -> Result<()> {
 
 fn down(args: &Down) -> Result<()> {
     let nodes = args.dir.nodes()?;
-    // Stop all at once: one by one, each would wait for the others to keep a quorum.
+    // Stop the servers in parallel. Otherwise, each one would wait in order to preserve the quorum.
     std::thread::scope(|scope| {
         for process in nodes.iter().filter_map(Node::process) {
             scope.spawn(move || process.end(SHUTDOWN_TIMEOUT));
@@ -415,7 +416,7 @@ fn down(args: &Down) -> Result<()> {
     }
 
     if args.purge {
-        // Remove only the servers' directories: the parent may contain the user's files.
+        // Remove only the servers' directories, because their parent may contain the user's files.
         for node in &nodes {
             std::fs::remove_dir_all(&node.folder).map_err(|error| of_file(&node.folder, &error))?;
         }

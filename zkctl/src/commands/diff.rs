@@ -1,4 +1,4 @@
-//! diff: compares two subtrees.
+//! The `diff` command, which compares two subtrees.
 
 use serde_json::json;
 

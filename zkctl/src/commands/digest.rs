@@ -1,4 +1,4 @@
-//! digest: prints the id of a user and a password, for ACLs of the scheme `digest` and for `superDigest`.
+//! The `digest` command, which hashes a password for use in `digest` ACLs and `superDigest`.
 
 use serde_json::json;
 use sha1::{Digest as _, Sha1};
@@ -8,7 +8,7 @@ use crate::base::password::{Password, user_name};
 use crate::output::encoding::to_base64;
 use crate::session::context::Context;
 
-/// Prints NAME:HASH, with the servers' default algorithm, SHA-1.
+/// Prints NAME:HASH using SHA-1, the servers' default algorithm.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Digest {
     /// The user name

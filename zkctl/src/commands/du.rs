@@ -1,4 +1,4 @@
-//! du: adds up the znodes and bytes of subtrees.
+//! The `du` command, which shows the znode count and data size of subtrees.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::session::context::Context;
 use crate::tree::listing::start;
 use crate::tree::walk;
 
-/// Adds up the znodes and bytes of each child's subtree, the largest first.
+/// Shows the znode count and data size of each child's subtree, largest first.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Du {
     /// The znode

@@ -1,7 +1,7 @@
-//! edit: changes a znode's data in the user's editor.
+//! The `edit` command, which opens a znode's data in the user's editor.
 //!
-//! The data is written back only if nobody has changed the znode meanwhile. An edit that was not
-//! written stays in its file, whose directory only the user can enter.
+//! The data is written back only if the znode has not changed in the meantime. If it cannot be
+//! written, the edited file is kept in a directory that only the user can access.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::output::printer::remark;
 use crate::session::context::Context;
 use crate::tree::znode::print_stat;
 
-/// Most characters of a znode's name in the name of its file.
+/// The maximum number of characters of the znode's name to use in the file name.
 const NAME_CHARS_MAX: usize = 60;
 
 /// Edits the data of a znode.
@@ -27,7 +27,8 @@ pub struct Edit {
     pub path: String,
 }
 
-/// The file that the editor opens. Its directory is removed with it, unless it is kept.
+/// The temporary file that the editor opens. Its directory is removed on drop unless `is_kept` is
+/// set.
 struct Draft {
     dir: PathBuf,
     file: PathBuf,
@@ -39,7 +40,7 @@ impl Draft {
         let pattern = std::env::temp_dir().join("zkctl-edit-XXXXXX");
         let dir =
             nix::unistd::mkdtemp(&pattern).map_err(|error| of_file(&pattern, &error.into()))?;
-        // Editors choose their mode by the end of the name.
+        // Keep the end of a long name, because editors detect the file type from the extension.
         let name = zk_wire::path::name(znode).chars().rev().take(NAME_CHARS_MAX);
         let sanitize =
             |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
@@ -73,7 +74,7 @@ pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
 
     let mut draft = Draft::create(&path, &data)?;
     let editor_result = run_editor(&editor, &draft.file);
-    // A Ctrl-C in the editor was meant for the editor.
+    // Ignore any Ctrl-C that was pressed while the editor was running.
     interrupt::forget();
 
     let edited = std::fs::read(&draft.file).map_err(|error| {
@@ -96,7 +97,7 @@ pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
     if ctx.printer.json() { print_stat(ctx, &stat) } else { Ok(()) }
 }
 
-/// The editor's command, which may have arguments.
+/// Returns the shell command that starts the user's editor. It may include arguments.
 fn editor() -> Result<String> {
     let from_env = |name: &&str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     match ["VISUAL", "EDITOR"].iter().find_map(from_env) {
@@ -107,7 +108,7 @@ fn editor() -> Result<String> {
 }
 
 fn run_editor(editor: &str, file: &Path) -> Result<()> {
-    // The trap keeps the shell alive at a Ctrl-C that the editor handles.
+    // The trap prevents the shell from exiting on a Ctrl-C that the editor handles.
     let script = format!("trap : INT; {editor} \"$1\"");
     let reason = match Command::new("/bin/sh").args(["-c", &script, "sh"]).arg(file).status() {
         Ok(status) if status.success() => return Ok(()),
@@ -120,7 +121,7 @@ fn run_editor(editor: &str, file: &Path) -> Result<()> {
     Err(Failure::new(exit::FAILED, format!("edit: the editor {editor:?} {reason}")))
 }
 
-/// Most editors end the last line. That newline is dropped if the data had none.
+/// Removes the trailing newline that most editors add, unless the original data also had one.
 fn without_added_newline<'a>(data: &[u8], edited: &'a [u8]) -> &'a [u8] {
     match edited.strip_suffix(b"\n") {
         Some(trimmed) if !data.ends_with(b"\n") => trimmed,

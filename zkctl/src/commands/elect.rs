@@ -1,4 +1,4 @@
-//! elect: runs a command while this session leads.
+//! The `elect` command, which joins an election and runs a command while it is the leader.
 
 use serde_json::json;
 use zkclient::recipes;
@@ -8,10 +8,10 @@ use crate::session::conn::Conn;
 use crate::session::context::Context;
 use crate::tree::holding::{Acquired, hold, own_name, place, wait};
 
-/// Most candidates that `elect --who` counts.
+/// The maximum number of candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
 
-/// Runs a command while leading; ends with its exit code.
+/// Runs a command as the elected leader, and exits with that command's exit code.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Elect {
     /// The election znode, which is created if it does not exist
@@ -41,7 +41,6 @@ pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
     hold(ctx, &conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
 
-/// Prints the current leader.
 fn print_leader(ctx: &mut Context<'_>, conn: &Conn, path: &str) -> Result<()> {
     let root = ctx.path(path)?;
     let recipe = recipes::Election::new(conn.client(), &root);

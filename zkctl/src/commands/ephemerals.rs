@@ -1,4 +1,4 @@
-//! ephemerals: lists ephemeral znodes with their sessions.
+//! The `ephemerals` command, which lists ephemeral znodes and the sessions that own them.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::session::context::Context;
 use crate::tree::listing::start;
 use crate::tree::walk;
 
-/// Lists the ephemerals of all sessions.
+/// Lists the ephemeral znodes of all sessions.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Ephemerals {
     /// The root of the subtree
@@ -19,7 +19,7 @@ pub struct Ephemerals {
     pub session: Option<String>,
 }
 
-/// Parses a session id: hex with or without 0x.
+/// Parses a hexadecimal session ID with an optional `0x` prefix.
 pub fn session_id(text: &str) -> Result<i64> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     u64::from_str_radix(digits, 16).map(|id| id as i64).map_err(|_| {

@@ -1,4 +1,4 @@
-//! export: writes a subtree as JSON lines.
+//! The `export` command, which writes a subtree in JSON Lines format.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
@@ -17,10 +17,10 @@ use crate::session::conn::Conn;
 use crate::session::context::Context;
 use crate::tree::subtree::{INCOMPLETE_LINE, at, check_acl, read, to_json};
 
-/// Bytes that are collected before they are written to standard output.
+/// The number of bytes to buffer before writing to standard output.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// Writes a subtree as JSON lines, one a znode, parents first.
+/// Writes a subtree as one JSON line per znode, with parents before their children.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Export {
     /// The root of the subtree
@@ -37,16 +37,16 @@ pub struct Export {
 }
 
 impl Export {
-    /// The file to write, or `None` for standard output.
+    /// Returns the name of the output file, or `None` for standard output.
     pub fn file_name(&self) -> Option<&str> {
         self.file.as_deref().filter(|name| *name != "-")
     }
 }
 
-/// Ends a failed export on standard output with a line that every import refuses.
+/// Appends a marker to a failed export on standard output, so that `import` will reject it.
 pub fn mark_incomplete(printer: &mut Printer<'_>) {
     if !printer.is_terminal() {
-        // The error that ended the export is the one to report.
+        // Ignore a write error here, so that it does not hide the original error.
         let _ = printer.bytes(format!("{INCOMPLETE_LINE}\n").as_bytes());
     }
 }
@@ -84,7 +84,8 @@ fn export_to_stdout(ctx: &mut Context<'_>, conn: &Conn, root: &str, args: &Expor
         ctx.go_on()?;
         chunk.extend_from_slice(line.as_bytes());
         if chunk.len() >= CHUNK_BYTES {
-            // The end of the object is held back, so that a killed export ends with an invalid line.
+            // Withhold the closing brace. If the process is killed, the output then ends with an
+            // invalid line and cannot be mistaken for a complete export.
             ctx.printer.bytes(chunk.drain(..chunk.len() - "}\n".len()).as_slice())?;
             ctx.printer.flush()?;
         }
@@ -94,7 +95,7 @@ fn export_to_stdout(ctx: &mut Context<'_>, conn: &Conn, root: &str, args: &Expor
     finish_stdout(&mut ctx.printer)
 }
 
-/// Completes an export on standard output, which may be redirected to a file.
+/// Flushes standard output, and syncs it to disk if it is redirected to a file.
 pub fn finish_stdout(printer: &mut Printer<'_>) -> Result<()> {
     printer.flush()?;
     let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
@@ -110,7 +111,7 @@ fn warn_if_world_readable(file: &File, name: &str) {
     }
 }
 
-/// Passes each line of an export to `write`, and prints what the export lacks.
+/// Passes each line of the export to `write`, and warns about anything that could not be exported.
 fn export_lines(
     conn: &Conn,
     root: &str,

@@ -1,4 +1,4 @@
-//! find: lists the znodes with a name, data, kind or size.
+//! The `find` command, which searches for znodes by name, data, kind or size.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::session::context::Context;
 use crate::tree::listing::start;
 use crate::tree::walk::{self, Visit};
 
-/// Finds znodes by name, data, kind or size; all znodes if no condition is given.
+/// Finds znodes by name, data, kind or size. Lists all znodes if no condition is given.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Find {
     /// The root of the subtree
@@ -35,13 +35,13 @@ pub struct Find {
     pub depth: Option<usize>,
 }
 
-/// Whether a name fits a pattern of `*` and `?`.
+/// Returns whether `name` matches a pattern that may contain the wildcards `*` and `?`.
 pub fn matches_glob(pattern: &str, name: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let name: Vec<char> = name.chars().collect();
     let mut pattern_index = 0;
     let mut name_index = 0;
-    // Where to retry when the part after the last star does not match.
+    // The positions to resume from if the part after the last `*` does not match.
     let mut backtrack: Option<(usize, usize)> = None;
     while name_index < name.len() {
         match pattern.get(pattern_index) {

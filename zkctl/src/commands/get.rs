@@ -1,4 +1,4 @@
-//! get: prints the data of znodes, once or after each change.
+//! The `get` command, which prints znode data once or after every change.
 
 use std::io::IsTerminal;
 
@@ -15,7 +15,7 @@ use crate::session::context::Context;
 use crate::session::feed::Feed;
 use crate::tree::znode::print_stat;
 
-/// Prints the data of znodes. A file or a pipe gets the exact bytes of a single znode.
+/// Prints the data of znodes. For a single znode, redirected output contains the exact bytes.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Get {
     /// The znodes
@@ -41,7 +41,8 @@ pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
         };
         let feed = conn.follow(path, AddWatchMode::Persistent)?;
         let result = follow(ctx, &conn, &feed, path, args);
-        // The session of the shell continues. A watch that stays does no harm.
+        // Remove the watch, because the shell's session outlives this command. A failure is
+        // harmless.
         let _ = conn.unfollow(path, AddWatchMode::Persistent, &feed);
         return result;
     }
@@ -61,7 +62,7 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Ge
     let mut printed_zxid = None;
     loop {
         match conn.get(path, false) {
-            // A change of the children is reported too.
+            // The watch also fires when only the children have changed.
             Ok((_, stat)) if printed_zxid == Some(stat.mzxid) => {}
             Ok((data, stat)) => {
                 printed_zxid = Some(stat.mzxid);
@@ -73,7 +74,7 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Ge
             Err(failure) => return Err(failure),
         }
 
-        // A change during a lost connection has no event.
+        // Read again after a reconnect, because changes made while disconnected trigger no event.
         let connections = conn.connections();
         while conn.next_of(feed, SLICE)?.is_none() && conn.connections() == connections {
             ctx.go_on()?;

@@ -1,6 +1,7 @@
-//! import: creates the znodes of an export.
+//! The `import` command, which creates znodes from an export.
 //!
-//! The input is read twice: first it is checked, so that a wrong line changes nothing.
+//! The input is read twice. The first pass only validates it, so that nothing is written if any
+//! line is invalid.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
@@ -19,10 +20,10 @@ use crate::tree::counters::Counters;
 use crate::tree::subtree::{Node, check_acl, from_json};
 use crate::tree::znode::create_parents;
 
-/// Most bytes that are read from a pipe, because they are kept in memory.
+/// The maximum size of piped input, which has to be buffered in memory.
 const PIPE_BYTES_MAX: u64 = 4 << 30;
 
-/// Creates the znodes of an export.
+/// Creates znodes from an export.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Import {
     /// The export file, or - for standard input
@@ -35,7 +36,7 @@ pub struct Import {
     pub how: CopyOptions,
 }
 
-/// Input that can be read again.
+/// An input stream that can be rewound for the second pass.
 trait SeekableInput: BufRead + Seek {}
 
 impl<T: BufRead + Seek> SeekableInput for T {}
@@ -56,7 +57,7 @@ fn open(name: &str) -> std::io::Result<Box<dyn SeekableInput>> {
     Ok(Box::new(Cursor::new(bytes)))
 }
 
-/// Passes each znode of the input to `each`, with the path that it gets.
+/// Calls `visit` with each znode in the input and its destination path.
 fn each_node(
     input: &mut dyn SeekableInput,
     to: Option<&str>,
@@ -95,7 +96,7 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
         if !args.how.no_acl {
             check_acl(&path, &node.acl)?;
         }
-        // An older export of / holds the other servers' own znodes.
+        // An older export of `/` may include the source ensemble's internal `/zookeeper` znodes.
         if root.as_deref() != Some("/") || !is_servers_own(&path) {
             counters.expect(&path);
         }

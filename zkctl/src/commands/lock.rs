@@ -1,4 +1,4 @@
-//! lock: runs a command while this session holds a lock.
+//! The `lock` command, which runs a command while holding a distributed lock.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use crate::session::conn::Conn;
 use crate::session::context::Context;
 use crate::tree::holding::{Acquired, hold, own_name, place, wait};
 
-/// Most contenders that `--who` shows.
+/// The maximum number of contenders that `--who` shows.
 const CONTENDERS_MAX: usize = 1000;
-/// What `--who` shows of the data of each.
+/// The maximum number of bytes of each contender's data that `--who` shows.
 const OWNER_BYTES_MAX: usize = 200;
 
-/// Runs a command while holding a lock; ends with its exit code.
+/// Runs a command while holding a lock, and exits with that command's exit code.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Lock {
     /// The lock znode, which is created if it does not exist
@@ -53,8 +53,10 @@ pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
     hold(ctx, &conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
 }
 
-/// The contenders in their order, each with whether it holds the lock. Readers at the front hold it
-/// together; every library has `read` or `rlock` in their names.
+/// Returns the contenders in queue order, each with a flag that is set if it holds the lock.
+///
+/// Consecutive readers at the front of the queue share the lock. The supported libraries all mark a
+/// reader by putting `read` or `rlock` in its znode's name.
 fn lock_queue(names: Vec<String>) -> Vec<(String, bool)> {
     let number = |name: &str| name.get(name.len().checked_sub(10)?..)?.parse::<u64>().ok();
     let mut queue: Vec<_> =
@@ -66,7 +68,8 @@ fn lock_queue(names: Vec<String>) -> Vec<(String, bool)> {
     queue.into_iter().enumerate().map(|(position, (_, name))| (name, position < holders)).collect()
 }
 
-/// Returns whether kazoo, which by default ignores other names, shares the lock with another library.
+/// Returns whether kazoo and another library are both using the lock. By default, kazoo ignores the
+/// contenders that other libraries create.
 fn mixes_kazoo_with_others(queue: &[(String, bool)]) -> bool {
     let is_kazoo = |name: &str| name.contains("__lock__") || name.contains("__rlock__");
     let count = queue.iter().filter(|(name, _)| is_kazoo(name)).count();
@@ -76,7 +79,7 @@ fn mixes_kazoo_with_others(queue: &[(String, bool)]) -> bool {
 fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
     conn.sync(root)?;
     let queue = match conn.children(root, false) {
-        // The server deletes the znode of a lock that nobody uses.
+        // The server deletes a lock's znode when the lock is no longer in use.
         Err(failure) if failure.is_no_node() => Vec::new(),
         listed => lock_queue(listed?.0),
     };

@@ -1,4 +1,4 @@
-//! log-level: shows or changes how much a running server logs.
+//! The `log-level` command, which shows or changes a running server's log level.
 
 use crate::base::failure::Result;
 use crate::ensemble::admin::client::{Client, Rows};

@@ -1,4 +1,4 @@
-//! ls: lists the children of a znode.
+//! The `ls` command, which lists a znode's children.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::session::context::{Context, child};
 use crate::tree::listing::{long, start};
 use crate::tree::walk::{self, Denied};
 
-/// Stats that `ls -l` asks for at once.
+/// The number of stat requests that `ls -l` sends before it waits for the replies.
 const STAT_BATCH_SIZE: usize = 256;
 
 /// Lists the children of a znode.

@@ -1,4 +1,4 @@
-//! members: lists the members of the ensemble.
+//! The `members` command, which lists the ensemble's members.
 
 use serde_json::json;
 

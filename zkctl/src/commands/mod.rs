@@ -1,6 +1,6 @@
-//! The commands, each in the module that has its name.
+//! The implementations of zkctl's commands, with one module per command.
 //!
-//! `cli/args.rs` lists them, and `cli/dispatch.rs` calls them.
+//! The commands are declared in `cli/args.rs` and dispatched in `cli/dispatch.rs`.
 
 pub mod get;
 pub mod set;

@@ -1,9 +1,14 @@
-//! multi: runs the writes of a file in one transaction.
+//! The `multi` command, which runs the operations in a file as a single transaction.
 //!
-//! A line is one operation: `create PATH [DATA] [-e] [-s] [-c] [-t MS] [--acl ACL]`,
-//! `set PATH DATA [-v N]`, `delete PATH [-v N]`, `check PATH -v N`, words quoted as in a shell; or a
-//! JSON object with `op`, `path`, `data` or `data64`, `version`, `mode`, `ttl`, `acl`. Empty lines
-//! and those that begin with `#` are skipped.
+//! Each line contains one operation, with arguments quoted as in a shell:
+//!
+//! - `create PATH [DATA] [-e] [-s] [-c] [-t MS] [--acl ACL]`
+//! - `set PATH DATA [-v N]`
+//! - `delete PATH [-v N]`
+//! - `check PATH -v N`
+//!
+//! A line can also be a JSON object with the fields `op`, `path`, `data` or `data64`, `version`,
+//! `mode`, `ttl` and `acl`. Empty lines and lines that start with `#` are skipped.
 
 use serde_json::{Value, json};
 use zk_wire::Acl;
@@ -21,7 +26,7 @@ use crate::tree::mode::{mode_in, mode_of};
 use crate::tree::walk::multi_failure;
 use crate::tree::znode::read_file;
 
-/// Runs the operations of a file, all or none.
+/// Runs the operations in a file atomically.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Multi {
     /// A file with one operation per line, or - for standard input
@@ -29,16 +34,12 @@ pub struct Multi {
     pub file: String,
 }
 
-/// One operation with its arguments.
+/// An operation parsed from one line of the input.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
-    /// Create a znode.
     Create { path: String, data: Option<Vec<u8>>, acl: Vec<Acl>, mode: Mode },
-    /// Set the data.
     Set { path: String, data: Option<Vec<u8>>, version: i32 },
-    /// Delete a znode.
     Delete { path: String, version: i32 },
-    /// Fail unless the znode has this version.
     Check { path: String, version: i32 },
 }
 
@@ -178,7 +179,7 @@ fn unknown_operation(verb: &str) -> Failure {
     Failure::usage(format!("unknown operation {verb:?}; use create, set, delete or check"))
 }
 
-/// Reads the lines; an error names the line.
+/// Parses one operation per line. Errors include the line number.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Operation>> {
     let mut operations = Vec::new();
     each_line(bytes, |line| {

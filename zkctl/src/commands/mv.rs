@@ -1,4 +1,4 @@
-//! mv: copies a subtree, and deletes its source.
+//! The `mv` command, which copies a subtree and then deletes the original.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,15 @@ use crate::tree::copy::{
 use crate::tree::subtree::{at, relative};
 use crate::tree::walk;
 
-/// Whether a copy would write into its own source. The sessions may have other addresses and chroots.
+/// Returns whether the copy would write into its own source. The two sessions may be connected to
+/// the same ensemble even if their addresses and chroots differ.
 fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Result<bool> {
     let full_path = |conn: &Conn, path: &str| join("/", &format!("{}/{path}", conn.chroot()));
     let full_source = full_path(from, source);
     let full_target = full_path(to, target);
     let chroot = full_path(to, "/");
-    // A copy above its source reaches the source by the same relative path.
+    // A copy to an ancestor overlaps only if one of the copied paths lands on the source. For
+    // example, moving `/a/b` to `/a` would copy `/a/b/b` to `/a/b`.
     let paths_overlap = is_inside(&full_source, &full_target)
         || is_inside(&full_target, &full_source)
             && from.exists(&at(source, relative(&full_target, &full_source)), false)?.is_some();
@@ -29,7 +31,8 @@ fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Resul
         return Ok(false);
     }
 
-    // Both sessions see this znode. No other ensemble has made it with the same zxid at the same time.
+    // Compare a znode that both sessions can see. If it has the same creation zxid and time in
+    // both, the sessions are connected to the same ensemble.
     let shared = if chroot.len() > full_source.len() { &chroot } else { &full_source };
     let creation = |conn: &Conn| -> Result<_> {
         conn.sync("/")?;
@@ -80,7 +83,8 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let versions: BTreeMap<_, _> =
         nodes.values().map(|node| (at(&source, &node.relative), node.version)).collect();
     let mut changes = differences(ctx, nodes, (&to, &target), false, false)?;
-    // Znodes that the target had before do no harm; those that have left the source would come back.
+    // Extra znodes in the target are harmless if they were there before the copy. If they were
+    // copied and then deleted from the source, the move would bring them back.
     changes.retain(|difference| {
         difference.kind != Kind::Added || counts.written > versions.len() as u64
     });

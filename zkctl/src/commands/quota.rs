@@ -1,8 +1,8 @@
-//! Quotas: how many znodes and bytes a subtree may hold.
+//! The `quota` commands, which limit the number of znodes and bytes in a subtree.
 //!
-//! A quota is two znodes below `/zookeeper/quota`: the limits, which zkctl writes, and the sums,
-//! which the servers maintain. Both hold `count=N,bytes=N`. Hard limits follow after `=;`, a form
-//! that old servers can still read.
+//! A quota is stored in two znodes under `/zookeeper/quota`. zkctl writes the limits to one, and
+//! the servers track the usage in the other. Both contain `count=N,bytes=N`. Hard limits are
+//! appended after `=;`, so that older servers can still parse the text.
 
 use serde_json::{Value, json};
 use zk_wire::Acl;
@@ -13,35 +13,35 @@ use crate::session::conn::Conn;
 use crate::session::context::{Context, child};
 use crate::tree::walk;
 
-/// The root of all quotas.
+/// The znode under which all quotas are stored.
 pub const ROOT: &str = "/zookeeper/quota";
-/// The znode of limits.
+/// The name of the znode that stores a quota's limits.
 pub const LIMITS: &str = "zookeeper_limits";
-/// The znode of sums.
+/// The name of the znode that stores a subtree's current usage.
 pub const SUMS: &str = "zookeeper_stats";
 
-/// The names of the hard limits in the text.
+/// The field names of the hard limits in the znode's data.
 const COUNT_HARD: &str = "countHardLimit";
 const BYTES_HARD: &str = "byteHardLimit";
 
-/// Limits or sums; -1 means no limit.
+/// The limits or the current usage of a subtree. A value of -1 means that there is no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quota {
-    /// Znodes, a soft limit.
+    /// The soft limit on the number of znodes, or their current number.
     pub count: i64,
-    /// Bytes, a soft limit.
+    /// The soft limit on the data size, or the current size.
     pub bytes: i64,
-    /// Other fields by name: the hard limits. Sorted, since they are written so.
+    /// All other fields, including the hard limits. They are written in sorted order.
     pub more: std::collections::BTreeMap<String, i64>,
 }
 
 impl Quota {
-    /// No limits.
+    /// Returns a quota without any limits.
     pub fn none() -> Quota {
         Quota { count: -1, bytes: -1, more: Default::default() }
     }
 
-    /// Parses the text of either znode; a field that is not a number becomes -1.
+    /// Parses the data of a limits or usage znode. A field that is not a number is read as -1.
     pub fn parse(data: &[u8]) -> Quota {
         let mut quota = Quota::none();
         for pair in String::from_utf8_lossy(data).split([',', ';']) {
@@ -60,27 +60,25 @@ impl Quota {
         quota
     }
 
-    /// The hard limit of znodes; -1 is none.
+    /// Returns the hard limit on the number of znodes, or -1 if there is none.
     pub fn count_hard(&self) -> i64 {
         self.more.get(COUNT_HARD).copied().unwrap_or(-1)
     }
 
-    /// The hard limit of bytes; -1 is none.
+    /// Returns the hard limit on the data size, or -1 if there is none.
     pub fn bytes_hard(&self) -> i64 {
         self.more.get(BYTES_HARD).copied().unwrap_or(-1)
     }
 
-    /// Sets the hard limit of znodes.
     pub fn set_count_hard(&mut self, limit: i64) {
         self.more.insert(COUNT_HARD.to_owned(), limit);
     }
 
-    /// Sets the hard limit of bytes.
     pub fn set_bytes_hard(&mut self, limit: i64) {
         self.more.insert(BYTES_HARD.to_owned(), limit);
     }
 
-    /// Takes over the limits that `other` sets.
+    /// Copies the limits that are set in `other`, and leaves the rest unchanged.
     fn merge(&mut self, other: &Quota) {
         let pick = |old: i64, new: i64| if new > -1 { new } else { old };
         self.count = pick(self.count, other.count);
@@ -118,7 +116,7 @@ pub enum QuotaCommand {
     Del(DelQuota),
 }
 
-/// Limits a subtree.
+/// Sets a quota on a subtree.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SetQuota {
     /// Soft limit on the number of znodes, including the root; exceeding it is only logged
@@ -152,14 +150,14 @@ pub struct SetQuota {
     pub path: String,
 }
 
-/// Prints limits and sums.
+/// Prints quota limits and current usage.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ListQuota {
     /// The root of the subtree (default: all quotas)
     pub path: Option<String>,
 }
 
-/// Removes limits; all of them when none is named.
+/// Removes the selected limits, or the entire quota if no limit is selected.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DelQuota {
     /// Remove the soft limit on the number of znodes
@@ -186,12 +184,12 @@ pub fn run(ctx: &mut Context<'_>, command: &QuotaCommand) -> Result<()> {
     }
 }
 
-/// The znode that holds the quota of a path.
+/// Returns the znode under which the quota for `path` is stored.
 pub fn quota_path(path: &str) -> String {
     format!("{ROOT}{}", if path == "/" { "" } else { path })
 }
 
-/// quota set, setquota
+/// Runs `quota set`, which zkCli.sh calls `setquota`.
 pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let mut limits = Quota::none();
@@ -258,7 +256,7 @@ pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
     Ok(warnings)
 }
 
-/// A path above or below that has a quota of its own.
+/// Returns an ancestor or descendant of `path` that already has a quota.
 fn conflicting_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
     for (end, _) in path.match_indices('/').filter(|(end, _)| *end > 0) {
         if conn.exists(&format!("{}/{LIMITS}", quota_path(&path[..end])), false)?.is_some() {
@@ -272,7 +270,7 @@ fn conflicting_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
         .find(|other| child(&quota_path(other), LIMITS) != own))
 }
 
-/// The paths that have a quota, from a znode below [`ROOT`] on.
+/// Returns the paths whose quotas are stored under `base`, which must be inside [`ROOT`].
 fn paths_with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     let walked = walk::visit(conn, base, usize::MAX, |visit| {
@@ -288,7 +286,7 @@ fn paths_with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
     }
 }
 
-/// Limits and sums of a path that has a quota.
+/// Returns the limits and the current usage of a path that has a quota.
 pub fn read(conn: &Conn, path: &str) -> Result<(Quota, Quota)> {
     let base = quota_path(path);
     let limits = conn.get(&child(&base, LIMITS), false)?.0.unwrap_or_default();
@@ -304,7 +302,7 @@ fn explain_missing_quota(path: &str, failure: Failure) -> Failure {
     Failure { what: message, ..failure }
 }
 
-/// quota list, listquota
+/// Runs `quota list`, which zkCli.sh calls `listquota`.
 pub fn list(ctx: &mut Context<'_>, args: &ListQuota) -> Result<()> {
     let conn = ctx.conn()?;
     let paths = match &args.path {
@@ -331,7 +329,7 @@ pub fn list(ctx: &mut Context<'_>, args: &ListQuota) -> Result<()> {
     ctx.printer.rows(&columns, rows)
 }
 
-/// quota del, delquota
+/// Runs `quota del`, which zkCli.sh calls `delquota`.
 pub fn del(ctx: &mut Context<'_>, args: &DelQuota) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let selected = [args.count, args.bytes, args.count_hard, args.bytes_hard];
@@ -339,8 +337,8 @@ pub fn del(ctx: &mut Context<'_>, args: &DelQuota) -> Result<()> {
     remove(&conn, &path, selected).map_err(|failure| explain_missing_quota(&path, failure))
 }
 
-/// Removes the limits of `which` (count, bytes, hard count, hard bytes), or the whole quota when
-/// none is named.
+/// Removes the selected limits, or the entire quota if no limit is selected. The flags are in the
+/// order count, bytes, hard count and hard bytes.
 pub fn remove(conn: &Conn, path: &str, selected: [bool; 4]) -> Result<()> {
     let base = quota_path(path);
     let limits_path = child(&base, LIMITS);
@@ -372,7 +370,7 @@ pub fn remove(conn: &Conn, path: &str, selected: [bool; 4]) -> Result<()> {
     conn.set(&limits_path, Some(limits.to_string().as_bytes()), -1).map(|_| ())
 }
 
-/// Deletes the znodes above a former quota that hold nothing else.
+/// Deletes `base` and its ancestors under [`ROOT`], stopping at the first that still has children.
 fn delete_empty_ancestors(conn: &Conn, base: &str) -> Result<()> {
     let mut path = base;
     while path.len() > ROOT.len() {

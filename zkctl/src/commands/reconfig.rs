@@ -1,4 +1,4 @@
-//! reconfig: changes the members of the ensemble.
+//! The `reconfig` command, which changes the ensemble's membership.
 
 use serde_json::json;
 use zk_wire::request::ReconfigRequest;
@@ -8,7 +8,7 @@ use crate::base::lines::{each_line, file_name};
 use crate::session::context::Context;
 use crate::tree::znode::{print_stat, read_file};
 
-/// Changes the members of the ensemble.
+/// Changes the ensemble's membership.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Reconfig {
     /// Servers to add or change: N=host:port:port:role;port,...

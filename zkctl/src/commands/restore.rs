@@ -1,4 +1,4 @@
-//! restore: gives a standalone server the state of a backup, through its admin port.
+//! The `restore` command, which uploads a backup to a standalone server's admin port.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek, Write};
@@ -14,7 +14,7 @@ use crate::commands::backup::{clients, fields};
 use crate::ensemble::admin::client::Client;
 use crate::session::context::Context;
 
-/// Replaces all data of a standalone server by a backup.
+/// Replaces all data on a standalone server with a backup.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Restore {
     /// The backup to restore: a file from zkctl backup, a directory from zk-agent backup, a
@@ -25,7 +25,10 @@ pub struct Restore {
     pub yes: bool,
 }
 
-/// Checks a backup, because a server counts a refused one for its rate limit. Returns it with its size.
+/// Opens and verifies a backup, and returns it along with its size.
+///
+/// The backup is verified locally because even a rejected upload counts toward the server's rate
+/// limit.
 fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
     let file_error = |error: io::Error| of_file(path, &error);
     let mut verifier = Checked::new(io::sink());
@@ -54,7 +57,8 @@ fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
     ))
 }
 
-/// The snapshot in a folder of `zk-agent backup`. In a server's directory no snapshot has all data.
+/// Returns the snapshot in a directory created by `zk-agent backup`. A server's data directory is
+/// rejected, because its snapshots do not contain the most recent transactions.
 fn snapshot_in(dir: &Path) -> Result<PathBuf> {
     let version_dir = dir.join("version-2");
     let entries = std::fs::read_dir(&version_dir).into_iter().flatten().flatten();

@@ -1,4 +1,4 @@
-//! rm, and what zkCli.sh calls delete and deleteall.
+//! The `rm` command, and its zkCli.sh equivalents `delete` and `deleteall`.
 
 use std::io::{IsTerminal, Write as _};
 
@@ -11,7 +11,7 @@ use crate::session::context::Context;
 use crate::tree::walk;
 use crate::tree::znode::version;
 
-/// `rm -R` asks for confirmation above this many znodes.
+/// By default, `rm -R` asks for confirmation before it deletes more than this many znodes.
 const REMOVE_LIMIT: usize = 100;
 
 /// Deletes znodes.
@@ -46,7 +46,7 @@ pub struct Rm {
     pub dry_run: bool,
 }
 
-/// Deletes a znode without children.
+/// Deletes a znode that has no children.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Delete {
     /// The znode
@@ -105,7 +105,7 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
     failures.end()
 }
 
-/// Asks on the terminal; without one the answer is no.
+/// Asks the user to confirm the deletion. Fails if standard input is not a terminal.
 fn confirm(roots: &[String], count: usize) -> Result<()> {
     let paths = roots.join(" ");
     let unconfirmed = |reason: &str| {

@@ -1,8 +1,9 @@
-//! safe-to-stop: whether an ensemble keeps its quorum, and all it has acknowledged, without a server.
+//! The `safe-to-stop` command, which checks that the ensemble would keep its quorum and all
+//! acknowledged writes if a server stopped.
 //!
-//! Asks the leader through the local socket. Without one, or with Apache's server as the leader, it
-//! asks each voter at its client port. It stops nothing and takes no lock: the caller must not stop
-//! two servers at once.
+//! It gets the leader's view through the local admin socket. If there is no socket, or if the
+//! leader runs ZooKeeper, it queries each voter's client port instead. The command neither stops a
+//! server nor takes a lock, so the caller must avoid stopping two servers at once.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -23,19 +24,19 @@ use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
 
-/// Time for serving members to reach the newest zxid that was seen at the start.
+/// How long to wait for lagging members to reach the highest zxid seen in the first poll.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Time limit for a connection that only shows whether a name leads to a server.
+/// The timeout for checking whether a member can be reached by its host name.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Whether the ensemble keeps its quorum without a server; exit code 10 when not.
+/// Checks whether the ensemble keeps its quorum without a server, and exits with code 10 if not.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SafeToStop {
-    /// The ID of the server to check. Needed if the server cannot report it, for example when it is down
+    /// The ID of the server to check. Needed if the server cannot report it, for example when it is
+    /// down
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
     /// Wait up to this long for the server to become safe to stop, such as 30 (seconds) or 2m
@@ -48,13 +49,13 @@ pub struct SafeToStop {
     pub wait: f64,
 }
 
-/// The result of the check.
+/// The decision on whether a server is safe to stop, and the reasons for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
     pub safe: bool,
     id: Option<i64>,
     mode: Option<ServerMode>,
-    /// The voters that keep serving without the server.
+    /// The voters that would still be serving after the server stops.
     staying: Vec<i64>,
     voters: usize,
     basis: VerdictBasis,
@@ -62,7 +63,7 @@ pub struct Verdict {
     member_faults: Vec<String>,
 }
 
-/// What a verdict is based on.
+/// The main reason for a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum VerdictBasis {
     Standalone,
@@ -70,7 +71,8 @@ enum VerdictBasis {
     Other(String),
 }
 
-/// Who reads a reason. The text for scripts, in JSON and plain output, must not change.
+/// The intended reader of an explanation. The wording for scripts appears in JSON and plain output,
+/// so it must not change.
 #[derive(Clone, Copy)]
 enum ReasonAudience {
     Scripts,
@@ -115,8 +117,9 @@ impl Verdict {
         reason
     }
 
-    /// Names the staying voters that their peers cannot reach. They continue to follow the present
-    /// leader, so they are left out of the quorum only if the stop causes an election.
+    /// Records a fault for each remaining voter that its peers cannot reach. Such a voter keeps
+    /// following the current leader, so it is excluded from the quorum only if stopping the server
+    /// causes an election.
     fn with_reachability(
         mut self,
         membership: &Ensemble,
@@ -148,14 +151,17 @@ impl Verdict {
     }
 }
 
-/// Whether a server that reports `zxid` has reached `goal`. A follower that was synchronised in an
-/// epoch without txns still reports the last zxid of the epoch before.
+/// Returns whether a server that reports `zxid` has reached `goal`.
+///
+/// Until a new epoch has its first transaction, an up-to-date follower still reports the last zxid
+/// of the previous epoch.
 pub fn has(zxid: Zxid, goal: Zxid) -> bool {
     zxid >= goal || goal.counter() == 0
 }
 
-/// Returns the members that serve and have the newest zxid of the first round, and a reason for
-/// each other one. Members that lag are polled for [`CATCH_UP`].
+/// Returns the members that are serving and have reached the highest zxid seen in the first poll,
+/// along with an explanation for each other member. Lagging members are polled again for up to
+/// [`CATCH_UP_TIMEOUT`].
 pub fn staying(survey: &Survey, ensemble: &Ensemble) -> (BTreeSet<i64>, Vec<String>) {
     await_catch_up(survey, ensemble, survey.members(ensemble))
 }
@@ -193,7 +199,7 @@ fn await_catch_up(
     (synced_ids, missing)
 }
 
-/// Decides for a member from the report of a server.
+/// Decides whether member `id` is safe to stop, based on a server's report on the ensemble.
 pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
     let mode = (report.serves && id == report.id).then(|| report.mode_of(id));
     let Some(membership) = &report.list else {
@@ -210,7 +216,7 @@ pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
         None => staying(survey, membership),
     });
 
-    // The client ports may be slow to answer, so they are asked only if an election would follow.
+    // The client ports may be slow to respond, so query them only if an election would follow.
     let causes_election = verdict.safe && report.leader == Some(id) && !verdict.staying.is_empty();
     let members = if causes_election { survey.members(membership) } else { Vec::new() };
     let reachability = PeerReachability::of(&members, Some(report));
@@ -223,7 +229,8 @@ pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
     verdict
 }
 
-/// Decides for the first of `servers`, or for the member `id`, by the client ports.
+/// Decides whether a member is safe to stop by querying the client ports. If `id` is `None`, the
+/// member is the first of `servers`.
 fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Result<Verdict> {
     let survey = Survey::new(ctx)?.near(servers);
     let server = &servers[0];
@@ -272,7 +279,8 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
     Ok(verdict.with_reachability(&ensemble, &PeerReachability::of(&members, None), is_leader))
 }
 
-/// The verdict, and whether it is safe and no reason is left to wait.
+/// Returns the verdict, and a flag that is set if the server can be stopped without further
+/// waiting.
 fn evaluate(
     ctx: &mut Context<'_>,
     args: &SafeToStop,
@@ -293,8 +301,10 @@ fn evaluate(
     Ok((verdict, is_ready))
 }
 
-/// Whether these members can be reached by their names. One that has a new address follows at once, but
-/// nobody could follow it as the next leader while DNS has the old one.
+/// Returns whether all of these members can be reached by their host names.
+///
+/// A member whose IP address has changed can rejoin as a follower immediately. However, it cannot
+/// become the next leader while DNS still returns its old address.
 fn are_reachable_by_name(survey: &Survey, membership: &Ensemble, ids: &[i64]) -> bool {
     let reached = in_parallel(ids, |id| {
         let server = &membership.servers[id];
@@ -302,14 +312,15 @@ fn are_reachable_by_name(survey: &Survey, membership: &Ensemble, ids: &[i64]) ->
             .addresses
             .iter()
             .map(|address| joined(&address.host, &address.election_port.to_string()));
-        // The client port comes first, because a member may log a connection to the other.
+        // Try the client port first, because a member may log connections to its election port.
         let mut addresses = [survey.address_of(server)].into_iter().chain(election);
         addresses.any(|address| connect(&address, CONNECT_TIMEOUT).is_ok())
     });
     !reached.contains(&false)
 }
 
-/// Decides from the members that are up to date, which `ask` returns as [`staying`] does.
+/// Decides whether member `id` is safe to stop. `ask` returns the up-to-date members and the
+/// problems of the other members, and is called only if the decision depends on them.
 pub fn of_member(
     ensemble: &Ensemble,
     id: i64,
@@ -343,14 +354,14 @@ pub fn of_member(
     Verdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
 }
 
-/// Whether a member may be stopped, with the reason. The member is the first of `servers`; if it
-/// does not serve, the others are asked.
+/// Returns whether member `id` is safe to stop, along with the reason. The member must be the first
+/// of `servers`. If it is not serving, the other servers are queried instead.
 pub fn of_id(ctx: &Context<'_>, id: i64, servers: &[String]) -> Result<(bool, String)> {
     let verdict = by_client_ports(ctx, Some(id), servers)?;
     Ok((verdict.safe, verdict.reason()))
 }
 
-/// Whether one server may be stopped, and why or why not.
+/// Returns whether the server at `address` is safe to stop, along with the reason.
 pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
     let verdict = by_client_ports(ctx, None, &[address.to_owned()])?;
     Ok((verdict.safe, verdict.reason()))

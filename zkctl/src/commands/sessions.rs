@@ -1,4 +1,7 @@
-//! sessions: the connected sessions, from the local socket, or else from the words `cons` and `dump`.
+//! The `sessions` command, which lists the connected sessions or ends a session.
+//!
+//! It uses the local admin socket if possible, and otherwise the four-letter words `cons` and
+//! `dump`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,10 +17,10 @@ use crate::output::printer::{Output, cell, complain, hex, printable, remark};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, connections, ephemerals, remedy};
 
-/// The default time limit of `--end`. The server waits for up to 20 seconds before it answers.
+/// The default timeout for `--end`. The server may take up to 20 seconds to respond.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// The columns that describe a connection, each with its name in `cons` and on the admin port.
+/// The columns that describe a connection, with their field names in `cons` and in the admin API.
 const FIELDS: [(&str, &str, &str); 6] = [
     ("timeout_ms", "to", "session_timeout"),
     ("queued", "queued", "outstanding_requests"),
@@ -27,7 +30,7 @@ const FIELDS: [(&str, &str, &str); 6] = [
     ("latency_max_ms", "maxlat", "max_latency"),
 ];
 
-/// Lists the sessions that are connected to the servers of -s.
+/// Lists the sessions that are connected to the servers given by -s.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Sessions {
     /// List the sessions on all members of the ensemble
@@ -39,7 +42,7 @@ pub struct Sessions {
     pub end: Option<String>,
 }
 
-/// Puts the cells of a row, or the names of the columns, in their order.
+/// Arranges a row's cells, or the column names, in display order.
 fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
     let [timeout, rest @ ..] = fields;
     first.into_iter().chain([timeout, ephemerals]).chain(rest).collect()
@@ -113,7 +116,8 @@ fn query_server(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
     }
 }
 
-/// The address of each session, as far as this host's socket and the members tell it.
+/// Returns a map from session ID to client address. It covers only the sessions that the local
+/// admin socket or a reachable member reports.
 pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
     let mut lists = Vec::new();
     if let Ok(Some(client)) = Client::local(ctx) {
@@ -130,7 +134,8 @@ fn end_session(ctx: &mut Context<'_>, id: i64) -> Result<()> {
         Some(client) => vec![client],
         None => Client::each(ctx, false)?,
     };
-    // Any member can do it, and the admin ports of several servers are closed by default.
+    // Any member can end a session. Admin ports are disabled by default, so also try a local
+    // socket.
     if ctx.admin.is_none() && clients.len() > 1 {
         clients
             .extend(servers(ctx, false)?.iter().find_map(|server| Client::local_at(ctx, server)));

@@ -1,4 +1,4 @@
-//! set: replaces the data of a znode.
+//! The `set` command, which replaces a znode's data.
 
 use zk_wire::{Acl, Stat};
 use zkclient::Mode;
@@ -52,7 +52,8 @@ pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
     Ok(())
 }
 
-/// Nobody sees the znode without its data.
+/// Creates the znode with its data in one request, so that no client ever sees it empty. Missing
+/// parents are created first.
 fn create(conn: &Conn, path: &str, data: &[u8]) -> Result<Stat> {
     create_parents(conn, path)?;
     match conn.create(path, Some(data), &Acl::open(), Mode::Persistent) {

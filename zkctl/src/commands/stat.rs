@@ -1,4 +1,4 @@
-//! stat: prints the stat of a znode.
+//! The `stat` command, which prints a znode's metadata.
 
 use serde_json::json;
 

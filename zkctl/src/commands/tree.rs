@@ -1,4 +1,4 @@
-//! tree: shows a subtree.
+//! The `tree` command, which draws the hierarchy of a subtree.
 
 use serde_json::{Map, Value, json};
 
@@ -37,7 +37,7 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
     }
 
     let depth_max = args.depth.unwrap_or(usize::MAX);
-    // For each level above, how many siblings are still to come.
+    // The number of siblings that remain to be printed at each level.
     let mut remaining: Vec<usize> = Vec::new();
     let mut count = 0u64;
     let denied = walk::visit_all(&conn, &path, depth_max, |step| {
@@ -85,8 +85,7 @@ pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
     denied.check("tree")
 }
 
-/// A subtree as nested objects. Recursion is bounded by the depth of the tree, which the length of
-/// paths bounds.
+/// Returns a subtree as nested JSON objects. The maximum path length bounds the recursion depth.
 fn node_json(conn: &Conn, path: &str, args: &Tree, depth: usize) -> Result<Value> {
     let (names, stat) = conn.children(path, false)?;
     let mut object = Map::new();

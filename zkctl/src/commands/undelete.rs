@@ -1,6 +1,8 @@
-//! undelete: creates the znodes of a past subtree that are missing now, through an ordinary session.
+//! The `undelete` command, which recreates deleted znodes from the history using an ordinary
+//! session.
 //!
-//! It never deletes. It is not atomic, but keeps no state: the same command finds what is left to do.
+//! It never deletes anything. It is not atomic, but it keeps no state either, so running the same
+//! command again completes an interrupted run.
 
 use serde_json::{Map, Value, json};
 use zk_wire::Acl;
@@ -23,12 +25,12 @@ use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, is_interim};
 use crate::tree::subtree::{Node, from_json};
 use crate::tree::writer::{Counts, Existing, Writer};
 
-/// Znodes that are compared at once.
+/// The number of znodes to read concurrently for comparison.
 const BATCH_SIZE: usize = 200;
-/// Paths that a warning names.
+/// The maximum number of paths to list in a warning.
 const EXAMPLE_PATHS_MAX: usize = 5;
 
-/// Brings deleted znodes back.
+/// Restores deleted znodes.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
@@ -54,19 +56,22 @@ pub struct Undelete {
     pub source: Source,
 }
 
-/// What a past znode needs.
+/// The result of comparing a past znode with the current tree.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
+    /// The znode no longer exists and will be created.
     Missing,
+    /// The znode has different data or a different ACL, and will be overwritten.
     Overwrite,
-    /// An interrupted undelete has created it, and has not set its final ACL.
+    /// An interrupted run created the znode but did not set its final ACL.
     Unfinished,
-    /// It exists with other data or another ACL, and stays so.
+    /// The znode has different data or a different ACL, and will be left unchanged.
     Differs,
-    /// It exists, and this session may not compare it.
+    /// The znode exists, but this session is not allowed to read it.
     Unreadable,
-    /// It is an ephemeral now, or would be below one.
+    /// The path, or one of its ancestors, now belongs to an ephemeral znode.
     Ephemeral,
+    /// The znode does not need to be restored.
     Intact,
 }
 
@@ -76,12 +81,12 @@ impl Need {
     }
 }
 
-/// A subtree as it was, after the znodes above it.
+/// An earlier state of a subtree, including the ancestors of its root.
 struct Past {
-    /// What `zk-agent history` has found out about the moment.
+    /// The first line from `zk-agent history`, which describes the point in time and the deletions.
     header: Value,
     znodes: Vec<(String, Node, Need)>,
-    /// Znodes that were created again, and would repeat sequence numbers.
+    /// The recreated znodes whose sequence counters are so low that they would reuse numbers.
     low_counters: Vec<String>,
 }
 
@@ -90,7 +95,7 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     let mut past = Past::read(ctx, &root, args)?;
     let conn = ctx.conn()?;
     let mut conn = &*conn;
-    // The znodes of an interrupted run may admit only the login that it used.
+    // Znodes left by an interrupted run may be accessible only to the identity that created them.
     if past.znodes.iter().any(|(_, node, _)| node.acl != Acl::open()) {
         conn = conn.logged_in()?.unwrap_or(conn);
     }
@@ -156,11 +161,13 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     restorable
 }
 
-/// Lets a new session commit a txn that changes nothing, and returns its id. Only the current files of
-/// this ensemble have that txn.
+/// Commits a no-op transaction in a new session, and returns the session's ID.
+///
+/// Finding this transaction in a server's files proves that they are up to date and belong to this
+/// ensemble.
 fn commit_marker_txn(ctx: &Context<'_>) -> Result<i64> {
     let conn = Conn::open(&ctx.target)?;
-    // A local session has no txn of its own. A check is logged even if it fails.
+    // Opening a local session does not log a transaction, but a check does, even if it fails.
     conn.multi(&[Write::Check("/", -1)])?;
     let session = conn.id();
     conn.close()?;
@@ -194,7 +201,8 @@ impl Past {
         Ok(Past { header, znodes, low_counters: Vec::new() })
     }
 
-    /// Finds out what the znodes need. Those above `root` are only created.
+    /// Compares each past znode with the current tree and sets its status. Ancestors of `root` are
+    /// created if they are missing, but are never overwritten.
     fn compare(
         &mut self,
         ctx: &Context<'_>,
@@ -205,7 +213,7 @@ impl Past {
         let start_reads =
             |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
         let is_numbered = root.ends_with(|last: char| last.is_ascii_digit());
-        // The descendants of a znode follow it directly.
+        // Descendants directly follow their ancestor, so only the latest ephemeral znode matters.
         let mut ephemeral: Option<String> = None;
         for batch in self.znodes.chunks_mut(BATCH_SIZE) {
             ctx.go_on()?;
@@ -251,7 +259,7 @@ impl Past {
         Ok(())
     }
 
-    /// The failure to end with, if znodes that are wanted cannot be written.
+    /// Returns an error if some of the requested znodes cannot be restored.
     fn check_restorable(&self, root: &str, overwrites: bool) -> Result<()> {
         let (code, message) =
             match (self.format_count(Need::Unreadable), self.format_count(Need::Ephemeral)) {
@@ -268,7 +276,7 @@ impl Past {
         Err(Failure::new(code, format!("undelete {root}: {message}")))
     }
 
-    /// How many znodes have this need, in words; `None` for none.
+    /// Formats the number of znodes with this status, such as "3 znodes". Returns `None` for zero.
     fn format_count(&self, wanted: Need) -> Option<String> {
         match self.znodes.iter().filter(|(.., status)| *status == wanted).count() {
             0 => None,
@@ -277,7 +285,7 @@ impl Past {
         }
     }
 
-    /// The same with their first paths.
+    /// Formats the number of znodes with this status, followed by the first few paths.
     fn format_with_examples(&self, wanted: Need) -> Option<String> {
         let count = self.format_count(wanted)?;
         let matching = self.znodes.iter().filter(|(.., status)| *status == wanted);
@@ -287,7 +295,7 @@ impl Past {
         Some(format!("{count} ({}{ellipsis})", examples.join(", ")))
     }
 
-    /// Names what the result will lack.
+    /// Returns warnings about anything that will not be restored.
     fn warnings(&self) -> Vec<String> {
         let deletions = &self.header["deletions"];
         let mut warnings = Vec::new();
@@ -366,7 +374,7 @@ impl Past {
         for path in &self.low_counters {
             counters.require(path);
         }
-        // An application may have created a parent again, with a counter below its old children.
+        // An application may have recreated a parent, which resets its sequence counter.
         for (path, node, _) in &self.znodes {
             counters.keep(path, node.counter);
         }
@@ -384,7 +392,8 @@ impl Past {
         let mut writer = Writer::new(conn, existing, true, true, counters);
         let progress = Progress::start(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
 
-        // After a failure, parents keep their first ACL, so that this user can go on below them.
+        // If a write fails, the parents keep their interim ACLs, so that this user can resume
+        // later.
         for (path, node, status) in self.znodes {
             ctx.go_on()?;
             progress.add(1);

@@ -1,7 +1,7 @@
-//! user: the users of SASL and the administrators, in the files of this host's server.
+//! The `user` commands, which manage SASL users and administrators in the local server's files.
 //!
-//! Users are not replicated, so each member needs the command. The server checks the result, and both
-//! files are put back if it refuses.
+//! Users are not replicated, so the commands must be run on each member. Every change is validated
+//! with `zk-agent check-config`, and is rolled back if the check fails.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use crate::base::zoo_cfg;
 use crate::output::printer::remark;
 use crate::session::context::Context;
 
-/// Changes the users of this host's server.
+/// Manages the users of this host's server.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum UserCommand {
     /// Add a user or change a user's password; run this on each member
@@ -33,7 +33,7 @@ pub enum UserCommand {
     List(Conf),
 }
 
-/// The server's settings.
+/// The option that selects the servers' configuration files.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Conf {
     /// The server's configuration file. If this host runs several servers, give one file for each
@@ -41,7 +41,7 @@ pub struct Conf {
     pub conf: Vec<PathBuf>,
 }
 
-/// A user of a server.
+/// The arguments that identify a user on this host's servers.
 #[derive(Clone, Debug, clap::Args)]
 pub struct User {
     /// The user name. Its identity in ACLs is sasl:NAME
@@ -51,7 +51,7 @@ pub struct User {
     pub conf: Conf,
 }
 
-/// A new user or password.
+/// Adds a user or changes a user's password.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Add {
     #[command(flatten)]
@@ -63,7 +63,7 @@ pub struct Add {
     pub password: Password,
 }
 
-/// A `zoo.cfg`, and the file of users that it names or will name.
+/// A server's configuration file and its users file, which may not exist yet.
 #[derive(Clone)]
 struct Files {
     conf: PathBuf,
@@ -89,7 +89,7 @@ impl Files {
         }
 
         let settings = zoo_cfg::read(&conf)?;
-        // The instances of zk-agent@.service share a folder.
+        // The instances of zk-agent@.service share a directory, so each needs its own file name.
         let default_path = if conf.ends_with("zoo.cfg") {
             conf.with_file_name("users")
         } else {
@@ -117,7 +117,7 @@ impl Files {
         Ok(Files { conf, settings, path, lines })
     }
 
-    /// The keys that make a user an administrator.
+    /// Returns the configuration keys that make this user an administrator.
     fn super_keys(&self, name: &str) -> Vec<String> {
         let is_super = |key: &str| key.split('.').next() == Some("superUser");
         let keys =
@@ -152,14 +152,16 @@ impl Files {
         Ok(())
     }
 
-    /// A new file of users is readable by its owner and by the server.
+    /// Creates an empty users file that only its owner and the server can read.
     fn create(&self) -> std::io::Result<()> {
         let access = self.server_group()?.map_or(FileAccess::PRIVATE, FileAccess::Group);
         write_file(&self.path, b"", access, IfExists::Fail)
     }
 
-    /// The group of the data directory's owner, unless that is the caller. The package's unit creates
-    /// the directory only at its first start.
+    /// Returns the group of the data directory's owner, or `None` if the current user is the owner.
+    ///
+    /// The packaged service creates the directory when it first starts. Until then, root uses the
+    /// group of the service account.
     fn server_group(&self) -> std::io::Result<Option<u32>> {
         let data = ServerConfig::of_document(&self.conf, &self.settings).data_dir();
         let data = data.ok().flatten().and_then(|dir| std::fs::metadata(dir).ok());

@@ -1,4 +1,4 @@
-//! wait: waits for one condition of a znode.
+//! The `wait` command, which blocks until a znode meets a condition.
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::commands::watch::SLICE;
@@ -6,7 +6,7 @@ use crate::session::conn::Conn;
 use crate::session::context::Context;
 use crate::session::feed::Feed;
 
-/// Waits until a znode exists, or is gone, or has some data or number of children; or for servers.
+/// Waits for a znode to meet a condition, or for servers to become ready.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Wait {
     /// The znode
@@ -30,7 +30,8 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Whether the condition holds. Leaves a watch, so that the feed reports when to check again.
+    /// Returns whether the condition is met, and sets a watch that notifies `feed` of the next
+    /// change.
     fn is_satisfied(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
         let result = match (&self.data, self.children) {
             (Some(text), _) => conn.get_watched(path, feed).map(|data| data == text.as_bytes()),

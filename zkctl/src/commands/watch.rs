@@ -1,4 +1,5 @@
-//! watch: follows the changes of a subtree. Also zkCli.sh's addWatch and removewatches.
+//! The `watch` command, which streams changes to a subtree, and zkCli.sh's `addWatch` and
+//! `removewatches`.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -14,10 +15,10 @@ use crate::session::conn::Conn;
 use crate::session::context::Context;
 use crate::session::feed::{Event, Feed};
 
-/// Longest wait for an event before checking for an interrupt.
+/// The maximum time to wait for an event before checking for an interrupt.
 pub const SLICE: Duration = Duration::from_millis(200);
 
-/// Follows changes below a znode, line by line, until interrupted.
+/// Prints one line for each change in a subtree, until interrupted.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Watch {
     /// The znode, which does not have to exist yet
@@ -47,7 +48,7 @@ pub struct AddWatch {
     pub mode: String,
 }
 
-/// Removes watches of this session from a znode.
+/// Removes this session's watches from a znode.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RemoveWatches {
     /// The znode
@@ -69,7 +70,7 @@ pub struct RemoveWatches {
     pub all: bool,
 }
 
-/// The name of an event type.
+/// Returns the name that zkctl prints for an event type.
 pub fn kind_name(kind: i32) -> &'static str {
     match kind {
         event::CREATED => "created",
@@ -80,7 +81,7 @@ pub fn kind_name(kind: i32) -> &'static str {
     }
 }
 
-/// One event as a line.
+/// Formats an event as one line of JSON or tab-separated text.
 pub fn event_line(json: bool, event: &Event, data: Option<&[u8]>) -> String {
     let kind = kind_name(event.kind);
     if json {
@@ -113,15 +114,15 @@ pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
         remark(&format!("watching {path}; Ctrl-C stops"));
     }
     let result = follow(ctx, &conn, &feed, args);
-    // In the shell the session continues. Servers before 3.9 cannot remove such a watch, but its
-    // events are dropped anyway.
+    // Remove the watch, because the shell's session outlives this command. This fails on servers
+    // older than 3.9, but the events are discarded anyway.
     if ctx.cwd.is_some() {
         let _ = conn.unfollow(&path, mode, &feed);
     }
     result
 }
 
-/// Reports on standard error when a session loses its server, and when it has one again.
+/// A monitor that reports disconnects and reconnects on standard error.
 struct Presence {
     connects: u64,
     is_disconnected: bool,
@@ -129,7 +130,7 @@ struct Presence {
 
 impl Presence {
     fn report(&mut self, conn: &Conn) {
-        // The count also shows a reconnect between two calls.
+        // The counter reveals a reconnect even if it happened entirely between two calls.
         let connects = conn.client().counters().connects;
         let has_reconnected = connects != self.connects;
         let is_connected = conn.client().state().is_connected();
@@ -167,7 +168,7 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
         seen += 1;
         let has_data = matches!(event.kind, event::CREATED | event::DATA_CHANGED);
         let data = if args.data && has_data {
-            // The znode may have been deleted since.
+            // The znode may have been deleted since the event.
             conn.get(&event.path, false).ok().map(|(data, _)| data.unwrap_or_default())
         } else {
             None
@@ -189,7 +190,6 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
     Ok(())
 }
 
-/// addWatch
 pub fn add_watch(ctx: &mut Context<'_>, args: &AddWatch) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let mode = if args.mode.eq_ignore_ascii_case("PERSISTENT") {
@@ -200,7 +200,6 @@ pub fn add_watch(ctx: &mut Context<'_>, args: &AddWatch) -> Result<()> {
     ctx.conn()?.add_watch(&path, mode)
 }
 
-/// removewatches
 pub fn remove_watches(ctx: &mut Context<'_>, args: &RemoveWatches) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let kind = match (args.children, args.data, args.persistent, args.recursive) {

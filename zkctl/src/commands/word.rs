@@ -1,4 +1,4 @@
-//! word and srvr: send a four-letter word.
+//! The `word` and `srvr` commands, which send a four-letter word to the servers.
 
 use serde_json::json;
 use zk_wire::wording::{is_refusal, printable};
@@ -8,14 +8,14 @@ use crate::ensemble::servers::{limit, servers};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, WORDS, ask, fields, remedy};
 
-/// Sends a four-letter word and prints the answer.
+/// Sends a four-letter word and prints the response.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Word {
     /// The four-letter word, such as srvr, mntr, conf, cons or ruok
     pub word: String,
 }
 
-/// word, srvr
+/// Sends the word to every server. If any of them fail, returns the last error.
 pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
         let message = format!("word: unknown word {:?}; there are {}", args.word, WORDS.join(", "));

@@ -1,28 +1,32 @@
-//! Checks a backup while it passes: its first bytes, and its last checksum, which covers all bytes before.
+//! Verifies a backup while it is streamed, using its magic number and its trailing checksum.
 
 use std::io::{self, Write};
 
 use simd_adler32::Adler32;
 
 const MAGIC: &[u8] = b"ZKSN";
-/// Apache's server may pack a snapshot, by gzip or snappy. Only a server can check those.
+/// The magic numbers of gzip and Snappy, which ZooKeeper may use to compress a snapshot. Only a
+/// server can verify a compressed snapshot.
 const COMPRESSED_MAGICS: [&[u8]; 2] = [b"\x1f\x8b", b"\x82SNA"];
-/// A snapshot ends with a checksum of eight bytes and these.
+/// The final bytes of a snapshot. They follow an eight-byte checksum of all preceding data.
 const END_MARKER: &[u8] = b"\0\0\0\x01/";
 const TRAILER_BYTES: usize = 8 + END_MARKER.len();
-/// First bytes that are kept: enough for a server's error.
+/// The number of leading bytes to keep, which is enough to hold an error response from a server.
 const HEAD_BYTES_MAX: usize = 1024;
 
-/// Passes a snapshot on. The last bytes follow only when they fit, and anything else is not passed on.
+/// A writer that verifies a snapshot while forwarding it to another writer.
+///
+/// It withholds the trailer until `finish` is called, so a damaged snapshot never looks complete.
+/// Input that does not start like a snapshot is discarded.
 pub struct Checked<W> {
     inner: W,
     adler: Adler32,
     tail: Vec<u8>,
-    /// The first bytes.
+    /// The start of the input, up to `HEAD_BYTES_MAX` bytes.
     pub head: Vec<u8>,
-    /// Bytes so far.
+    /// The number of bytes received so far.
     pub bytes: u64,
-    /// The error of `to`, so that a full disk is not taken for a lost connection.
+    /// The inner writer's error, kept so that a full disk is not mistaken for a lost connection.
     pub error: Option<io::Error>,
 }
 
@@ -42,7 +46,8 @@ impl<W: Write> Checked<W> {
         COMPRESSED_MAGICS.iter().any(|magic| self.head.starts_with(magic))
     }
 
-    /// What is wrong with the bytes, once all have been written.
+    /// Returns a description of the problem if the input is not a valid backup. Call this after all
+    /// input has been written.
     pub fn fault(&self) -> Option<&'static str> {
         if self.is_compressed() {
             return None;
@@ -55,7 +60,7 @@ impl<W: Write> Checked<W> {
         (self.tail != trailer).then_some("is damaged or cut off: its checksum does not match")
     }
 
-    /// Writes the last bytes.
+    /// Writes the withheld trailer, then flushes and returns the inner writer.
     pub fn finish(mut self) -> io::Result<W> {
         self.inner.write_all(&self.tail)?;
         self.inner.flush()?;

@@ -1,4 +1,4 @@
-//! backup: saves a server's whole state as one file, through its admin port.
+//! The `backup` command, which downloads a snapshot of all data from a server's admin port.
 
 pub mod checked;
 
@@ -19,7 +19,8 @@ use crate::base::interrupt;
 use crate::ensemble::admin::client::Client;
 use crate::session::context::Context;
 
-/// How long a server may be silent without `--timeout`: it first writes or loads all its data.
+/// How long to wait for a silent server if `--timeout` is not given. The timeout is long because
+/// the server writes or loads all of its data before it responds.
 const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Saves all data of a running server or ensemble.
@@ -29,6 +30,7 @@ pub struct Backup {
     pub file: PathBuf,
 }
 
+/// Returns a client for each admin port, with a timeout that suits a backup or a restore.
 pub fn clients(ctx: &mut Context<'_>) -> Result<Vec<Client>> {
     let limit = ctx.limit.unwrap_or(DEFAULT_IDLE_TIMEOUT);
     Ok(Client::each(ctx, false)?.into_iter().map(|client| client.with_limit(limit)).collect())
@@ -50,8 +52,8 @@ pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
     ctx.printer.record(saved)
 }
 
-/// Downloads to the file `target`, or to standard output. Every member has all data, so the first
-/// one that serves will do.
+/// Downloads a backup to `target`, or to standard output if `target` is `None`. Every member has
+/// all of the data, so this uses the first server that is available.
 fn download_from_any(
     ctx: &mut Context<'_>,
     args: &Backup,
@@ -88,7 +90,7 @@ fn download_from_any(
                 return Ok(fields(&client, &args.file, json!(zxid), bytes));
             }
             (Ok(_), Some(fault)) => invalid_backup_error(&client, &saved.head, fault),
-            // What has gone to standard output cannot be taken back.
+            // Bytes written to standard output cannot be taken back, so do not try another server.
             (Err(failure), _) if target.is_none() && bytes > 0 => return Err(failure),
             (Err(failure), _) => failure,
         };
@@ -99,7 +101,9 @@ fn download_from_any(
     Err(last_failure)
 }
 
-/// A server without a quorum answers with status 200 and an error, as Apache's does.
+/// Returns the error for a successful HTTP response that does not contain a valid backup.
+///
+/// Like ZooKeeper, a server that has no quorum responds with status 200 and an error message.
 fn invalid_backup_error(client: &Client, answer: &[u8], fault: &str) -> Failure {
     let server = &client.address;
     if is_not_serving(&String::from_utf8_lossy(answer)) {
@@ -109,6 +113,7 @@ fn invalid_backup_error(client: &Client, answer: &[u8], fault: &str) -> Failure 
     Failure::new(exit::FAILED, format!("backup: the answer of {server} {fault}; check --admin"))
 }
 
+/// Returns the summary that `backup` and `restore` print.
 pub fn fields(client: &Client, file: &Path, zxid: Value, bytes: u64) -> Map<String, Value> {
     let fields = [
         ("server", json!(client.address.to_string())),

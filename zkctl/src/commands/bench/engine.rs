@@ -1,5 +1,7 @@
-//! The loop that drives the connections. Closed loop: each reply triggers the next request. Open
-//! loop: requests are sent on a schedule.
+//! The event loop that drives the benchmark's connections.
+//!
+//! In a closed loop, each reply triggers the next request. In an open loop, requests are sent on a
+//! fixed schedule.
 //!
 //! An open loop measures latency from the time a request was due, even if it was sent later. A
 //! stall of one second therefore affects all requests of that second (no coordinated omission).
@@ -14,57 +16,57 @@ use zk_wire::Code;
 
 use crate::commands::bench::link::{CHUNK, Done, Link};
 
-/// Largest latency that the histogram records, in ns: an hour.
+/// The highest latency that a histogram can record, which is one hour.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
 
-/// The loop spins when the next request is due within this time: a sleep can end up to 1 ms late.
+/// The loop busy-waits if the next request is due within this time, because a sleep can overshoot
+/// by up to 1 ms.
 const SPIN_THRESHOLD: Duration = Duration::from_micros(1500);
 
-/// Longest sleep, so that an interrupt or the end of the run is noticed.
+/// The maximum time to sleep before checking for an interrupt or the end of the run.
 const SLEEP_MAX: Duration = Duration::from_millis(50);
 
-/// A source of requests.
+/// A generator of benchmark requests.
 pub trait Load {
-    /// Puts the next request on a link; false when there are no more.
+    /// Queues the next request on the connection at `index`. Returns `false` if none are left.
     fn put(&mut self, index: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool;
-    /// Whether this result code counts as success.
+    /// Returns whether this result code counts as a success.
     fn fine(&self, code: Code) -> bool;
 }
 
-/// Rate and duration of a run.
+/// The request rate and duration of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// Most outstanding requests on one link.
+    /// The maximum number of outstanding requests per connection.
     pub depth: usize,
-    /// Requests per second over all links; `None` means a closed loop.
+    /// The number of requests per second across all connections, or `None` for a closed loop.
     pub rate: Option<f64>,
-    /// Time at the start that is not measured.
+    /// How long to run before measuring.
     pub warmup: Duration,
-    /// Measured time after the warm-up; `None` means until the load ends.
+    /// How long to measure after the warm-up, or `None` to run until the workload is exhausted.
     pub measured: Option<Duration>,
-    /// How long to wait for replies after the end.
+    /// How long to wait for outstanding replies at the end of the run.
     pub patience: Duration,
 }
 
-/// Results of one class of requests.
+/// The measurements for one class of requests, such as reads.
 #[derive(Clone, Debug)]
 pub struct Class {
-    /// Latencies in ns.
+    /// The latencies in nanoseconds.
     pub latency: Histogram<u64>,
-    /// Answers within the measured time.
+    /// The number of successful replies received during the measurement period.
     pub answered: u64,
 }
 
-/// Results of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// By class.
+    /// The measurements, indexed by request class.
     pub classes: Vec<Class>,
-    /// The measured time.
+    /// The length of the measurement period.
     pub seconds: f64,
-    /// Counts of error replies by code, and of connection failures by text.
+    /// The number of failed requests for each error code or connection error.
     pub errors: BTreeMap<String, u64>,
-    /// Requests that were due and never sent.
+    /// The number of requests that were scheduled but never sent.
     pub unsent: u64,
 }
 
@@ -79,7 +81,7 @@ impl Outcome {
         }
     }
 
-    /// Adds another thread's results of the same run.
+    /// Merges in the results that another thread collected during the same run.
     pub fn add(&mut self, other: &Outcome) {
         for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
             mine.latency.add(&theirs.latency).expect("the bounds are the same");
@@ -99,15 +101,17 @@ struct Run<'a> {
     pace: Pace,
     start: Instant,
     outcome: Outcome,
-    /// Requests sent so far; in an open loop also the position in the schedule.
+    /// The number of requests sent so far, which is also an open loop's position in its schedule.
     sent: u64,
-    /// The load has no more requests.
+    /// Whether the workload has run out of requests.
     is_exhausted: bool,
-    /// The read buffer of all links.
+    /// The read buffer that all connections share.
     read_buffer: Vec<u8>,
 }
 
-/// Drives links with a load until its end, or until `stop`.
+/// Sends a workload over the connections until the run ends or `stop` is set.
+///
+/// After each read, `on_replies` is called with the number of replies received.
 pub fn run(
     links: &mut [Link],
     load: &mut dyn Load,
@@ -178,14 +182,15 @@ impl Run<'_> {
         self.start.elapsed().as_nanos() as u64
     }
 
-    /// True when no more replies can arrive.
+    /// Returns `true` once no more replies can arrive.
     fn is_finished(&self) -> bool {
         let idle =
             |link: &Link| link.fault.is_some() || (self.is_exhausted && link.pending.is_empty());
         self.links.iter().all(idle)
     }
 
-    /// How long to sleep.
+    /// Returns how long the loop can sleep without missing a scheduled request or the end of the
+    /// run.
     fn poll_timeout(&self, now: Duration, end: Option<Duration>) -> Duration {
         let to_end = end.map_or(SLEEP_MAX, |end| end.saturating_sub(now)).min(SLEEP_MAX);
         let Some(rate) = self.pace.rate else { return to_end };
@@ -197,12 +202,12 @@ impl Run<'_> {
         to_end.min(to_next.saturating_sub(SPIN_THRESHOLD))
     }
 
-    /// When the last request may be due, in ns of the run; `None` for a run without an end.
+    /// Returns the length of the run including the warm-up, or `None` if it has no time limit.
     fn end_ns(&self) -> Option<u64> {
         self.pace.measured.map(|measured| (self.pace.warmup + measured).as_nanos() as u64)
     }
 
-    /// Closed loop: fills a link up to its depth.
+    /// Sends requests until the connection reaches its maximum depth. Does nothing in an open loop.
     fn refill(&mut self, index: usize) {
         if self.pace.rate.is_some() || self.is_exhausted {
             return;
@@ -224,7 +229,8 @@ impl Run<'_> {
         }
     }
 
-    /// Open loop: sends the due requests on links that are below their depth.
+    /// Sends the requests that are due, skipping connections that have reached their maximum depth.
+    /// Does nothing in a closed loop.
     fn send_due(&mut self) {
         let Some(rate) = self.pace.rate else { return };
         let now_ns = self.now_ns();
@@ -290,7 +296,7 @@ impl Run<'_> {
         }
     }
 
-    /// Collects the remaining replies.
+    /// Ends the run and waits for the outstanding replies.
     fn finish(
         &mut self,
         poll: &mut Poll,
@@ -299,7 +305,7 @@ impl Run<'_> {
     ) -> std::io::Result<()> {
         let elapsed = self.start.elapsed();
         if !stop.load(Ordering::Relaxed) {
-            // Requests that became due during the last sleep.
+            // Send the requests that became due during the last sleep.
             self.send_due();
         }
         self.is_exhausted = true;

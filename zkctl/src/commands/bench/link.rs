@@ -1,7 +1,7 @@
-//! One connection of the load generator.
+//! A minimal client connection for the load generator.
 //!
-//! It bypasses the client library, because the generator must be cheaper than the server it
-//! measures: a request is appended to a buffer, and of a reply only the header is checked.
+//! It bypasses the client library, because the generator must use less CPU than the server that it
+//! measures. Requests are appended to a buffer, and only the header of each reply is decoded.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -20,47 +20,44 @@ use crate::session::conn::Target;
 use crate::session::four_letter::{host, open};
 use crate::session::secure;
 
-/// Largest reply, in bytes. A longer one is an error: no benchmark writes that much data.
+/// The maximum reply size. No benchmark writes this much data, so a larger reply is an error.
 const REPLY_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes that one read takes.
+/// The maximum number of bytes to read from a socket at once.
 pub const CHUNK: usize = 64 << 10;
 
-/// An outstanding request.
+/// A request that is waiting for its reply.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
     pub xid: i32,
-    /// Which histogram.
+    /// The index of the histogram that records this request's latency.
     pub class: usize,
-    /// When it was due, in ns since the start of the run.
+    /// The scheduled send time, in nanoseconds since the start of the run.
     pub intended_ns: u64,
 }
 
-/// An answer.
+/// A request together with the result code from its reply.
 #[derive(Clone, Copy, Debug)]
 pub struct Done {
-    /// The request.
     pub sent: Sent,
-    /// The result.
     pub code: Code,
 }
 
-/// A session on a connection.
+/// A non-blocking connection with its own session.
 pub struct Link {
-    /// The non-blocking socket.
     pub stream: mio::net::TcpStream,
     sealed: Option<Box<TlsStream>>,
-    /// Bytes that are still to be written.
+    /// The encoded requests, of which the first `written` bytes have already been sent.
     out: Vec<u8>,
     written: usize,
     input: Vec<u8>,
-    /// Outstanding requests, oldest first.
+    /// The outstanding requests, oldest first.
     pub pending: VecDeque<Sent>,
     next_xid: i32,
     timeout_ms: i32,
-    /// When the last request went out, in ns of the run.
+    /// The time of the last request, in nanoseconds since the start of the run.
     pub sent_ns: u64,
-    /// Why the connection failed.
+    /// The error message, if the connection has failed.
     pub fault: Option<String>,
 }
 
@@ -75,7 +72,7 @@ fn read_handshake_frame(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<
     stream.read_exact(bytes)
 }
 
-/// SASL, with a packet for each token.
+/// Performs the SASL exchange, sending one request for each token.
 fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
     let mut body = Vec::new();
     let mut token = Vec::new();
@@ -107,7 +104,7 @@ fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
 }
 
 impl Link {
-    /// Connects, makes a session and authenticates.
+    /// Connects to a server, opens a session and authenticates.
     pub fn open(address: &str, target: &Target) -> io::Result<Link> {
         let limit = Duration::from_millis(target.call_timeout_ms.max(1));
         let security = secure::security();
@@ -166,7 +163,7 @@ impl Link {
         })
     }
 
-    /// Appends a request; [`Link::flush`] sends it.
+    /// Queues a request. Call [`Self::flush`] to send it.
     pub fn put(
         &mut self,
         op: Op,
@@ -189,7 +186,7 @@ impl Link {
         frame::end(&mut self.out, frame_start);
     }
 
-    /// Keeps the session alive when nothing was sent for long.
+    /// Sends a ping if the connection has been idle for a third of the session timeout.
     pub fn ping_if_due(&mut self, now_ns: u64) {
         let interval_ns = self.timeout_ms as u64 * 1_000_000 / 3;
         if self.fault.is_none() && now_ns.saturating_sub(self.sent_ns) > interval_ns {
@@ -207,7 +204,7 @@ impl Link {
         }
     }
 
-    /// Reads once. Returns the byte count, and whether more may be available.
+    /// Reads from the socket once. Returns the byte count and whether more data may be available.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<(usize, bool)> {
         let Some(sealed) = &mut self.sealed else {
             return self.stream.read(buffer).map(|count| (count, count == buffer.len()));
@@ -216,7 +213,7 @@ impl Link {
         Ok((count, sealed.has_more() || !sealed.is_drained()))
     }
 
-    /// Writes as much as the socket accepts.
+    /// Writes as much queued data as the socket accepts without blocking.
     pub fn flush(&mut self) {
         while self.written < self.out.len() && self.fault.is_none() {
             match self.write() {
@@ -233,12 +230,12 @@ impl Link {
         if let Some(sealed) = &mut self.sealed
             && sealed.owed() > 0
         {
-            // The next read detects a broken socket.
+            // The error can be ignored, because the next read detects a broken socket.
             let _ = sealed.flush(&mut self.stream);
         }
     }
 
-    /// Reads the available replies, through a buffer that all links of a thread share.
+    /// Reads all available replies and appends them to `replies`.
     pub fn receive(&mut self, read_buffer: &mut [u8], replies: &mut Vec<Done>) {
         loop {
             match self.read(read_buffer) {

@@ -1,10 +1,11 @@
-//! bench: a load generator for any server of the ZooKeeper protocol.
+//! The `bench` command, a load generator for any server that speaks the ZooKeeper protocol.
 //!
-//! Closed loop (the default): each connection keeps a fixed number of requests outstanding. This
-//! measures the server's capacity. Open loop (`--rate`): requests are sent on a schedule, and
-//! latency counts from when they were due. This measures the latency that users would see.
+//! By default it runs a closed loop, in which each connection keeps a fixed number of requests
+//! outstanding. This measures the server's capacity. With `--rate` it runs an open loop, which
+//! sends requests on a schedule and measures latency from the scheduled time, as users would
+//! experience it.
 //!
-//! All znodes of a run are below one root, which is deleted at the end, also after Ctrl-C.
+//! A run creates all of its znodes under one parent and deletes them at the end, even after Ctrl-C.
 
 mod link;
 mod engine;
@@ -25,16 +26,16 @@ use engine::{Outcome, Pace};
 use link::Link;
 use plan::{Bulk, Mix, Names};
 
-/// Most connections: each needs a session and a file descriptor.
+/// The maximum number of connections. Each one needs a session and a file descriptor.
 const CONNECTIONS_MAX: i64 = 10_000;
 
-/// Default limit of outstanding requests per connection in an open loop.
+/// The default number of outstanding requests allowed per connection in an open loop.
 const OPEN_LOOP_DEPTH: usize = 1000;
 
-/// Outstanding requests while znodes are prepared and cleaned up.
+/// The number of outstanding requests per connection during setup and cleanup.
 const BULK_DEPTH: usize = 64;
 
-/// What is measured.
+/// The kind of requests that the benchmark sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Kind {
     /// Read random znodes (getData)
@@ -47,7 +48,7 @@ pub enum Kind {
     Create,
 }
 
-/// Measures throughput and latency of the servers, and cleans up.
+/// Measures the servers' throughput and latency.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Bench {
     /// The workload
@@ -143,7 +144,7 @@ fn parse_duration(text: &str) -> std::result::Result<f64, String> {
     }
 }
 
-/// Names of the histograms, by class.
+/// The names of the request classes, each of which has its own histogram.
 const CLASSES: [&str; 3] = ["read", "write", "create"];
 
 fn open_connections(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
@@ -154,7 +155,7 @@ fn open_connections(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
         let index = links.len() % servers.len();
         match Link::open(&servers[index], &ctx.target) {
             Ok(link) => links.push(link),
-            // The other servers get its connections.
+            // Spread this server's share of the connections across the other servers.
             Err(error) if servers.len() > 1 => {
                 eprintln!("zkctl: bench {}: {error}; skipping this server", servers.remove(index));
             }
@@ -175,7 +176,7 @@ fn io_failure(error: std::io::Error) -> Failure {
     Failure::new(exit::FAILED, format!("bench: {error}"))
 }
 
-/// Creates or deletes the znodes of a run, as fast as possible.
+/// Creates or deletes the benchmark's znodes as fast as possible.
 fn run_bulk(
     ctx: &Context<'_>,
     links: &mut [Link],
@@ -202,7 +203,7 @@ fn run_bulk(
     }
 }
 
-/// The measured part, on as many threads as asked.
+/// Runs each workload on its own thread and merges the results.
 fn measure(
     ctx: &Context<'_>,
     args: &Bench,
@@ -283,7 +284,8 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
     ctx.go_on()
 }
 
-/// One connection for cleaning up, also after an interrupt.
+/// Connects to the first reachable server. This ignores interrupts, so that cleanup still works
+/// after Ctrl-C.
 fn open_for_cleanup(ctx: &Context<'_>) -> Result<Vec<Link>> {
     let servers = addresses(&ctx.target.servers)?;
     let mut last_error = None;
@@ -297,12 +299,11 @@ fn open_for_cleanup(ctx: &Context<'_>) -> Result<Vec<Link>> {
 }
 
 impl Bench {
-    /// Znodes that the run makes beforehand.
+    /// Returns the number of znodes to create before measuring.
     fn prepared_znodes(&self) -> u64 {
         if self.kind == Kind::Create { 0 } else { self.znodes.into() }
     }
 
-    /// The percentage of reads.
     fn reads_percent(&self) -> u32 {
         match self.kind {
             Kind::Read => 100,

@@ -1,4 +1,4 @@
-//! The requests of the load generator: the measured mix, and the preparation and clean-up.
+//! The benchmark's workloads, which generate the requests for setup, measurement and cleanup.
 
 use std::ops::Range;
 
@@ -8,35 +8,34 @@ use zk_wire::{Acl, Code, Op};
 use crate::commands::bench::engine::Load;
 use crate::commands::bench::link::Link;
 
-/// Histograms, as in `CLASSES`.
+/// The request classes, as indices into `CLASSES`.
 const READ: usize = 0;
 const WRITE: usize = 1;
 const CREATE: usize = 2;
 
-/// Names of the znodes of a run.
+/// The naming scheme and ACL for the benchmark's znodes.
 pub struct Names {
     root: String,
     acl: Vec<Acl>,
 }
 
 impl Names {
-    /// Names below a root.
     pub fn new(root: &str) -> Names {
         Names { root: root.to_owned(), acl: Acl::open() }
     }
 
-    /// A znode that is made beforehand.
+    /// Returns the path of a znode that is created during setup.
     fn prepared(&self, number: u64) -> String {
         format!("{}/z{number}", self.root)
     }
 
-    /// A znode that the run itself creates: by connection, and its number there.
+    /// Returns the path of a znode that connection `link` creates during the measurement.
     fn created(&self, link: usize, number: u64) -> String {
         format!("{}/c{link}-{number}", self.root)
     }
 }
 
-/// A fast generator (xorshift64*): the choice of znodes need not be unpredictable.
+/// A fast xorshift64* random number generator. The choice of znodes need not be unpredictable.
 struct Random(u64);
 
 impl Random {
@@ -49,21 +48,21 @@ impl Random {
     }
 }
 
-/// The measured load of one thread.
+/// The workload that one thread sends during the measurement.
 pub struct Mix<'a> {
     names: &'a Names,
     links: Range<usize>,
-    /// Paths of the prepared znodes, made once: a request should cost the generator little.
+    /// The paths of the prepared znodes, formatted in advance to keep each request cheap.
     paths: Vec<String>,
     reads_percent: u32,
-    /// The number of creates sent on each link; `None` for other workloads.
+    /// The number of creates sent on each connection, or `None` if the workload creates no znodes.
     counts: Option<Vec<u64>>,
     data: Vec<u8>,
     random: Random,
 }
 
 impl<'a> Mix<'a> {
-    /// The load of the links with these numbers.
+    /// Creates the workload for the connections whose indices are in `links`.
     pub fn new(
         names: &'a Names,
         links: Range<usize>,
@@ -83,7 +82,7 @@ impl<'a> Mix<'a> {
         }
     }
 
-    /// The znodes that may have been created: a count for each link number.
+    /// Returns each connection's index and the number of znodes that it may have created.
     pub fn created(&self) -> Vec<(usize, u64)> {
         match &self.counts {
             Some(counts) => self.links.clone().zip(counts.iter().copied()).collect(),
@@ -123,30 +122,30 @@ impl Load for Mix<'_> {
     }
 }
 
-/// Znodes to make, or to delete.
+/// A workload that creates or deletes all of the benchmark's znodes.
 pub struct Bulk<'a> {
     names: &'a Names,
-    /// Prepared znodes.
+    /// The number of znodes created during setup.
     znodes: u64,
-    /// Created ones.
+    /// Each connection's index and the number of znodes that it created during the measurement.
     created: Vec<(usize, u64)>,
-    /// The data of new znodes; `None` to delete.
+    /// The data to create the znodes with, or `None` to delete them.
     data: Option<&'a [u8]>,
     next: u64,
 }
 
 impl<'a> Bulk<'a> {
-    /// Makes the prepared znodes.
+    /// Returns the setup workload, which creates the znodes that are later read and written.
     pub fn create(names: &'a Names, znodes: u64, data: &'a [u8]) -> Bulk<'a> {
         Bulk { names, znodes, created: Vec::new(), data: Some(data), next: 0 }
     }
 
-    /// Deletes everything.
+    /// Returns the cleanup workload, which deletes the znodes from both setup and measurement.
     pub fn delete(names: &'a Names, znodes: u64, created: Vec<(usize, u64)>) -> Bulk<'a> {
         Bulk { names, znodes, created, data: None, next: 0 }
     }
 
-    /// The number of znodes.
+    /// Returns the number of znodes to create or delete.
     pub fn total(&self) -> u64 {
         self.znodes + self.created.iter().map(|(_, count)| count).sum::<u64>()
     }

@@ -1,12 +1,12 @@
-//! The file of contexts: its place, its format, and changes that keep its comments.
+//! Locates, parses and saves the contexts file. Edits preserve the user's comments.
 //!
 //!     current = prod
 //!     [prod]
 //!     servers = zk1:2281,zk2:2281
 //!     ca = prod/ca.pem
 //!
-//! A line that could be misread is an error, so that no command reaches the wrong ensemble. Errors
-//! never repeat a value: it may be a password.
+//! An ambiguous line is an error, so that a command never reaches the wrong ensemble. Error
+//! messages do not quote values, which may be passwords.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -18,20 +18,19 @@ use crate::base::host::of_file;
 use crate::base::suggest::nearest;
 use crate::session::conn::addresses;
 
-/// Largest file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The variable that names the file.
+/// The environment variable that overrides the file's location.
 const PATH_VARIABLE: &str = "ZKCTL_CONFIG";
 
 /// The type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Passed on as it is.
+    /// Text that is passed on unchanged.
     Text,
-    /// The path of a file.
+    /// A file path.
     Path,
-    /// `true` or `false`.
+    /// Either `true` or `false`.
     Switch,
 }
 
@@ -56,47 +55,47 @@ pub const KEYS: [(&str, Kind); 17] = [
     ("service", Kind::Text),
 ];
 
-/// A key with its value.
+/// A `key = value` line.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// One of [`KEYS`], or `current`.
     pub key: String,
-    /// Without quotes.
+    /// The value without any surrounding quotes.
     pub value: String,
-    /// The index in [`File::lines`].
+    /// The zero-based line number in the file.
     pub line_index: usize,
 }
 
-/// A context.
+/// A `[name]` heading and its entries, which together define one context.
 #[derive(Clone, Debug)]
 pub struct Section {
-    /// Unique in the file.
+    /// The context's name, which is unique within the file.
     pub name: String,
-    /// The index of the heading in [`File::lines`].
+    /// The zero-based line number of the heading.
     pub line_index: usize,
-    /// One of them is `servers`.
+    /// The context's options, which always include `servers`.
     pub entries: Vec<Entry>,
 }
 
-/// A parsed file.
+/// A parsed contexts file.
 #[derive(Clone, Debug, Default)]
 pub struct File {
-    /// Where it is, or would be.
+    /// The path of the file, which may not exist yet.
     pub path: PathBuf,
-    /// The text.
+    /// The original lines, including comments.
     pub lines: Vec<String>,
-    /// The context of commands that name none.
+    /// The entry that selects the default context.
     pub current: Option<Entry>,
-    /// In the order of the file.
+    /// The contexts in the order in which they appear.
     pub sections: Vec<Section>,
 }
 
-/// A variable that is set and not empty.
+/// Returns the path in an environment variable, unless the variable is unset or empty.
 fn path_from_env(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
-/// The place of the file; `None` for a user without a home.
+/// Returns the path of the contexts file, or `None` if the user has no home directory.
 fn file_path() -> Option<PathBuf> {
     if let Some(path) = path_from_env(PATH_VARIABLE) {
         return Some(path);
@@ -108,13 +107,13 @@ fn file_path() -> Option<PathBuf> {
     Some(config_dir.join("zkctl/contexts"))
 }
 
-/// Whether a file exists or was named.
+/// Returns whether the contexts file exists or has been specified in the environment.
 pub fn is_expected() -> bool {
     path_from_env(PATH_VARIABLE).is_some()
         || file_path().is_some_and(|path| path.symlink_metadata().is_ok())
 }
 
-/// The type of a key, or the message for an unknown one.
+/// Returns the type of a key's value, or an error message if the key is unknown.
 pub fn kind_of(key: &str) -> std::result::Result<Kind, String> {
     let names = KEYS.map(|(name, _)| name);
     let known = KEYS.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
@@ -124,7 +123,6 @@ pub fn kind_of(key: &str) -> std::result::Result<Kind, String> {
     })
 }
 
-/// Checks the name of a context.
 pub fn check_name(name: &str) -> std::result::Result<(), String> {
     if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)) {
         return Err("a context's name consists of letters, digits, '-', '_' and '.'".to_owned());
@@ -132,7 +130,7 @@ pub fn check_name(name: &str) -> std::result::Result<(), String> {
     Ok(())
 }
 
-/// Checks the value of a key.
+/// Checks that `key` is known and that `value` is valid for it.
 pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
     let checked = match (key, kind_of(key)?) {
         _ if value.trim().is_empty() => Err("the value is empty".to_owned()),
@@ -148,7 +146,7 @@ pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
     checked.map_err(|reason| format!("{key}: {reason}"))
 }
 
-/// The line for a key.
+/// Formats a `key = value` line, quoting the value if necessary.
 pub fn line_of(key: &str, value: &str) -> String {
     if unquoted(value.trim()) == Ok(value) {
         format!("{key} = {value}")
@@ -158,7 +156,7 @@ pub fn line_of(key: &str, value: &str) -> String {
 }
 
 impl File {
-    /// Reads the user's file. A missing one is empty if `may_lack`.
+    /// Reads the user's contexts file. With `allow_missing`, a missing file is treated as empty.
     pub fn load(allow_missing: bool) -> Result<File> {
         let no_home =
             || Failure::usage(format!("contexts: HOME is not set; set it or {PATH_VARIABLE}"));
@@ -183,7 +181,7 @@ impl File {
         }
     }
 
-    /// Parses a file's text.
+    /// Parses the contents of the file at `path`. Errors include the line number.
     pub fn parse(path: &Path, text: &str) -> Result<File> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let lines = text.lines().map(str::to_owned).collect();
@@ -248,7 +246,7 @@ impl File {
         }
     }
 
-    /// The context of a name.
+    /// Looks up a context by name. If it does not exist, the error suggests a similar name.
     pub fn section(&self, name: &str) -> Result<&Section> {
         self.sections.iter().find(|section| section.name == name).ok_or_else(|| {
             let remedy = match nearest(name, self.sections.iter().map(|section| &*section.name)) {
@@ -259,7 +257,7 @@ impl File {
         })
     }
 
-    /// A path of the file, which may begin with `~/` or be relative to the file's directory.
+    /// Expands a leading `~/`, and resolves a relative path against this file's directory.
     pub fn resolve(&self, path: &str) -> String {
         let resolved = match (path.strip_prefix("~/"), path_from_env("HOME")) {
             (Some(rest), Some(home)) => home.join(rest),
@@ -268,11 +266,11 @@ impl File {
         resolved.to_string_lossy().into_owned()
     }
 
-    /// Replaces the file atomically by `lines`, readable only by its owner.
+    /// Atomically replaces the file's contents with `lines`. Only the owner can read the new file.
     pub fn save(&self, lines: &[String]) -> Result<()> {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
         File::parse(&self.path, &text)?;
-        // A link to the file stays a link.
+        // If the path is a symbolic link, replace its target and keep the link.
         let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         create_dirs(parent(&path), 0o700)
             .and_then(|()| {
@@ -283,18 +281,18 @@ impl File {
 }
 
 impl Section {
-    /// The first entry of a key.
+    /// Returns the first entry with this key.
     pub fn get(&self, key: &str) -> Option<&Entry> {
         self.entries.iter().find(|entry| entry.key == key)
     }
 
-    /// The index of the line after the last entry.
+    /// Returns the index of the line after the last entry.
     pub fn end(&self) -> usize {
         self.entries.last().map_or(self.line_index, |entry| entry.line_index) + 1
     }
 }
 
-/// UTF-8, or UTF-16 with a byte order mark.
+/// Decodes the file as UTF-8, or as UTF-16 if it starts with a UTF-16 byte order mark.
 fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = rest.chunks(2).map(|pair| pair.try_into().ok().map(unit));
@@ -314,7 +312,7 @@ fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
     }
 }
 
-/// A value without the quotes around it. There are no escapes.
+/// Strips the quotes around a value, if it has any. Escape sequences are not supported.
 fn unquoted(value: &str) -> std::result::Result<&str, &'static str> {
     let has_comment = [" #", "\t#", " ;", "\t;"].iter().any(|mark| value.contains(mark));
     match value.chars().next() {

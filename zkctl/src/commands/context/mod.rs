@@ -1,7 +1,6 @@
-//! Named contexts: an ensemble's servers and credentials under one name, and the commands that
-//! manage them.
+//! The `context` commands. A context stores an ensemble's addresses and credentials under a name.
 //!
-//! A context that is missing or unreadable is an error, never a reason to use other servers.
+//! A missing or unreadable context is always an error. zkctl never falls back to other servers.
 
 mod file;
 
@@ -13,10 +12,10 @@ use crate::session::context::Context;
 pub use file::KEYS;
 use file::{File, Kind};
 
-/// Global options: their long names and values.
+/// A list of global options, as pairs of long name and value.
 pub type Options = Vec<(String, String)>;
 
-/// The commands for contexts.
+/// Manages named contexts.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ContextCommand {
     /// List the contexts
@@ -40,12 +39,12 @@ pub struct Set {
     /// Remove this option from the context
     #[arg(long, value_name = "OPTION")]
     pub unset: Vec<String>,
-    /// The global options of the command line.
+    /// The global options that were given on the command line.
     #[arg(skip)]
     pub options: Options,
 }
 
-/// Chooses the current context.
+/// Sets the default context.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Use {
     /// The name of the context
@@ -63,7 +62,8 @@ pub struct Remove {
     pub name: String,
 }
 
-/// The name and the options of a context; without a name those of the current one, if any.
+/// Returns the name and options of the given context. If `name` is `None`, this uses the default
+/// context, if there is one.
 pub fn chosen(name: Option<&str>) -> Result<Option<(String, Options)>> {
     if name.is_none() && !file::is_expected() {
         return Ok(None);
@@ -80,7 +80,7 @@ pub fn chosen(name: Option<&str>) -> Result<Option<(String, Options)>> {
     Ok(Some((name.to_owned(), file.section(name)?.entries.iter().map(option).collect())))
 }
 
-/// An option as a word of the command line; `None` for a switch that is off.
+/// Formats an option as a command-line argument. Returns `None` for a flag that is turned off.
 pub fn word(key: &str, value: &str) -> Option<String> {
     match file::kind_of(key) {
         Ok(Kind::Switch) => (value == "true").then(|| format!("--{key}")),
@@ -88,7 +88,7 @@ pub fn word(key: &str, value: &str) -> Option<String> {
     }
 }
 
-/// A value with `change` applied to the path in it, if it has one.
+/// Applies `change` to the file path in an option's value. Other values are returned unchanged.
 fn map_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
     match (key, value.split_once(':')) {
         ("auth", Some((scheme, credential)))
@@ -118,7 +118,7 @@ fn is_current(file: &File, name: &str) -> bool {
     file.current.as_ref().is_some_and(|entry| entry.value == name)
 }
 
-/// Prints only the names of the other options, whose values may be passwords.
+/// Lists the contexts. Values other than `servers` are omitted, because they may be passwords.
 fn list(ctx: &mut Context<'_>, file: &File) -> Result<()> {
     let rows = file.sections.iter().map(|section| {
         let keys = section.entries.iter().map(|entry| &entry.key).filter(|key| *key != "servers");
@@ -200,7 +200,7 @@ fn set_current(file: &File, name: Option<&str>) -> Result<()> {
 fn remove(file: &File, name: &str) -> Result<()> {
     let section = file.section(name)?;
     if is_current(file, name) {
-        // Later commands would go to the default server without notice.
+        // Without this check, later commands would silently connect to the default server.
         return Err(Failure::usage(format!(
             "context remove {name}: it is the current context; first run zkctl context use with \
              another name, or with --none"

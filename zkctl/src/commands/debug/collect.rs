@@ -1,7 +1,8 @@
-//! Collects the files of a bundle from admin ports and client ports.
+//! Collects the contents of a debug bundle from the servers' admin ports and client ports.
 //!
-//! It asks for no znode's data or ACL, and for nothing in which Apache's server shows passwords
-//! (`system_properties`, `initial_configuration`). What fails is recorded, and the rest goes on.
+//! It never requests znode data or ACLs, and it avoids the commands in which ZooKeeper reveals
+//! passwords (`system_properties` and `initial_configuration`). If a request fails, the failure is
+//! recorded and collection continues.
 
 use std::time::Duration;
 
@@ -22,12 +23,13 @@ use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, remedy};
 
-/// Most members that are asked beside the servers of `-s`. The index names the number of the others.
+/// The maximum number of members to query in addition to the servers given by `-s`. The bundle's
+/// index records how many were skipped.
 const MEMBERS_MAX: usize = 64;
 
 const SETTINGS: &str = "settings.cfg";
 
-/// The files from zk-agent's admin port, and their paths there.
+/// The file name and URL path of each item to collect from zk-agent's admin port.
 const AGENT_FILES: [(&str, &str); 7] = [
     (SETTINGS, "/api/settings"),
     ("log.txt", "/api/log"),
@@ -38,27 +40,27 @@ const AGENT_FILES: [(&str, &str); 7] = [
     ("top.json", "/api/top"),
 ];
 
-/// The same for Apache's AdminServer.
+/// The file name and URL path of each item to collect from ZooKeeper's AdminServer.
 const ZOOKEEPER_FILES: [(&str, &str); 3] = [
     ("configuration.json", "/commands/configuration"),
     ("monitor.json", "/commands/monitor"),
     ("server_stats.json", "/commands/server_stats"),
 ];
 
-/// What one port has given. No text in it has control characters but line ends and tabs.
+/// The information collected from one port. All control characters in it are escaped, except for
+/// newlines and tabs.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
-    /// `admin` or `server`.
+    /// Either `admin` for an admin port, `server` for a client port, or `ensemble` for errors that
+    /// concern the membership.
     pub kind: &'static str,
-    /// The port's address.
     pub address: String,
-    /// The server's version.
     pub version: Option<String>,
-    /// The server's role.
+    /// The server's role, such as `leader`.
     pub mode: Option<String>,
-    /// Name and content.
+    /// The name and contents of each collected file.
     pub files: Vec<(&'static str, String)>,
-    /// What could not be collected, and why.
+    /// The items that could not be collected, each with the reason.
     pub missing: Vec<(&'static str, String)>,
 }
 
@@ -85,7 +87,7 @@ impl Source {
     }
 }
 
-/// Asks the admin ports, the servers of `-s`, and the other members of their ensemble.
+/// Queries the admin ports, the servers given by `-s`, and the other members of their ensemble.
 pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
     let named = addresses(&ctx.target.servers)?;
     let limit = limit(ctx);
@@ -118,7 +120,8 @@ pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
     Ok(sources)
 }
 
-/// The members by a session, or else by the collected settings; `None` for a standalone server.
+/// Reads the membership through a session, falling back to the collected settings. Returns `None`
+/// for a standalone server.
 fn members(ctx: &Context<'_>, named: &[String], sources: &[Source]) -> Result<Option<Ensemble>> {
     let mut servers = sources.iter().filter(|source| source.kind == "server");
     if servers.clone().all(|source| source.mode.as_deref() == Some("standalone")) {
@@ -132,21 +135,22 @@ fn members(ctx: &Context<'_>, named: &[String], sources: &[Source]) -> Result<Op
         if servers.any(serves) { read_membership(ctx, named) } else { Err(unknown()) };
     from_session.or_else(|failure| {
         let settings = sources.iter().filter_map(|source| source.file(SETTINGS));
-        // A dynamic file is on the server's host, so only the lines in the text itself count.
+        // A dynamic configuration file would be on the server's host, so use only the `server.N`
+        // lines in the collected settings.
         let mut documents = settings.filter_map(|text| Document::parse(text.as_bytes()).ok());
         documents.find_map(|settings| zoo_cfg::listed(&settings).ok()?).map(Some).ok_or(failure)
     })
 }
 
 fn read_membership(ctx: &Context<'_>, named: &[String]) -> Result<Option<Ensemble>> {
-    // The addresses come without a chroot, which would hide the configuration.
+    // Connect without the chroot, which would hide `/zookeeper/config`.
     let conn = Conn::open(&Target { servers: named.join(","), ..ctx.target.clone() })?;
     let (data, _) = conn.get(CONFIG, false)?;
     conn.close()?;
     parse_config(&data.unwrap_or_default())
 }
 
-/// The mode of a server that does not serve.
+/// The mode recorded for a server that is running but not serving requests.
 const NO_QUORUM: &str = "no quorum";
 
 fn collect_client_port(server: &str, limit: Duration) -> Source {
@@ -215,14 +219,14 @@ fn collect_admin_port(client: &Client) -> Source {
     source
 }
 
-/// The text of the file for a path.
+/// Requests `path` from the admin port and returns the text to store in the bundle.
 fn fetch(client: &Client, path: &str) -> Result<String> {
     if path == "/metrics" {
         return client.text("GET", path);
     }
     let answer = client.json("GET", path)?;
     let text = match (path, answer["error"].as_str()) {
-        // Apache's server reports errors with the status 200.
+        // ZooKeeper reports errors with HTTP status 200.
         (_, Some(error)) => return Err(Failure::new(exit::FAILED, error)),
         ("/api/settings", _) => answer["settings"].as_str().map(without_secrets),
         ("/api/log", _) => answer["lines"].as_array().map(|lines| {
@@ -234,7 +238,7 @@ fn fetch(client: &Client, path: &str) -> Result<String> {
     text.ok_or_else(|| client.unexpected(path))
 }
 
-/// Servers hide their secrets themselves. This guards against one that does not.
+/// Redacts secret values. Servers already do this, so it is only a safeguard.
 fn without_secrets(settings: &str) -> String {
     let line = |line: &str| match line.split_once('=') {
         Some((key, _)) if is_secret(key) => format!("{key}=***\n"),

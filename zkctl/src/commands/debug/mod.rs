@@ -1,7 +1,8 @@
-//! debug bundle: one archive with what a report of a problem needs, and an index of it.
+//! The `debug bundle` command, which packs diagnostics and an index into an archive for bug
+//! reports.
 //!
-//! The archive is readable only by its owner, and never replaces a file. No name in it comes from a
-//! server unchanged.
+//! The archive is readable only by its owner and never overwrites an existing file. Text that comes
+//! from a server is sanitized before it is used in a file name.
 
 mod tar;
 mod collect;
@@ -22,17 +23,17 @@ use crate::ensemble::member_tls::{TlsRoute, with_route};
 use crate::output::printer::table;
 use crate::session::context::Context;
 
-/// Most characters of an address in a folder's name, which keeps names within the limit of tar.
+/// The maximum length of an address in a directory name, which keeps paths within tar's limit.
 const ADDRESS_CHARS_MAX: usize = 36;
 
-/// Help with finding a cause.
+/// Collects information for troubleshooting.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DebugCommand {
     /// Collect the configuration, metrics, health, log and status in one archive for a bug report
     Bundle(Bundle),
 }
 
-/// Where the bundle goes.
+/// Creates a debug bundle.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Bundle {
     /// The archive to create, or - for standard output. It is compressed unless the name ends in
@@ -40,7 +41,7 @@ pub struct Bundle {
     pub file: Option<PathBuf>,
 }
 
-/// The content of the archive.
+/// The collected information and the time of its collection.
 struct Archive {
     time: Timestamp,
     sources: Vec<Source>,
@@ -92,7 +93,7 @@ pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -
     Ok(())
 }
 
-/// The name of the archive, and of the folder in it.
+/// Returns the archive's default base name, which is also the name of its top-level directory.
 fn archive_name(time: Timestamp) -> String {
     format!("zk-debug-{}", time.strftime("%Y%m%dT%H%M%SZ"))
 }
@@ -116,7 +117,7 @@ impl Archive {
         format!("{}-{kind}-{}", index + 1, address.trim_matches('_'))
     }
 
-    /// Name and content of each collected file.
+    /// Returns the path and contents of each collected file.
     fn files(&self) -> impl Iterator<Item = (String, &str)> {
         self.sources.iter().enumerate().flat_map(move |(index, source)| {
             let files = source.files.iter();
@@ -126,7 +127,7 @@ impl Archive {
         })
     }
 
-    /// Server, what and why.
+    /// Returns `[server, item, reason]` for each item that could not be collected.
     fn missing(&self) -> Vec<[&str; 3]> {
         let items = self.sources.iter().flat_map(|source| {
             source.missing.iter().map(|(item, reason)| [source.address.as_str(), item, reason])

@@ -1,7 +1,7 @@
 //! Writes regular files in the ustar format of POSIX.1-1988.
 //!
-//! A file is a header of 512 bytes and its content, padded to 512. Two empty blocks end the archive.
-//! Offsets in the header, whose numbers are octal text:
+//! Each file consists of a 512-byte header and its contents, padded to a multiple of 512 bytes. Two
+//! empty blocks end the archive. The header stores numbers as octal text and has these offsets:
 //!
 //! ```text
 //! 0 name | 100 mode | 108 uid | 116 gid | 124 size | 136 mtime | 148 sum | 156 type | 257 magic
@@ -11,7 +11,7 @@ use std::io::{self, Write};
 
 const BLOCK_BYTES: usize = 512;
 
-/// Longest name of a file, in bytes.
+/// The size of the header's name field.
 const NAME_BYTES_MAX: usize = 100;
 
 /// Appends a file that only its owner may read.
@@ -23,7 +23,7 @@ pub fn append(out: &mut dyn Write, name: &str, content: &[u8], mtime_s: u64) -> 
     let bytes = content.len();
     let numbers = format!("{mode:07o}\0{owner:07o}\0{owner:07o}\0{bytes:011o}\0{mtime_s:011o}\0");
 
-    // While the sum is taken, its own field counts as blanks.
+    // The checksum is computed with its own field filled with spaces.
     for (offset, text) in [(0, name), (100, &numbers), (148, "        0"), (257, "ustar\x0000")] {
         header[offset..offset + text.len()].copy_from_slice(text.as_bytes());
     }
@@ -35,7 +35,7 @@ pub fn append(out: &mut dyn Write, name: &str, content: &[u8], mtime_s: u64) -> 
     out.write_all(&[0; BLOCK_BYTES][..content.len().next_multiple_of(BLOCK_BYTES) - content.len()])
 }
 
-/// Ends the archive.
+/// Writes the end-of-archive marker.
 pub fn finish(out: &mut dyn Write) -> io::Result<()> {
     out.write_all(&[0; 2 * BLOCK_BYTES])
 }

@@ -1,4 +1,6 @@
-//! health --admin, wait --quorum and --synced: the server's own checks, from `/health/ready` or `/health/live`.
+//! Queries a server's own health checks at `/health/ready` and `/health/live`.
+//!
+//! This implements `health --admin`, `wait --quorum` and `wait --synced`.
 
 use std::path::Path;
 
@@ -12,13 +14,14 @@ use crate::ensemble::admin::report::local_report;
 use crate::output::printer::printable;
 use crate::session::context::Context;
 
-/// The path that lists all checks.
+/// The readiness endpoint. The `verbose` parameter makes it list every check.
 pub const READY: &str = "/health/ready?verbose";
 const LIVE: &str = "/health/live?verbose";
-/// Where `zk-agent.service` answers both to every user.
+/// The socket on which `zk-agent.service` serves both health endpoints to all local users.
 const HEALTH_SOCKET: &str = "/run/zk-agent/health.sock";
 
-/// The name of each check, and the reason if it failed. `None` if this is not zk-agent's answer.
+/// Returns the name of each check, along with the reason if it failed. Returns `None` if the
+/// response is not in zk-agent's format.
 pub fn parse(response: &Response) -> Option<Vec<(&str, Option<&str>)>> {
     let checks = response.body.lines().filter_map(|line| match line.strip_prefix("[+]") {
         Some(rest) => Some((rest.strip_suffix(" ok")?, None)),
@@ -32,16 +35,17 @@ pub fn parse(response: &Response) -> Option<Vec<(&str, Option<&str>)>> {
     (!checks.is_empty() && response.status == status).then_some(checks)
 }
 
-/// wait --quorum, wait --synced
+/// Waits until the servers have a quorum and, if `synced` is set, have caught up with the leader.
 pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
-    // After an upgrade the unit is newer than the running server, which may have no such socket.
+    // After an upgrade, the systemd unit may refer to a socket that the running server does not
+    // have.
     ctx.admin.take_if(|path| path == HEALTH_SOCKET && !Path::new(path).exists());
     if ctx.admin.is_some() && !synced {
         return health::until_healthy(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
     }
 
     let mut pending = crate::ensemble::servers::servers(ctx, false)?;
-    // The socket may appear during the wait.
+    // Look for the local admin socket on every attempt, because it may appear during the wait.
     health::until_healthy(ctx, |ctx| {
         let (client, report) = match local_report(ctx) {
             Ok(Some(local)) => local,
@@ -66,7 +70,7 @@ pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
     })
 }
 
-/// The first admin port that is not ready, and the reason.
+/// Returns the admin address of the first server that is not ready, along with the reason.
 fn first_unready(clients: &[Client]) -> Option<(String, String)> {
     let reason = |client: &Client| match client.probe(READY) {
         Err(failure) => Some(failure.to_string()),
@@ -78,7 +82,7 @@ fn first_unready(clients: &[Client]) -> Option<(String, String)> {
     clients.iter().find_map(|client| Some((client.address.to_string(), reason(client)?)))
 }
 
-/// health --admin
+/// Runs `health --admin`, which prints the result of each check on each server.
 pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     if args.all || args.synced {
         return Err(Failure::usage("health: --all and --synced use the client port; omit --admin"));
@@ -87,7 +91,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     let path = if args.alive { LIVE } else { READY };
     let mut results = Rows::of(&Client::each(ctx, false)?, |client| {
         let response = client.probe(path)?;
-        // A server that still loads its data is alive, and has no check to list yet.
+        // A server that is still loading its data is alive, but has no checks to list yet.
         let is_bare = args.alive && response.status == 200 && response.body == "ok\n";
         let checks = if is_bare { Some(vec![("live", None)]) } else { parse(&response) };
         let checks = checks.ok_or_else(|| match response.status {
@@ -100,7 +104,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         Ok(checks.into_iter().map(row).collect())
     });
 
-    // As without --admin, a server that does not answer in time counts as not reached.
+    // Report a timeout as an unreachable server, just as `health` does without `--admin`.
     for failure in &mut results.failures {
         if failure.exit == exit::TIMEOUT {
             failure.exit = exit::NOT_REACHED;
@@ -118,7 +122,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         }
     }
 
-    // Kubernetes shows only the first line of a probe that fails.
+    // List failed checks first, because Kubernetes shows only the first line of a failed probe.
     results.rows.sort_by_key(|row| row[3].is_null());
     results.print(ctx, &["server", "check", "health", "remark"])
 }

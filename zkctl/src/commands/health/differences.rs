@@ -1,4 +1,5 @@
-//! Finds members whose users or trusted CAs differ, from the checksums in their answers to `self`.
+//! Detects members whose users or trusted CAs differ, by comparing the checksums that they report
+//! in response to the four-letter word `self`.
 //!
 //! ZooKeeper and earlier releases report no checksums, and are left out of the comparison.
 
@@ -26,7 +27,7 @@ pub fn warnings(members: &[Seen]) -> Vec<String> {
     warnings.into_iter().flatten().collect()
 }
 
-/// Groups server IDs by checksum, and names the groups if there is more than one.
+/// Groups server IDs by checksum, and describes the groups if there is more than one.
 fn disagreeing_groups(reported: impl IntoIterator<Item = (i64, Option<u64>)>) -> Option<String> {
     let mut by_checksum: BTreeMap<u64, Vec<i64>> = BTreeMap::new();
     for (id, checksum) in reported {

@@ -1,4 +1,4 @@
-//! health and `wait --quorum`: whether servers serve, have a quorum, and have caught up.
+//! The `health` command, which checks that servers are running, have a quorum and are up to date.
 
 pub mod checks;
 mod differences;
@@ -19,16 +19,15 @@ use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, remedy};
 
-/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A server with more outstanding requests is unhealthy.
+/// A server with more outstanding requests than this is considered unhealthy.
 const OUTSTANDING_MAX: i64 = 1000;
 
-/// A certificate that expires within this many days gets a remark.
+/// A certificate that expires within this many days triggers a warning.
 const EXPIRY_WARNING_DAYS: i64 = 30;
 
-/// Checks each server; exit code 7, 10, 12 or 13 if one is unhealthy.
+/// Checks each server, and exits with code 7, 10, 12 or 13 if any of them is unhealthy.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Health {
     /// Check all members of the ensemble, not just the servers given by -s
@@ -42,23 +41,22 @@ pub struct Health {
     pub alive: bool,
 }
 
-/// The health of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// It serves, in a quorum or standalone.
+    /// The server is serving requests, either standalone or as part of a quorum.
     Healthy,
-    /// It does not answer.
+    /// The server does not respond.
     Unreachable,
-    /// It runs and has no quorum: it does not serve, or only reads.
+    /// The server is running without a quorum, so it is either read-only or not serving requests.
     NoQuorum,
-    /// It serves, but lags behind the leader.
+    /// The server is serving requests but lags behind the leader.
     Behind,
-    /// It is overloaded, cannot be reached by a peer, has a full disk or wrong data, or reports no mode or leader.
+    /// The server has another problem. It may be overloaded, unreachable from a peer or out of disk
+    /// space, have inconsistent data, or report no mode or leader.
     Unhealthy,
 }
 
 impl State {
-    /// The exit code for this state.
     fn exit(self) -> u8 {
         match self {
             State::Healthy => 0,
@@ -70,7 +68,7 @@ impl State {
     }
 }
 
-/// What health found out about one server.
+/// The result of checking one server.
 struct Finding {
     server: String,
     state: State,
@@ -100,11 +98,11 @@ fn with_session(
     conn.close()
 }
 
-/// Checks a server; with `synced` also that it catches up with the leader.
+/// Checks a server's health. If `synced` is set, the server must also catch up with the leader.
 fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
     let mut finding = probe(ctx, server);
     if synced && finding.state == State::Healthy {
-        // The leader answers a sync after everything that it has sent before.
+        // A sync completes only after the server has received the leader's earlier transactions.
         if let Err(failure) = with_session(ctx, server, |conn| conn.sync("/")) {
             finding.state = State::Behind;
             finding.remark = format!("not synchronised: {failure}");
@@ -126,7 +124,7 @@ fn probe(ctx: &Context<'_>, server: &str) -> Finding {
             finding.remark = format!("not reached: {reason}");
             return finding;
         }
-        // `srvr` is forbidden: a session shows whether the server serves.
+        // Since `srvr` is disabled, open a session to find out whether the server is serving.
         Answer::Forbidden => {
             match with_session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
                 Ok(()) => {
@@ -165,7 +163,8 @@ fn assess(status: &ServerStatus) -> (State, String) {
         Some(_) if waiting > OUTSTANDING_MAX => {
             (State::Unhealthy, format!("{waiting} requests wait"))
         }
-        // A server that is low on memory is still healthy: clients must reach it to delete znodes.
+        // A server that is low on memory stays healthy, so that clients can reach it to delete
+        // znodes.
         Some(_) => {
             let warning = status.memory_warning.as_ref().or(status.space_warning.as_ref());
             let remark = warning.cloned().or_else(|| certificate_remark(status));
@@ -174,7 +173,7 @@ fn assess(status: &ServerStatus) -> (State, String) {
     }
 }
 
-/// Returns a remark on the certificate that expires first, if it expires soon.
+/// Returns a warning about the certificate that expires first, if it expires soon or has expired.
 pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
     let (purpose, days) = status.certificate_days.iter().min_by_key(|(_, days)| *days)?;
     let expiry = match *days {
@@ -185,7 +184,8 @@ pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
     Some(format!("its certificate for {purpose} {expiry}: put a new one in its place"))
 }
 
-/// Adds the members whose address leads to another server, and marks those that a peer cannot reach.
+/// Adds a finding for each member whose address belongs to a different server, and marks members as
+/// unhealthy if a peer cannot reach them.
 fn add_member_faults(findings: &mut Vec<Finding>, members: &[Seen]) {
     let reachability = PeerReachability::of(members, None);
     for Seen { id, address, status, .. } in members {
@@ -227,7 +227,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
 
     let is_leader = |finding: &&mut Finding| finding.status.mode == Some(ServerMode::Leader);
     let epochs = findings.iter_mut().filter(is_leader).filter_map(|finding| finding.status.zxid);
-    // One leader may have been named twice.
+    // Count epochs rather than leaders, because the same leader may be listed under two addresses.
     if BTreeSet::from_iter(epochs.map(Zxid::epoch)).len() > 1 {
         for finding in findings.iter_mut().filter(is_leader) {
             if args.all {
@@ -271,7 +271,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     verdict
 }
 
-/// A table has shorter headings, and no column that is empty.
+/// Prints the results. Table output uses shorter headings and omits empty columns.
 fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
     let mut columns = vec![
         "server",
@@ -301,7 +301,7 @@ fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
     ctx.printer.rows_to_fit(&columns, rows, &["queued", "avg_ms", "znodes", "conns"])
 }
 
-/// The release in a server's version: zk-agent's own, or Apache's, without the commit.
+/// Extracts the zk-agent or ZooKeeper release number from a server's version string.
 pub fn short_version(version: &str) -> &str {
     let release = version.split_once("-zk-agent-").map_or(version, |(_, release)| release);
     release.split(['-', ',']).next().unwrap_or(release)
@@ -316,7 +316,8 @@ fn verdict(unhealthy: &[&Finding]) -> Result<()> {
     Err(Failure::new(code, format!("health: unhealthy: {}", names.join(", "))))
 }
 
-/// Removes the healthy servers from `left`. Returns the first other one, and what is wrong there.
+/// Removes the healthy servers from `pending`. Returns the address of the first remaining server
+/// and a description of its problem.
 pub fn first_unhealthy(
     ctx: &Context<'_>,
     pending: &mut Vec<String>,
@@ -329,7 +330,8 @@ pub fn first_unhealthy(
     unhealthy.into_iter().next().map(|first| (first.server, first.remark))
 }
 
-/// Polls until `first_unhealthy` finds no server. It returns a server's address and what is wrong there.
+/// Polls `first_unhealthy` until it returns `None` or the command times out. The callback returns
+/// the address of an unhealthy server and a description of its problem.
 pub fn until_healthy(
     ctx: &mut Context<'_>,
     mut first_unhealthy: impl FnMut(&mut Context<'_>) -> Result<Option<(String, String)>>,

@@ -1,4 +1,5 @@
-//! Converts the local times that zkctl prints into UTC, because zk-agent has no time zone database.
+//! Converts local times, as zkctl prints them, to UTC. zk-agent cannot do this itself, because it
+//! has no time zone database.
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -7,10 +8,11 @@ use jiff::{Timestamp, ZonedDateTime};
 use crate::base::failure::{Failure, Result};
 use crate::output::printer::remark;
 
-/// The formats of Java and of systemd, without the name of the zone.
+/// The time formats that Java and systemd use, without the time zone abbreviation.
 const FORMATS: [&str; 2] = ["%a %b %d %H:%M:%S %Y", "%a %Y-%m-%d %H:%M:%S"];
 
-/// Returns a time option for `zk-agent history`. Anything but a local time is passed on unchanged.
+/// Formats a time option for `zk-agent history`. A local time is converted to UTC, and any other
+/// value is passed on unchanged.
 pub fn moment_option(name: &str, text: &str) -> Result<String> {
     let Some(time) = resolve(text, &TimeZone::system())? else {
         return Ok(format!("--{name}={text}"));
@@ -19,7 +21,8 @@ pub fn moment_option(name: &str, text: &str) -> Result<String> {
     Ok(format!("--{name}={time}"))
 }
 
-/// Returns `None` unless `text` is a time without a zone, or with the abbreviation that `zone` had then.
+/// Interprets `text` as a local time in `zone`. Returns `None` if it is not a local time, or if it
+/// has a time zone abbreviation that `zone` was not using at that time.
 fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
     let is_zone_name = |word: &&str| word.bytes().all(|byte| byte.is_ascii_uppercase());
     let (names, words): (Vec<_>, Vec<_>) = text.split_whitespace().partition(is_zone_name);
@@ -44,7 +47,8 @@ fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
 }
 
 fn parse_local(text: &str) -> Option<DateTime> {
-    // The ISO parser would ignore an offset.
+    // Exclude times that have a UTC offset, because the ISO parser would silently ignore the
+    // offset.
     let is_iso = text.get(4..5) == Some("-") && text.matches(['-', '+', '[']).count() == 2;
     if is_iso {
         return text.parse().ok();

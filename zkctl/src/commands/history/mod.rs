@@ -1,4 +1,4 @@
-//! history: lists who has changed a znode, or prints it as it was.
+//! The `history` command, which lists the changes to a znode or prints an earlier state of it.
 
 pub mod local_time;
 pub mod source;
@@ -15,7 +15,7 @@ use crate::session::context::Context;
 use local_time::moment_option;
 use source::{Source, chroot, unknown_output, without_chroot};
 
-/// Lists the newest changes of a znode, oldest first.
+/// Lists the most recent changes to a znode, oldest first.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
@@ -77,7 +77,7 @@ pub fn history(ctx: &mut Context<'_>, args: &History) -> Result<()> {
 
     let (stdout, result) = args.source.read(ctx, &path, &options)?;
     if !args.data && !args.export && !stdout.is_empty() {
-        // A list that damage has ended is printed too.
+        // Print the list even if a damaged file cut it short.
         return result.and(print_list(ctx, args, &stdout));
     }
     result?;
@@ -95,7 +95,7 @@ fn strip_chroot(chroot: &str, object: &mut Value) {
 fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()> {
     let mut list: Value = serde_json::from_slice(stdout).map_err(|_| unknown_output())?;
     let mut changes = std::mem::take(list["changes"].as_array_mut().ok_or_else(unknown_output)?);
-    // The tool lists whole txns.
+    // `zk-agent history` lists complete transactions, so it may return more changes than requested.
     let omitted = changes.drain(..changes.len().saturating_sub(args.limit)).count();
     let is_empty = changes.is_empty() && list["error"].is_null();
     let chroot = chroot(ctx);
@@ -110,7 +110,7 @@ fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()
         if args.recursive {
             columns.push("path");
         }
-        // A name with a tab or a line feed must not look like further fields or changes.
+        // Escape tabs and newlines, so that a name cannot pose as additional columns or rows.
         let row = |change: &Value| {
             columns.iter().map(|name| json!(printable(&cell(&change[name])))).collect()
         };

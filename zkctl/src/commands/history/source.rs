@@ -1,4 +1,4 @@
-//! Finds the server of this host that a command means, and lets `zk-agent history` read its files.
+//! Finds the local server that a command refers to, and runs `zk-agent history` on its files.
 
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ use crate::session::conn::{SERVERS, addresses};
 use crate::session::context::{Context, join};
 use crate::session::four_letter::connect;
 
-/// Time limit for finding out whether something listens on the default port.
+/// The timeout for checking whether anything is listening on the default port.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whose files are read.
+/// The options that select the server whose history is read.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Source {
     /// The configuration file of the server whose history to read (default: the server in --servers
@@ -36,7 +36,8 @@ impl Source {
         self.conf.is_some() || self.data_dir.is_some()
     }
 
-    /// Returns what the tool has printed, and its result. It shows progress and errors itself.
+    /// Runs `zk-agent history` and returns its standard output and its result. The child process
+    /// prints its own progress and error messages.
     pub fn read(
         &self,
         ctx: &Context<'_>,
@@ -90,17 +91,19 @@ pub fn unknown_output() -> Failure {
     Failure::new(exit::FAILED, message)
 }
 
-/// The chroot of the servers; empty if there is none.
+/// Returns the chroot from the connection string, or an empty string if there is none.
 pub fn chroot(ctx: &Context<'_>) -> String {
     ConnectString::parse(&ctx.target.servers).map(|parsed| parsed.chroot).unwrap_or_default()
 }
 
-/// A path of the files as a session with this chroot sees it; `None` if it is above that.
+/// Converts a server-side path to the path that a session with this chroot sees. Returns `None` for
+/// a path above the chroot.
 pub fn without_chroot<'p>(chroot: &str, path: &'p str) -> Option<&'p str> {
     path.strip_prefix(chroot).map(|rest| if rest.is_empty() { "/" } else { rest })
 }
 
-/// The settings on this host that have the port of one of these servers; `None` for a server without any.
+/// Finds the local configuration file whose client port matches one of `servers`. Returns `None` if
+/// the server uses the default port and no configuration file is installed.
 fn find_config(servers: &str) -> Result<Option<PathBuf>> {
     let resolved = addresses(servers)?
         .into_iter()
@@ -112,7 +115,7 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
         client_ports(conf).map(|ports| local.iter().any(|address| ports.contains(&address.port())))
     };
 
-    // A running demo holds its ports on loopback, whatever other settings name them.
+    // A running demo owns its loopback ports, even if other configuration files also list them.
     let mut demo = demo::running_configs().into_iter().filter(|conf| has_port(conf) == Ok(true));
     if let Some(conf) = demo.next()
         && local.iter().all(|address| address.ip().is_loopback())
@@ -135,7 +138,7 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
         }
     }
 
-    // Without `-s`, the command means this host's server even if that has closed the default port.
+    // Without `-s`, use this host's server even if it has disabled the default plaintext port.
     if matching.is_empty()
         && servers == SERVERS
         && let Some(conf) = default_tls_server(&installed)
@@ -162,7 +165,8 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
     )))
 }
 
-/// Returns the package's server, or else the only installed one, if it accepts only TLS.
+/// Returns the default server's configuration file if that server accepts only TLS. The default
+/// server is the one that the package installs, or else the only server on this host.
 fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
     let conf = match installed {
         [only] => only,
@@ -172,7 +176,7 @@ fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
     endpoints.tls_only().map(|_| conf)
 }
 
-/// The settings of the packages and their instances, and of a container.
+/// Returns the configuration files of the packaged service, its instances and the container image.
 fn installed_configs() -> Vec<PathBuf> {
     let packaged = Path::new(zoo_cfg::PACKAGED);
     let mut configs = Vec::new();
@@ -197,7 +201,7 @@ fn installed_configs() -> Vec<PathBuf> {
     configs
 }
 
-/// The ports for clients in these settings, those of the other members included.
+/// Returns all client ports in a configuration file, including the ports of other members.
 fn client_ports(conf: &Path) -> Result<Vec<u16>> {
     let config = zoo_cfg::load(conf)?;
     let lines = zoo_cfg::server_lines(&config)?;

@@ -1,6 +1,6 @@
-//! top: load and latency of the servers, or a view from their admin ports, refreshed periodically.
+//! The `top` command, which periodically shows server load and latency, or a more detailed view.
 //!
-//! On a terminal it is a full screen. Otherwise each round prints its rows.
+//! On a terminal, it uses a full-screen display. Otherwise, it prints new rows on each refresh.
 
 pub mod views;
 
@@ -19,7 +19,7 @@ use crate::output::style::{Tone, is_screen};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, fields};
 
-/// The columns of plain lines and of JSON.
+/// The column names in plain and JSON output.
 const COLUMNS: [&str; 11] = [
     "server",
     "mode",
@@ -34,7 +34,7 @@ const COLUMNS: [&str; 11] = [
     "watches",
 ];
 
-/// The same columns for people: with units, and with their ranks on a narrow screen.
+/// The column headings on a terminal. On a narrow screen, the highest ranks are hidden first.
 pub const ON_SCREEN: [Column; 11] = [
     ("server", 0),
     ("role", 0),
@@ -49,7 +49,7 @@ pub const ON_SCREEN: [Column; 11] = [
     ("watches", 8),
 ];
 
-/// Shows load and latency of the servers, refreshed until interrupted.
+/// Shows the servers' load and latency until interrupted.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Top {
     /// Show this view instead of the server load. Views require the admin port
@@ -75,13 +75,13 @@ pub struct Top {
     pub all: bool,
 }
 
-/// One server's statistics at one time.
+/// A server's statistics at one point in time.
 pub struct Sample {
     taken_at: Instant,
     pub status: ServerStatus,
     watches: Option<u64>,
     remark: Option<&'static str>,
-    /// Why the server was not reached.
+    /// The error message, if the server could not be reached.
     connect_error: Option<String>,
 }
 
@@ -105,7 +105,7 @@ impl Sample {
             }
         }
 
-        // Only mntr reports watches, and it is often forbidden.
+        // Only `mntr` reports the number of watches, and it is often disabled.
         if sample.remark.is_none()
             && let Answer::Text(text) = ask(server, "mntr", limit)
         {
@@ -144,8 +144,10 @@ impl Sample {
     }
 }
 
-/// Adds a server's row to a board of [`ON_SCREEN`]. `more` returns further cells, from the sample
-/// if there is one.
+/// Adds a periodically refreshed row for `server` to a table that starts with `top`'s columns.
+///
+/// `extra_cells` supplies any additional columns. It is called with `None` for the placeholder row
+/// that is shown while the server is not responding.
 pub fn follow(
     board: &mut Board,
     server: &str,
@@ -174,7 +176,7 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     }
     let servers = servers(ctx, args.all)?;
     let limit = limit(ctx);
-    // The session was needed only for the list of members.
+    // The session was needed only to read the membership.
     if ctx.cwd.is_none() {
         ctx.close()?;
     }
@@ -211,8 +213,8 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     }
 }
 
-/// A view. The server computes the rates, so one round is enough for a
-/// script.
+/// Shows a view from the admin ports. The server computes the rates, so a single refresh is enough
+/// for non-interactive output.
 fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
     let clients = Client::each(ctx, args.all)?;
     if ctx.cwd.is_none() {
@@ -225,7 +227,8 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
         let results = view.rows(&clients, output, args.limit);
         let all_failed_at_start = round == 0 && results.failures.len() == clients.len();
         round += 1;
-        // With a count, the exit code is that of the last round, so each round is printed.
+        // With `--count`, print each refresh instead, because the last one determines the exit
+        // code.
         if args.count.is_none() && is_full_screen(ctx) && !all_failed_at_start {
             return show(ctx, args, &mut view_board(view, clients, args)?);
         }
@@ -240,7 +243,7 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
         match results.print(ctx, view.columns(output)) {
             printed if is_last || all_failed_at_start => return printed,
             Err(failure) if failure.exit == exit::PIPE => return Err(failure),
-            // The server may be back in the next round.
+            // Keep going, because the server may recover before the next refresh.
             Err(failure) => complain(&failure.what),
             Ok(()) => {}
         }
@@ -271,7 +274,8 @@ fn is_full_screen(ctx: &Context<'_>) -> bool {
     ctx.printer.output == Output::Table && is_screen(&std::io::stdout())
 }
 
-/// Shows a board until it is quit. Its last state is printed, so that it stays on the terminal.
+/// Shows the table full screen until the user quits. The final state is then printed, so that it
+/// remains visible in the terminal.
 fn show(ctx: &mut Context<'_>, args: &Top, board: &mut Board) -> Result<()> {
     let mut screen = Screen::open()?;
     let keys = [&[("q", "quit")], &Grid::KEYS[..]].concat();
@@ -317,7 +321,7 @@ fn is_over(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
         || ctx.left().is_some_and(|left| left.is_zero())
 }
 
-/// Waits for the next round; false if there is none.
+/// Sleeps until the next refresh. Returns `false` if the command should exit instead.
 fn wait_for_next_round(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
     if is_over(ctx, args, rounds_done) {
         return false;

@@ -1,4 +1,5 @@
-//! top paths, subtrees, clients, hosts and slow: where a server's load and its delays come from.
+//! The views of `top`, which show the busiest paths, subtrees, clients and hosts, and slow
+//! requests.
 
 use std::sync::mpsc::channel;
 
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 use crate::ensemble::admin::client::{Client, Rows};
 use crate::output::printer::{Output, date_as};
 
-/// What `top` shows instead of the servers' load.
+/// A view that `top` can show instead of the server load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum View {
     /// The znodes with the most requests.
@@ -23,7 +24,7 @@ pub enum View {
 }
 
 impl View {
-    /// The columns. After the first they are the names of the server's fields.
+    /// Returns the column names. Apart from `server` and `at`, they match the admin API's fields.
     pub fn columns(self, output: Output) -> &'static [&'static str] {
         match (self, output) {
             (View::Hosts, _) => &["server", "host", "reads_per_s", "writes_per_s"],
@@ -38,7 +39,8 @@ impl View {
         }
     }
 
-    /// The ranks of a table's columns on a narrow screen, and the column that sorts at first.
+    /// Returns the ranks that decide which columns are hidden on a narrow screen, and the index of
+    /// the initial sort column.
     pub fn ranks(self) -> (&'static [u8], usize) {
         match self {
             View::Paths | View::Subtrees | View::Hosts => (&[3, 0, 1, 2], 2),
@@ -47,7 +49,7 @@ impl View {
         }
     }
 
-    /// The first `limit` entries of each server.
+    /// Fetches the first `limit` entries from each server.
     pub fn rows(self, clients: &[Client], output: Output, limit: usize) -> Rows {
         let (path, list) = match self {
             View::Paths => ("/api/top", "paths"),

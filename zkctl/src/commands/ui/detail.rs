@@ -1,4 +1,4 @@
-//! The lines that show one znode: stat, ACL and data.
+//! Renders the detail pane, which shows a znode's stat, ACL and data.
 
 use super::reader::Detail;
 use crate::output::acl_text;
@@ -7,13 +7,13 @@ use crate::output::printer::{cell, printable, stat_shown};
 use crate::output::screen::Line;
 use crate::output::style::{Tone, grouped, padded, start_of};
 
-/// Most bytes of data that are shown.
+/// The maximum number of data bytes to display.
 const DATA_BYTES_MAX: usize = 1 << 20;
 
-/// The width of the names `stat`, `ACL` and `data`.
+/// The width reserved for the labels `stat`, `ACL` and `data`.
 const NAME_COLUMNS: usize = 5;
 
-/// The fields of the stat. Each group begins a line.
+/// The stat fields to display. Each group starts on a new line.
 const FIELDS: [&[&str]; 4] = [
     &["kind", "numChildren", "ephemeralOwner"],
     &["ctime", "mtime"],
@@ -21,7 +21,7 @@ const FIELDS: [&[&str]; 4] = [
     &["czxid", "mzxid", "pzxid"],
 ];
 
-/// All lines for a pane of `columns`.
+/// Renders a znode for a pane that is `columns` wide.
 pub fn lines(detail: &Detail, columns: usize) -> Vec<Line> {
     let mut lines: Vec<Line> = wrapped(Tone::Head, &detail.path, columns).collect();
     let name = |name: &str| Line::of(Tone::Faint, &padded(name, NAME_COLUMNS, false));
@@ -75,7 +75,7 @@ pub fn lines(detail: &Detail, columns: usize) -> Vec<Line> {
     lines
 }
 
-/// Text as it is, and other data as a hex dump.
+/// Returns text unchanged, and formats binary data as a hex dump.
 fn format_data(data: &[u8]) -> String {
     let start = &data[..data.len().min(DATA_BYTES_MAX)];
     match std::str::from_utf8(data) {
@@ -84,13 +84,13 @@ fn format_data(data: &[u8]) -> String {
     }
 }
 
-/// A text on as many lines as it needs, and at least one.
+/// Wraps `text` to the given width. Always yields at least one line.
 fn wrapped(tone: Tone, text: &str, columns: usize) -> impl Iterator<Item = Line> + use<> {
     let text = printable(text);
     let mut next = Some(0);
     std::iter::from_fn(move || {
         let offset = next?;
-        // Any character fits into the least width, so each line advances.
+        // Every character fits in the minimum width, so the iterator always makes progress.
         let part = start_of(&text[offset..], columns.max(4));
         next = Some(offset + part.len()).filter(|end| *end < text.len());
         Some(Line::of(tone, part))

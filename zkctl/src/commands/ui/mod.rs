@@ -1,4 +1,4 @@
-//! ui: the tree, the sessions and the ensemble on a full screen. It never writes.
+//! The `ui` command, a read-only, full-screen browser for the tree, the sessions and the ensemble.
 
 mod reader;
 mod detail;
@@ -17,12 +17,12 @@ use reader::Reader;
 use servers::Member;
 use tree::Tree;
 
-/// The pages, in the order of their keys.
+/// The titles of the pages that the keys 1, 2 and 3 select.
 const PAGES: [&str; 3] = ["Tree", "Sessions", "Ensemble"];
 const SESSIONS: usize = 1;
 const ENSEMBLE: usize = 2;
 
-/// The page of `?`.
+/// The key bindings shown on the help page.
 const HELP: [(&str, &str); 17] = [
     ("1 2 3, Tab", "the tree, the sessions, the ensemble"),
     ("↑ ↓, k j", "the previous or next row"),
@@ -50,15 +50,15 @@ pub struct Ui {
     pub path: Option<String>,
 }
 
-/// The state of the screen.
 struct Pages {
     servers: String,
     members: Vec<Member>,
     limit: Duration,
-    /// An index of [`PAGES`].
+    /// The index of the current page in [`PAGES`].
     page: usize,
     tree: Tree,
-    /// The table of `page`; `None` for the tree. Servers are asked only while it is shown.
+    /// The current page's table, or `None` on the tree page. A table polls the servers only while
+    /// its page is shown.
     board: Option<Board>,
     shows_help: bool,
 }
@@ -70,7 +70,7 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
     let start = ctx.path(args.path.as_deref().or(ctx.cwd.as_deref()).unwrap_or("/"))?;
     let conn = match ctx.conn() {
         Ok(conn) => Some(conn),
-        // Servers that run and open no session are a reason to look at the ensemble.
+        // The ensemble page is still useful if the servers are running but cannot open a session.
         Err(failure) if matches!(failure.exit, exit::TIMEOUT | exit::NO_QUORUM) => None,
         Err(failure) => return Err(failure),
     };
@@ -119,7 +119,7 @@ impl Pages {
         Ok(())
     }
 
-    /// Returns false to quit.
+    /// Handles a key press. Returns `false` if the user wants to quit.
     fn on_key(&mut self, key: Key, size: Size) -> Result<bool> {
         match key {
             Key::Control('c') => return Ok(false),

@@ -1,7 +1,7 @@
-//! Reads what the tree shows. It only reads, sets no watches, and runs off the keyboard's thread.
+//! Fetches the data for the tree page on a background thread, without writing or setting watches.
 //!
-//! Children and data are read again only when the stat shows a change, so a refresh below a znode
-//! with many children costs only the stats of the visible ones.
+//! Child lists and data are fetched again only if the stat shows a change. Refreshing a znode with
+//! many children therefore costs only one stat request per visible child.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,52 +14,50 @@ use crate::base::failure::{Failure, Result};
 use crate::session::conn::{Conn, Target};
 use crate::session::context::child;
 
-/// What the screen needs.
+/// The znodes that the tree page currently needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wish {
     /// The znode whose children are listed.
     pub parent: String,
-    /// The names on the screen.
+    /// The names of the children that are visible on the screen.
     pub visible: Vec<String>,
     /// The path of the selected znode.
     pub selected: String,
 }
 
-/// A part of a znode, or why the server refuses it.
+/// A fetched value, or the message to display if the server returned an error.
 pub type Part<T> = std::result::Result<T, String>;
 
-/// The children of a znode.
+/// A znode's child list.
 #[derive(Debug)]
 pub struct Listing {
-    /// The znode.
     pub parent: String,
-    /// Sorted.
+    /// The children's names in sorted order.
     pub names: Part<Vec<String>>,
     stat: Part<Stat>,
 }
 
-/// All of one znode.
+/// A znode's stat, ACL and data.
 #[derive(Debug)]
 pub struct Detail {
-    /// The znode.
     pub path: String,
     pub stat: Part<Stat>,
     pub acl: Part<Vec<Acl>>,
-    /// Its data; `None` is null.
+    /// The znode's data, or `None` if the data is null.
     pub data: Part<Option<Vec<u8>>>,
 }
 
-/// The answer to a wish.
+/// The result of a `FetchRequest`.
 pub struct Snapshot {
-    /// The same `Arc` as before if nothing has changed.
+    /// The parent's children. The previous `Arc` is reused if they have not changed.
     pub listing: Arc<Listing>,
     /// The stats of the visible children, by path.
     pub stats: BTreeMap<String, Stat>,
-    /// The same `Arc` as before if nothing has changed.
+    /// The selected znode. The previous `Arc` is reused if it has not changed.
     pub detail: Arc<Detail>,
 }
 
-/// A session with what it has read last.
+/// A session that caches the most recently fetched child list and znode.
 pub struct Reader {
     target: Target,
     client: Option<Client>,
@@ -67,7 +65,8 @@ pub struct Reader {
     detail: Option<Arc<Detail>>,
 }
 
-/// Separates a server's refusal, which is shown in place, from the lack of an answer.
+/// Separates server errors, which are displayed in place of the value, from connection errors,
+/// which fail the entire refresh.
 fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T>> {
     match answer {
         Err(Error::Server(Code::NO_NODE)) => Ok(Err("no such znode".to_owned())),
@@ -78,12 +77,13 @@ fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T
 }
 
 impl Reader {
-    /// Uses `client`, and opens a session with `target` whenever the reader has no session.
+    /// Creates a reader that uses `client`. It connects to `target` whenever it needs a new
+    /// session.
     pub fn new(target: Target, client: Option<Client>) -> Reader {
         Reader { target, client, listing: None, detail: None }
     }
 
-    /// Reads what a wish names.
+    /// Fetches the requested znodes, opening a new session if necessary.
     pub fn read(&mut self, request: &Wish) -> Result<Snapshot> {
         let client = match self.client.take() {
             Some(client) => client,
@@ -104,7 +104,8 @@ impl Reader {
             let path = child(&request.parent, name);
             let sender = sender.clone();
             let key = path.clone();
-            // A child without a stat is shown by its name alone. The next call reports a lost session.
+            // If this fails, the child is shown without its stat. The next call reports a lost
+            // session.
             let _ = client.start(calls::exists(&path, false), move |stat| {
                 let _ = sender.send((key, stat));
             });

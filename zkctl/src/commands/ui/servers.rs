@@ -1,5 +1,5 @@
-//! The pages of the sessions and of the ensemble. They use four-letter words, so they need neither
-//! a session nor a quorum.
+//! The sessions page and the ensemble page. Both use four-letter words, so they need neither a
+//! session nor a quorum.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ use crate::output::wording::operation;
 use crate::session::conn::Conn;
 use crate::session::four_letter::{Answer, Connection, ask, connections, remedy};
 
-/// Pause between two refreshes. `cons` is long on a busy server.
+/// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
 const ENSEMBLE_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const SESSIONS_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The columns of the sessions after the first three, with their fields in `cons`.
+/// The statistics columns of the sessions page, each with its field name in `cons`.
 const FIELDS: [(Column, &str); 6] = [
     (("timeout_ms", 5), "to"),
     (("queued", 4), "queued"),
@@ -30,19 +30,19 @@ const FIELDS: [(Column, &str); 6] = [
     (("max_ms", 7), "maxlat"),
 ];
 
-/// The columns that the ensemble has after those of `top`.
+/// The columns that the ensemble page shows in addition to `top`'s columns.
 const MEMBER_COLUMNS: [Column; 4] = [("id", 1), ("voter", 9), ("zxid", 2), ("version", 5)];
 
-/// A server.
+/// A server that the pages poll.
 pub struct Member {
     address: String,
-    /// `None` if the configuration is unknown.
+    /// The server's ID and whether it votes, or `None` if the membership is unknown.
     id_and_voter: Option<(i64, &'static str)>,
 }
 
-/// The members in the configuration; or else the servers of `-s`, which are `named`.
+/// Returns the ensemble's members, or the `named` servers from `-s` if the membership is unknown.
 pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Member> {
-    // Without the configuration the pages are still useful.
+    // Ignore errors, because the pages are useful even without the membership.
     let client = conn.map(|conn| conn.client().clone());
     let data = crate::base::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
     let config = data.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
@@ -57,7 +57,7 @@ pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Me
     named.iter().map(|address| Member { address: address.clone(), id_and_voter: None }).collect()
 }
 
-/// The page of the ensemble; `limit` is for one answer.
+/// Builds the ensemble page. `timeout` applies to each request.
 pub fn ensemble(members: &[Member], timeout: Duration) -> Result<Board> {
     let columns = [&top::ON_SCREEN[..], &MEMBER_COLUMNS].concat();
     let mut board = Board::new(Grid::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
@@ -74,7 +74,7 @@ pub fn ensemble(members: &[Member], timeout: Duration) -> Result<Board> {
     Ok(board)
 }
 
-/// The page of the sessions; `limit` is for one answer.
+/// Builds the sessions page. `timeout` applies to each request.
 pub fn sessions(members: &[Member], timeout: Duration) -> Result<Board> {
     let first: [Column; 3] = [("session", 0), ("client", 1), ("server", 3)];
     let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
@@ -103,7 +103,7 @@ fn sessions_of(server: &str, timeout: Duration) -> Found {
     Found { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreached }
 }
 
-/// `None` for a connection without a session.
+/// Returns the row for a connection, or `None` if the connection has no session.
 fn row(server: &str, connection: &Connection) -> Option<Vec<Value>> {
     let field = |name: &str| match connection.fields.get(name) {
         Some(text) if name == "lop" => json!(operation(text)),

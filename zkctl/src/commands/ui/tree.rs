@@ -1,4 +1,4 @@
-//! The page of the tree: the children of one znode, and beside them the selected znode.
+//! The tree page, which lists a znode's children next to the details of the selected znode.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,32 +13,30 @@ use crate::output::screen::{Key, Line, Poller, Size};
 use crate::output::style::{Tone, clipped, grouped, padded, width};
 use crate::session::context::{child, join};
 
-/// Pause between two refreshes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// On a narrower screen the selected znode is shown below the list.
+/// On a screen narrower than this, the detail pane is shown below the child list.
 const SIDE_BY_SIDE_COLUMNS_MIN: usize = 72;
 
-/// Most keys that wait for a listing. Further ones are dropped.
+/// The maximum number of key presses to queue while a child list loads. Any more are dropped.
 const PENDING_KEYS_MAX: usize = 64;
 
-/// The state of the page.
 pub struct Tree {
     poller: Poller<Result<Snapshot>>,
     request: Arc<Mutex<Wish>>,
-    /// Why the last refresh failed.
+    /// The error message, if the last refresh failed.
     last_error: Option<String>,
     /// The znode whose children are listed.
     parent: String,
-    /// Of `parent`; `None` until it has arrived.
+    /// The children of `parent`, or `None` while they are loading.
     listing: Option<Arc<Listing>>,
     stats: BTreeMap<String, Stat>,
     /// The indices of the names in `listing` that contain `filter`.
     matching: Vec<usize>,
     filter: String,
-    /// True while keys go to the filter.
+    /// Whether the user is currently typing a filter.
     pub is_typing: bool,
-    /// Row 0 is `parent` itself; row N is `matching[N - 1]`.
+    /// The selected row. Row 0 is `parent` itself, and row N is `matching[N - 1]`.
     cursor: usize,
     first_row: usize,
     /// The child to select when the listing arrives.
@@ -46,7 +44,7 @@ pub struct Tree {
     /// Keys that were pressed before the listing arrived.
     pending_keys: Vec<Key>,
     detail: Option<Arc<Detail>>,
-    /// The lines of `detail`, and the width that they were made for.
+    /// The pane width and the cached rendering of `detail` at that width.
     detail_lines: Option<(usize, Vec<Line>)>,
     first_detail_line: usize,
     /// The number of visible rows in the child list.
@@ -56,7 +54,7 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Starts at the children of `parent`.
+    /// Opens the page at `parent` and starts refreshing it in the background.
     pub fn open(mut reader: Reader, parent: String) -> Result<Tree> {
         let first = Wish { parent: parent.clone(), visible: Vec::new(), selected: parent.clone() };
         let request = Arc::new(Mutex::new(first));
@@ -94,7 +92,7 @@ impl Tree {
         self.listing.as_ref().and_then(|listing| listing.names.as_deref().ok()).unwrap_or_default()
     }
 
-    /// The child in a row; `None` for the row of the parent.
+    /// Returns the name of the child in `row`, or `None` if the row does not show a child.
     fn name(&self, row: usize) -> Option<&String> {
         self.names().get(*self.matching.get(row.checked_sub(1)?)?)
     }
@@ -122,7 +120,6 @@ impl Tree {
         self.select(None);
     }
 
-    /// Handles a key.
     pub fn on_key(&mut self, key: Key) {
         let old = self.name(self.cursor).cloned();
         match key {
@@ -193,7 +190,7 @@ impl Tree {
         }
     }
 
-    /// The page with the newest answers. Also asks for what it lacks.
+    /// Renders the page from the latest results, and requests any data that is still missing.
     pub fn lines(&mut self, size: Size) -> Vec<Line> {
         match self.poller.take_result() {
             Some(Ok(snapshot)) => {
@@ -257,7 +254,7 @@ impl Tree {
             .and(Tone::Selected, if self.is_typing { " " } else { "" })
     }
 
-    /// Exactly `size`.
+    /// Renders the child list, padded to exactly `size`.
     fn list(&mut self, size: Size) -> Vec<Line> {
         self.list_page_rows = size.rows.max(1);
         // Scroll just far enough to keep the cursor visible.
@@ -291,8 +288,8 @@ impl Tree {
         (self.first_row..self.first_row + size.rows).map(line).collect()
     }
 
-    /// Exactly `size.rows` lines. Until the selected znode has arrived, they show the previous one,
-    /// which begins with its own path.
+    /// Renders the detail pane as exactly `size.rows` lines. While the selected znode is loading,
+    /// the pane keeps showing the previous znode under that znode's path.
     fn detail(&mut self, size: Size) -> Vec<Line> {
         self.detail_page_rows = size.rows.saturating_sub(1).max(1);
         self.detail_lines.take_if(|(columns, _)| *columns != size.columns);
