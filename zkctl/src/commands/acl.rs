@@ -116,7 +116,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     }
 
     if args.version != -1 {
-        return Err(Failure::usage("acl set: -v and -R exclude each other; leave out -v"));
+        return Err(Failure::usage("acl set: -v cannot be combined with -R"));
     }
 
     let paths = walk::paths(&conn, &path)?;
@@ -144,7 +144,10 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
 pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
     let identities = ctx.conn()?.who_am_i()?;
     if ctx.target.sasl.is_some() && identities.iter().all(|(scheme, _)| scheme != "sasl") {
-        remark("not logged in: the server has no users; run zkctl user add there, and restart it");
+        remark(
+            "not logged in: the server has no users; run zkctl user add on its host, then \
+             restart the server",
+        );
     }
     let rows = identities.into_iter().map(|(scheme, user)| vec![json!(scheme), json!(user)]);
     ctx.printer.rows(&["scheme", "user"], rows.collect())

@@ -82,7 +82,10 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     }
     let created = conn.create(&path, Some(&data), &acl, args.mode())?;
     if args.ephemeral && ctx.cwd.is_none() {
-        remark(&format!("{created} is ephemeral and ends with this command; zkctl shell keeps it"));
+        remark(&format!(
+            "{created} is ephemeral and is deleted when this command exits; use zkctl shell to \
+             keep it"
+        ));
     }
     ctx.printer.list(vec![json!(created)])
 }

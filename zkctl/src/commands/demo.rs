@@ -113,7 +113,7 @@ impl DemoDir {
         let state = state.or_else(|| Some(PathBuf::from(variable("HOME")?).join(".local/state")));
         match state {
             Some(state) => Ok(state.join("zk-agent/demo")),
-            None => Err(Failure::usage("demo: $HOME is not set; give a directory with --dir")),
+            None => Err(Failure::usage("demo: $HOME is not set; specify a directory with --dir")),
         }
     }
 
@@ -135,8 +135,11 @@ impl DemoDir {
                 None => Some(line.strip_prefix(&own_prefix)?.rsplit_once(';')?.1.to_owned()),
             });
             let address = client.ok_or_else(|| {
-                let message =
-                    format!("{}: no client port; remove {}", config.display(), root.display());
+                let message = format!(
+                    "{}: no client port is configured; remove {} to start over",
+                    config.display(),
+                    root.display()
+                );
                 Failure::new(exit::FAILED, message)
             })?;
             let port = |key| {
@@ -250,7 +253,8 @@ fn prepare(args: &Up, root: &Path) -> Result<()> {
     if let Some(first) = nodes.first() {
         let tls = if first.secure.is_some() { "with" } else { "without" };
         let mismatch = format!(
-            "demo: there is one already, of {} servers {tls} TLS; remove it with zkctl demo down --purge, or give another --dir",
+            "demo: a demo of {} servers {tls} TLS already exists; remove it with zkctl demo down \
+             --purge, or use another --dir",
             nodes.len()
         );
         if args.tls && first.secure.is_none() {
@@ -299,7 +303,7 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
     }
     if !is_ready {
         let message = format!(
-            "demo: not all servers serve after {} s; see zkctl demo status",
+            "demo: some servers are still not ready after {} s; see zkctl demo status",
             limit.as_secs()
         );
         return Err(Failure::new(exit::TIMEOUT, message));
@@ -312,9 +316,11 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
         } else {
             String::new()
         };
-        eprintln!("zkctl: point zkctl at it with: eval \"$(zkctl demo env{dir})\"");
+        eprintln!("zkctl: to connect to the demo, run: eval \"$(zkctl demo env{dir})\"");
         if let Some(url) = &nodes[0].admin {
-            eprintln!("zkctl: the console is at {url}/console/, the metrics at {url}/metrics");
+            eprintln!(
+                "zkctl: the console is at {url}/console/ and the metrics are at {url}/metrics"
+            );
         }
         eprintln!(
             "zkctl: stop it with: zkctl demo down{dir}; data and logs are in {}",
@@ -325,7 +331,7 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
 }
 
 fn no_demo_error() -> Failure {
-    Failure::new(exit::NO, "demo: there is none; run zkctl demo up")
+    Failure::new(exit::NO, "demo: no demo exists; run zkctl demo up")
 }
 
 fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
@@ -369,9 +375,11 @@ fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
             || node.mode().is_some_and(|mode| mode.name() == args.server)
     };
     let process = nodes.iter().find(is_target).and_then(Node::process).ok_or_else(|| {
-let message = format!(
-            "demo kill {}: no such server runs; give leader, follower or an id of zkctl demo status",
-args.server);
+        let message = format!(
+            "demo kill {}: no such server is running; specify leader, follower or an ID from \
+             zkctl demo status",
+            args.server
+        );
         Failure::new(exit::NO, message)
     })?;
     process.kill();
@@ -411,7 +419,7 @@ fn down(args: &Down) -> Result<()> {
     });
     if let Some(node) = nodes.iter().find(|node| node.process().is_some()) {
         let message =
-            format!("demo: server {} does not stop; see {}", node.id, node.folder.display());
+            format!("demo: server {} did not stop; see {}", node.id, node.folder.display());
         return Err(Failure::new(exit::FAILED, message));
     }
 
@@ -438,7 +446,7 @@ pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
             let nodes = dir.nodes()?;
             show(ctx, &nodes)?;
             if nodes.is_empty() || nodes.iter().any(|node| node.mode().is_none()) {
-                let message = "demo: not all servers serve; run zkctl demo up";
+                let message = "demo: not all servers are ready; run zkctl demo up";
                 return Err(Failure::new(exit::NO, message));
             }
             Ok(())

@@ -132,7 +132,7 @@ fn without_added_newline<'a>(data: &[u8], edited: &'a [u8]) -> &'a [u8] {
 fn write_back(ctx: &mut Context<'_>, path: &str, data: &[u8], original: &Stat) -> Result<Stat> {
     let conflict = || {
         let message =
-            format!("edit {path}: the znode was changed meanwhile, so nothing was written");
+            format!("edit {path}: the znode was changed by another client, so nothing was written");
         Failure::new(exit::VERSION, message)
     };
     let conn = ctx.conn()?;

@@ -47,7 +47,7 @@ fn print_leader(ctx: &mut Context<'_>, conn: &Conn, path: &str) -> Result<()> {
     let candidates = recipe.candidates(CANDIDATES_MAX);
     let candidates = candidates.map_err(|error| Failure::of("elect --who", &root, &error))?;
     let Some((value, term)) = candidates.first() else {
-        return Err(Failure::new(exit::NO, format!("elect {root}: nobody leads")));
+        return Err(Failure::new(exit::NO, format!("elect {root}: there is no leader")));
     };
     let value = String::from_utf8_lossy(value).into_owned();
     if ctx.printer.json() {

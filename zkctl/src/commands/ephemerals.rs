@@ -23,7 +23,9 @@ pub struct Ephemerals {
 pub fn session_id(text: &str) -> Result<i64> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     u64::from_str_radix(digits, 16).map(|id| id as i64).map_err(|_| {
-        Failure::usage(format!("{text:?} is not a session id, such as 0x100000000000001"))
+        Failure::usage(format!(
+            "{text:?} is not a session ID; expected a hexadecimal number such as 0x100000000000001"
+        ))
     })
 }
 

@@ -60,7 +60,7 @@ pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
     let Some(name) = args.file_name() else { return export_to_stdout(ctx, &conn, &root, args) };
 
     let failed = |error: std::io::Error| {
-        Failure::new(exit::FAILED, format!("export to {name}: {error}; give another file"))
+        Failure::new(exit::FAILED, format!("export to {name}: {error}; choose another file"))
     };
     let pending =
         PendingFile::create(Path::new(name), FileAccess::UMASK, IfExists::Fail).map_err(failed)?;
@@ -127,12 +127,12 @@ fn export_lines(
     })?;
 
     if let Some(hidden) = hidden {
-        remark(&format!("export: import will refuse this: {hidden}"));
+        remark(&format!("export: this export cannot be imported: {hidden}"));
     }
     let quotas = format!("{SERVERS_OWN}/quota");
     let has_quotas = || conn.stat(&quotas).is_ok_and(|stat| stat.num_children > 0);
     if root == "/" && conn.chroot().is_empty() && has_quotas() {
-        remark("export: quotas are left out; zkctl quota list shows them");
+        remark("export: quotas are not exported; to see them, run zkctl quota list");
     }
     Ok(())
 }

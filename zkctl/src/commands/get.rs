@@ -37,7 +37,9 @@ pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
     let conn = ctx.conn()?;
     if args.watch {
         let [path] = &paths[..] else {
-            return Err(Failure::usage("get --watch takes one znode; zkctl watch follows a tree"));
+            return Err(Failure::usage(
+                "get --watch accepts only one znode; use zkctl watch for a subtree",
+            ));
         };
         let feed = conn.follow(path, AddWatchMode::Persistent)?;
         let result = follow(ctx, &conn, &feed, path, args);
@@ -117,7 +119,7 @@ fn print(
         (Show::Json, _) => {
             let value: Value = serde_json::from_slice(&data).map_err(|error| {
                 let message =
-                    format!("get {path}: the data is no JSON: {error}; leave out --as json");
+                    format!("get {path}: the data is not valid JSON: {error}; omit --as json");
                 Failure::new(exit::FAILED, message)
             })?;
             ctx.printer.line(&format!("{value:#}"))?;

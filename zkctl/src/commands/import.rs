@@ -52,7 +52,9 @@ fn open(name: &str) -> std::io::Result<Box<dyn SeekableInput>> {
 
     let mut bytes = Vec::new();
     if file.take(PIPE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > PIPE_BYTES_MAX {
-        return Err(std::io::Error::other("more than 4 GiB from a pipe; give it as a file"));
+        return Err(std::io::Error::other(
+            "piped input is limited to 4 GiB; import from a file instead",
+        ));
     }
     Ok(Box::new(Cursor::new(bytes)))
 }
@@ -71,7 +73,7 @@ fn each_node(
         let below = path.strip_prefix(root.trim_end_matches('/'));
         match below.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
             Some(below) => visit(join("/", &format!("{to}{below}")), node),
-            None => Err(Failure::usage(format!("{path} is not below {root}; leave out --to"))),
+            None => Err(Failure::usage(format!("{path} is not below {root}; omit --to"))),
         }
     })
 }
@@ -107,7 +109,7 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
 
     let conn = ctx.conn()?;
     let Some(root) = root else {
-        remark(&format!("{label}: there are no znodes in it"));
+        remark(&format!("{label}: the input contains no znodes"));
         return print_counts(ctx, Default::default());
     };
 
@@ -125,7 +127,9 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
     drop(progress);
 
     if ephemerals > 0 && ctx.cwd.is_none() {
-        remark(&format!("{label}: its {ephemerals} ephemeral znodes end with this command"));
+        remark(&format!(
+            "{label}: {ephemerals} ephemeral znodes will be deleted when this command exits"
+        ));
     }
     print_counts(ctx, counts)
 }

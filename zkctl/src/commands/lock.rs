@@ -48,7 +48,7 @@ pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
     })?;
     let path = match &acquired {
         Acquired::Lock(held) => held.path().to_owned(),
-        Acquired::Lead(_) => unreachable!("a lock was asked for"),
+        Acquired::Lead(_) => unreachable!("the lock recipe always returns a lock"),
     };
     hold(ctx, &conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
 }
@@ -88,8 +88,8 @@ fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()
     }
     if mixes_kazoo_with_others(&queue) {
         remark(
-            "warning: kazoo shares this lock with another library, so a client shown as waiting may \
-             hold it too; kazoo waits for zkctl only with extra_lock_patterns=[\"-lock-\"]",
+            "warning: kazoo shares this lock with another library, so a client shown as waiting \
+             may hold it too; kazoo waits for zkctl only with extra_lock_patterns=[\"-lock-\"]",
         );
     }
 
@@ -117,10 +117,10 @@ fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()
     }
 
     if rows.iter().any(|row| row[2].is_null() && row[3].is_null()) {
-        remark("for an address that is missing, run this as root on each other member");
+        remark("to find the missing addresses, run this command as root on the other members");
     }
     if queue.len() > CONTENDERS_MAX {
-        remark(&format!("{} more wait", queue.len() - CONTENDERS_MAX));
+        remark(&format!("{} more clients are waiting", queue.len() - CONTENDERS_MAX));
     }
     ctx.printer.rows(
         &["state", "session", "owner", "address", if is_table { "since" } else { "since_ms" }],

@@ -165,12 +165,12 @@ fn from_words(words: Vec<String>) -> Result<Operation> {
         ("set", Some(data)) => {
             Ok(Operation::Set { path, data: Some(data), version: words.version })
         }
-        ("set", None) => Err(Failure::usage(format!("set {path}: no data"))),
+        ("set", None) => Err(Failure::usage(format!("set {path}: the data argument is missing"))),
         ("delete", None) => Ok(Operation::Delete { path, version: words.version }),
         ("check", None) => Ok(Operation::Check { path, version: words.version }),
-        ("delete" | "check", Some(_)) => {
-            Err(Failure::usage(format!("{verb} {path} takes no data; a version is -v N")))
-        }
+        ("delete" | "check", Some(_)) => Err(Failure::usage(format!(
+            "{verb} {path} takes no data; use -v N to specify a version"
+        ))),
         _ => Err(unknown_operation(&verb)),
     }
 }

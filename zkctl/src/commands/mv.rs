@@ -51,7 +51,9 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;
     if args.how.skip {
-        return Err(Failure::usage("mv --skip would lose what it skips; use --overwrite or cp"));
+        return Err(Failure::usage(
+            "mv --skip would lose the skipped znodes; use --overwrite or cp",
+        ));
     }
     if source == "/" {
         return Err(Failure::usage("mv /: the root cannot be moved; use cp"));
@@ -66,8 +68,8 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let to = other(ctx, args.to_servers.as_ref())?;
     if overlaps((&from, &source), (&to, &target))? {
         return Err(Failure::usage(format!(
-            "mv {source}: the copy at {target} would overwrite it; move it to another path. Between \
-             two ensembles with one history, use cp and rm -R"
+            "mv {source}: the copy at {target} would overwrite the source; choose another path, \
+             or if the target ensemble is a clone of the source, use cp and rm -R"
         )));
     }
 
@@ -90,8 +92,8 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     });
     if let Some(first) = changes.first() {
         return Err(move_error(format!(
-            "{} changed while it was copied; nothing was deleted. Stop its writers, remove the copy, \
-             and mv again",
+            "{} changed while it was being copied, so nothing was deleted; stop the clients that \
+             write to it, remove the copy, and try again",
             at(&source, &first.relative)
         )));
     }
@@ -103,8 +105,8 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     drop(progress);
     deleted.map_err(|failure| match failure.code {
         Some(Code::BAD_VERSION | Code::NOT_EMPTY) => move_error(
-            "it changed while it was deleted, and what is left is newer than the copy; repeat the \
-             command with --overwrite"
+            "the source changed while it was being deleted, and the remaining znodes are newer \
+             than the copy; repeat the command with --overwrite"
                 .into(),
         ),
         _ => failure,

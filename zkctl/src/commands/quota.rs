@@ -202,7 +202,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
         limits.set_bytes_hard(limit);
     }
     if limits == Quota::none() {
-        let message = format!("quota set {path}: no limit; give one of -n, -b, -N, -B");
+        let message = format!("quota set {path}: no limit was specified; use -n, -b, -N or -B");
         return Err(Failure::usage(message));
     }
 
@@ -221,7 +221,8 @@ pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
     conn.stat(path)?;
     if let Some(other) = conflicting_quota(conn, path)? {
         let message = format!(
-            "quota {path}: {other} has one, and quotas cannot be nested; delete that one first"
+            "quota {path}: {other} already has a quota, and quotas cannot be nested; delete that \
+             quota first"
         );
         return Err(Failure::usage(message));
     }
@@ -248,10 +249,10 @@ pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
         |soft: i64, hard: i64, used: i64| (soft > -1 && soft < used) || (hard > -1 && hard < used);
     let mut warnings = Vec::new();
     if exceeds(merged.count, merged.count_hard(), usage.count) {
-        warnings.push(format!("the subtree holds {} znodes already", usage.count));
+        warnings.push(format!("the subtree already contains {} znodes", usage.count));
     }
     if exceeds(merged.bytes, merged.bytes_hard(), usage.bytes) {
-        warnings.push(format!("the subtree holds {} bytes already", usage.bytes));
+        warnings.push(format!("the subtree already contains {} bytes", usage.bytes));
     }
     Ok(warnings)
 }
@@ -298,7 +299,7 @@ fn explain_missing_quota(path: &str, failure: Failure) -> Failure {
     if !failure.is_no_node() {
         return failure;
     }
-    let message = format!("quota {path}: it has none; set one with zkctl quota set");
+    let message = format!("quota {path}: no quota is set; create one with zkctl quota set");
     Failure { what: message, ..failure }
 }
 

@@ -35,7 +35,9 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
     let config_id = match &args.version {
         None => -1,
         Some(text) => i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-            Failure::usage(format!("reconfig -v {text}: not a hex version; see zkctl config"))
+            Failure::usage(format!(
+                "reconfig -v {text}: the version must be hexadecimal; see zkctl config"
+            ))
         })?,
     };
     let members = match (&args.members, &args.file) {
@@ -52,7 +54,7 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
         (None, None) => None,
     };
     if args.add.is_none() && args.remove.is_none() && members.is_none() {
-        let message = "reconfig: no change; give one of --add, --remove, --members, --file";
+        let message = "reconfig: no change was specified; use --add, --remove, --members or --file";
         return Err(Failure::usage(message));
     }
 

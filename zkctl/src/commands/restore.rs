@@ -34,7 +34,9 @@ fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
     let mut verifier = Checked::new(io::sink());
     let body: Box<dyn Read + Send> = if path == Path::new("-") {
         if io::stdin().is_terminal() {
-            return Err(Failure::usage("restore: - needs a backup as standard input"));
+            return Err(Failure::usage(
+                "restore: cannot read from a terminal; redirect a backup to standard input",
+            ));
         }
         let mut bytes = Vec::new();
         io::stdin().read_to_end(&mut bytes).map_err(file_error)?;
@@ -70,7 +72,8 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
             Ok(version_dir.join(format!("snapshot.{zxid}")))
         }
         _ => Err(Failure::usage(format!(
-            "restore: {} is not a file, nor a readable folder zk-TIME-ZXID of zk-agent backup",
+            "restore: {} is neither a file nor a readable zk-TIME-ZXID directory created by \
+             zk-agent backup",
             dir.display()
         ))),
     }
@@ -78,13 +81,12 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
 
 pub fn restore(ctx: &mut Context<'_>, args: &Restore) -> Result<()> {
     let Ok([client]) = <[Client; 1]>::try_from(clients(ctx)?) else {
-        return Err(Failure::usage("restore: name exactly one server, with -s or --admin"));
+        return Err(Failure::usage("restore: specify exactly one server with -s or --admin"));
     };
     let (file, bytes) = open_checked(&args.file)?;
-    let question = format!("Replace all data of {} by {}?", client.address, args.file.display());
+    let question = format!("Replace all data on {} with {}?", client.address, args.file.display());
     if !args.yes && !confirmed(&question)? {
-        let message =
-            "restore: not confirmed; it replaces all data of the server, and --yes does that";
+        let message = "restore: not confirmed; use --yes to replace all data on the server";
         return Err(Failure::new(exit::UNCONFIRMED, message));
     }
 

@@ -71,7 +71,9 @@ pub fn delete(ctx: &mut Context<'_>, args: &Delete) -> Result<()> {
 pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
     let roots = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     if roots.iter().any(|path| path == "/") {
-        return Err(Failure::usage("rm /: the root cannot be deleted; name its children"));
+        return Err(Failure::usage(
+            "rm /: the root cannot be deleted; specify its children instead",
+        ));
     }
 
     let conn = ctx.conn()?;
@@ -109,17 +111,19 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
 fn confirm(roots: &[String], count: usize) -> Result<()> {
     let paths = roots.join(" ");
     let unconfirmed = |reason: &str| {
-        let message =
-            format!("rm -R {paths}: {count} znodes, {reason}; --yes deletes them, -n lists them");
+        let message = format!(
+            "rm -R {paths}: deleting {count} znodes {reason}; use --yes to delete them, or -n to \
+             list them"
+        );
         Failure::new(exit::UNCONFIRMED, message)
     };
     if !std::io::stdin().is_terminal() {
-        return Err(unconfirmed("and no terminal to confirm"));
+        return Err(unconfirmed("requires confirmation, but there is no terminal"));
     }
 
     match roots {
         [root] => eprint!("Delete {root} and the {} znodes below it? [y/N] ", count - 1),
-        _ => eprint!("Delete {paths} with all below them, {count} znodes? [y/N] "),
+        _ => eprint!("Delete {paths} and all their descendants ({count} znodes)? [y/N] "),
     }
     std::io::stderr().flush()?;
     crate::base::interrupt::await_line()?;
@@ -127,6 +131,6 @@ fn confirm(roots: &[String], count: usize) -> Result<()> {
     std::io::stdin().read_line(&mut answer)?;
     match answer.trim() {
         "y" | "Y" | "yes" => Ok(()),
-        _ => Err(unconfirmed("not confirmed")),
+        _ => Err(unconfirmed("was not confirmed")),
     }
 }

@@ -244,8 +244,9 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
         // This server is not part of a quorum; only the others can show whether they have one.
         _ if id.is_some() && servers.len() > 1 => &servers[1..],
         Status::Silent(reason) => {
-            let message =
-                format!("safe-to-stop {server}: not reached: {reason}; has it stopped already?");
+            let message = format!(
+                "safe-to-stop {server}: cannot reach the server: {reason}; has it stopped already?"
+            );
             return Err(Failure::new(exit::NOT_REACHED, message));
         }
         Status::Not(reason) => {
@@ -266,7 +267,8 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
         return Ok(Verdict::without_members(true, mode, basis));
     };
     let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
-        let message = format!("safe-to-stop {server}: the server's id is unknown; give --id");
+        let message =
+            format!("safe-to-stop {server}: the server's ID is unknown; specify it with --id");
         return Err(Failure::usage(message));
     };
 
@@ -369,7 +371,10 @@ pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
 
 pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
-        return Err(Failure::usage(format!("--wait {}: give seconds from 0 to 86400", args.wait)));
+        return Err(Failure::usage(format!(
+            "--wait {}: the duration must be between 0 and 86400 seconds",
+            args.wait
+        )));
     }
     // systemd sets both variables for ExecStop= when the server has exited by itself
     // (systemd.exec(5)). Nothing is left to stop, and waiting would only delay the restart.
@@ -397,7 +402,7 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     }
     ctx.printer.record(fields)?;
     if !verdict.safe {
-        let message = format!("safe-to-stop {}: no: {reason}", servers[0]);
+        let message = format!("safe-to-stop {}: not safe: {reason}", servers[0]);
         return Err(Failure::new(exit::NO, message));
     }
     Ok(())
@@ -430,8 +435,8 @@ mod tests {
             verdict.reason(),
             "1 of 3 voters stay, which is no quorum; 3 not reached: refused"
         );
-        assert!(evaluated(9, &[], &[]).safe, "an observer");
-        assert!(evaluated(7, &[], &[]).safe, "no member");
+        assert!(evaluated(9, &[], &[]).safe, "an observer is always safe to stop");
+        assert!(evaluated(7, &[], &[]).safe, "a non-member is always safe to stop");
     }
 
     #[test]
@@ -446,6 +451,6 @@ mod tests {
     #[test]
     fn a_zxid_is_reached() {
         assert!(has(Zxid::new(2, 7), Zxid::new(2, 7)) && !has(Zxid::new(2, 6), Zxid::new(2, 7)));
-        assert!(has(Zxid::new(1, 6), Zxid::new(2, 0)), "an epoch without txns");
+        assert!(has(Zxid::new(1, 6), Zxid::new(2, 0)), "the new epoch has no transactions yet");
     }
 }

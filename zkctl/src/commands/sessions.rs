@@ -59,18 +59,22 @@ fn query_client_port(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>>
         Answer::Forbidden => {
             return failed(exit::FAILED, &(remedy("cons") + ", or run this as root on its host"));
         }
-        Answer::NotServing => return failed(exit::NOT_REACHED, "the server does not serve"),
+        Answer::NotServing => {
+            return failed(exit::NOT_REACHED, "the server is not serving requests");
+        }
         Answer::Unreached(reason) => {
             return failed(
                 exit::NOT_REACHED,
-                &format!("not reached: {reason}; choose another with -s"),
+                &format!("cannot reach the server: {reason}; choose another with -s"),
             );
         }
     };
 
     let owned = match ask(server, "dump", limit(ctx)) {
         Answer::Text(text) if is_refusal(&text) => {
-            remark(&format!("{server}: ephemerals are not counted: the list is too large"));
+            remark(&format!(
+                "{server}: cannot count the ephemeral znodes, because the list is too large"
+            ));
             Default::default()
         }
         Answer::Text(text) => ephemerals(&text),
@@ -165,7 +169,8 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     };
     if servers.len() == 1 && !args.all && ctx.printer.output == Output::Table {
         remark(
-            "these are the clients of one server; run this on each member, or give --all if they allow the word cons",
+            "showing only one server's clients; run this on each member, or use --all if the \
+             members allow the four-letter word cons",
         );
     }
 

@@ -37,7 +37,9 @@ pub struct Set {
 pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read(ctx.cwd.is_some())? else {
-        let message = format!("set {path}: no data; give it after the path, or --file FILE");
+        let message = format!(
+            "set {path}: no data was specified; pass it after the path, or use --file FILE"
+        );
         return Err(Failure::usage(message));
     };
 

@@ -118,16 +118,19 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
         return Err(Failure::new(
             exit::NO_NODE,
             format!(
-                "undelete {root}: nothing to restore, all persistent znodes from before {before} exist; for \
-             another moment see zkctl history -R, and give --before"
+                "undelete {root}: nothing to restore, because all persistent znodes from before \
+                 {before} still exist; find another moment with zkctl history -R, and pass it to \
+                 --before"
             ),
         ));
     }
 
     if args.dry_run || args.yes {
         remark(&summary);
-    } else if !host::confirmed(&format!("{summary}. Go on?"))? {
-        let message = format!("{summary}: not confirmed; --yes restores them, -n lists them");
+    } else if !host::confirmed(&format!("{summary}. Continue?"))? {
+        let message = format!(
+            "{summary}: not confirmed; use --yes to restore the znodes, or -n to list them"
+        );
         return Err(Failure::new(exit::UNCONFIRMED, message));
     }
     if args.dry_run {
@@ -140,7 +143,8 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     let skipped = (total - past.znodes.len()) as u64;
     let counts = past.write(ctx, conn, counters, args.overwrite).map_err(|failure| {
         failure.within(format_args!(
-            "undelete {root} is not complete, and some ACLs may not be final; repeat it with --before {before}"
+            "undelete {root} is not complete, and some ACLs may not be final; run it again with \
+             --before {before}"
         ))
     })?;
 
@@ -153,9 +157,11 @@ pub fn undelete(ctx: &mut Context<'_>, args: &Undelete) -> Result<()> {
     ctx.printer.record(fields)?;
     if counts.skipped > 0 {
         let count = counts.skipped;
-        let remedy = format!("--before {before} --overwrite sets the old data");
-        let message =
-            format!("undelete {root}: created by another client meanwhile: {count}; {remedy}");
+        let remedy = format!("use --before {before} --overwrite to restore the old data");
+        let message = format!(
+            "undelete {root}: another client created {count} of the znodes in the meantime; \
+             {remedy}"
+        );
         return Err(Failure::new(exit::EXISTS, message));
     }
     restorable
@@ -265,11 +271,14 @@ impl Past {
             match (self.format_count(Need::Unreadable), self.format_count(Need::Ephemeral)) {
                 (Some(count), _) if overwrites => {
                     let remedy = "log in with --auth or --user";
-                    (exit::NO_AUTH, format!("not readable, so not overwritten: {count}; {remedy}"))
+                    (
+                        exit::NO_AUTH,
+                        format!("cannot overwrite {count} without read permission; {remedy}"),
+                    )
                 }
                 (_, Some(count)) => {
-                    let remedy = "repeat this when it is gone";
-                    (exit::EXISTS, format!("an ephemeral is in the way of {count}; {remedy}"))
+                    let remedy = "try again when it is gone";
+                    (exit::EXISTS, format!("an ephemeral znode is in the way of {count}; {remedy}"))
                 }
                 _ => return Ok(()),
             };
@@ -302,7 +311,7 @@ impl Past {
         if deletions["may_be_older"] == true {
             warnings.push(String::from(
                 "the deletions may have begun before this server's history; another member may \
-                 have more",
+                 have a longer history",
             ));
         }
         if let Some(time) = deletions["earlier_time"].as_str()
@@ -315,18 +324,19 @@ impl Past {
         }
         if let Some(count @ 1..) = deletions["writes_between"].as_u64() {
             warnings.push(format!(
-                "writes between the deletions are not restored: {count}; see zkctl history -R"
+                "writes made between the deletions ({count} in total) will not be restored; see \
+                 zkctl history -R"
             ));
         }
         if let Some(count) = self.format_with_examples(Need::Differs) {
             warnings.push(format!(
-                "existing with other data or another ACL: {count}; --overwrite sets the old ones"
+                "the data or ACL has changed for {count}; use --overwrite to restore the old values"
             ));
         }
         if let Some(count) = self.format_with_examples(Need::Unreadable) {
             warnings.push(format!(
-                "not readable, so their data may differ and their sequence counters be too low: \
-                 {count}; repeat this with --auth or --user"
+                "some znodes cannot be read, so their data may differ and their sequence counters \
+                 may be too low: {count}; try again with --auth or --user"
             ));
         }
         warnings

@@ -83,8 +83,10 @@ impl Files {
     fn read(conf: &Path) -> Result<Files> {
         let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
         if conf.try_exists().is_ok_and(|exists| !exists) {
-            let message =
-                format!("there is no {}; name the server's settings by --conf", conf.display());
+            let message = format!(
+                "{} does not exist; specify the server's configuration file with --conf",
+                conf.display()
+            );
             return Err(Failure::new(exit::FAILED, message));
         }
 
@@ -101,7 +103,7 @@ impl Files {
         };
         if path.is_relative() {
             return refused(format!(
-                "{USERS} depends on the server's folder; give it a whole path"
+                "{USERS} depends on the server's working directory; use an absolute path"
             ));
         }
 
@@ -109,7 +111,7 @@ impl Files {
         let text = if exists { host::read(&path)? } else { String::new() };
         if settings.value(USERS).is_none() && !text.is_empty() {
             return refused(format!(
-                "{} exists and is not in use; name it in {USERS}, or move it away",
+                "{} exists but is not in use; set {USERS} to this file, or move the file elsewhere",
                 path.display()
             ));
         }
@@ -135,7 +137,7 @@ impl Files {
             let is_free =
                 |key: &String| !self.settings.entries().any(|(used, _)| used.ends_with(key));
             let key = (1..).map(|number| format!("superUser.{number}")).find(is_free);
-            self.settings.set(&key.expect("some number is free"), name);
+            self.settings.set(&key.expect("an unused number always exists"), name);
         }
         Ok(())
     }
@@ -194,7 +196,10 @@ impl Files {
             0 => Ok(()),
             _ => Err(Failure::new(
                 exit::FAILED,
-                format!("the server would refuse it, so nothing was changed: {}", output.error),
+                format!(
+                    "the server would reject the new configuration, so nothing was changed: {}",
+                    output.error
+                ),
             )),
         }
     }
@@ -223,11 +228,13 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
 
     if needs_restart {
         remark(
-            "this takes effect at the server's next start; members on other hosts need the same command; restart one at a time",
+            "the change takes effect at the server's next start; run the same command on the \
+             other members' hosts, then restart the members one at a time",
         );
     } else {
         remark(
-            "the server takes this within ten seconds; members on other hosts need the same command",
+            "the server applies the change within ten seconds; run the same command on the other \
+             members' hosts",
         );
     }
     Ok(())

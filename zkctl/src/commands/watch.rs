@@ -111,7 +111,7 @@ pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
     let mode = if args.one { AddWatchMode::Persistent } else { AddWatchMode::PersistentRecursive };
     let feed = conn.follow(&path, mode)?;
     if std::io::stderr().is_terminal() {
-        remark(&format!("watching {path}; Ctrl-C stops"));
+        remark(&format!("watching {path}; press Ctrl-C to stop"));
     }
     let result = follow(ctx, &conn, &feed, args);
     // Remove the watch, because the shell's session outlives this command. This fails on servers
@@ -136,7 +136,7 @@ impl Presence {
         let is_connected = conn.client().state().is_connected();
         if !self.is_disconnected && (has_reconnected || !is_connected) {
             self.is_disconnected = true;
-            remark(&format!("watch: the connection to {} is lost; reconnecting", conn.servers()));
+            remark(&format!("watch: the connection to {} was lost; reconnecting", conn.servers()));
         }
         if has_reconnected && is_connected {
             *self = Presence { connects, is_disconnected: false };
@@ -156,7 +156,8 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
             return match args.count {
                 None => Ok(()),
                 Some(count) => {
-                    let message = format!("watch {}: {seen} of {count} changes seen", args.path);
+                    let message =
+                        format!("watch {}: timed out after {seen} of {count} changes", args.path);
                     Err(Failure::new(exit::TIMEOUT, message))
                 }
             };

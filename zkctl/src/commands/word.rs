@@ -18,7 +18,8 @@ pub struct Word {
 /// Sends the word to every server. If any of them fail, returns the last error.
 pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
-        let message = format!("word: unknown word {:?}; there are {}", args.word, WORDS.join(", "));
+        let message =
+            format!("word: unknown word {:?}; valid words are {}", args.word, WORDS.join(", "));
         return Err(Failure::usage(message));
     }
 
@@ -52,12 +53,13 @@ pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
                 last_failure = Some(Failure::new(exit::FAILED, message));
             }
             Answer::NotServing => {
-                let message = format!("word {server}: running, but has no quorum");
+                let message = format!("word {server}: the server is running, but has no quorum");
                 last_failure = Some(Failure::new(exit::FAILED, message));
             }
             Answer::Unreached(reason) => {
-                let message =
-                    format!("word {server}: not reached: {reason}; choose another with -s");
+                let message = format!(
+                    "word {server}: cannot reach the server: {reason}; choose another with -s"
+                );
                 last_failure = Some(Failure::new(exit::NOT_REACHED, message));
             }
         }

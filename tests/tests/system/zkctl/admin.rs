@@ -64,7 +64,7 @@ fn a_backup_of_a_member_is_restored_into_a_standalone_server() {
     let size = std::fs::metadata(&file).unwrap();
     assert!(saved.ends_with(&format!("bytes\t{}\n", size.len())) && size.len() > 16 << 20);
     assert_eq!(size.permissions().mode() & 0o777, 0o600);
-    assert!(bad(member, 1, &["backup", &file, "--admin", &socket]).contains("exists already"));
+    assert!(bad(member, 1, &["backup", &file, "--admin", &socket]).contains("already exists"));
 
     good(&server, &["create", "/replaced"]);
     assert!(bad(&server, 9, &["restore", &file, "--admin", &port]).contains("--yes"));

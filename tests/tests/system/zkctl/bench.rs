@@ -73,7 +73,7 @@ fn a_rate_above_what_goes_is_told() {
     let words = ["bench", "read", "-r", "5000000", "-n", "1", "-d", "1", "-t", "0.3", "-z", "10"];
     let ran = zkctl(server.address(), &words);
     assert_eq!(ran.exit, 0, "{ran:?}");
-    assert!(ran.error.contains("were due and never sent"), "{ran:?}");
+    assert!(ran.error.contains("scheduled requests were not sent"), "{ran:?}");
     // Queueing counts as latency: p99 is above 1 ms although a single answer is faster.
     let p99: f64 = ran.out.split('\t').nth(5).and_then(|text| text.parse().ok()).expect("a number");
     assert!(p99 > 1000.0, "{ran:?}");

@@ -97,7 +97,7 @@ fn a_bundle_has_everything_but_secrets() {
     }
     let taken = home.join("b.tar").display().to_string();
     let again = bad(server, 1, &["debug", "bundle", &taken, "--admin", &watched.socket]);
-    assert!(again.contains("name another file"), "{again}");
+    assert!(again.contains("choose another file"), "{again}");
 
     let call = |last: &str| {
         let words = ["debug", "bundle", "--admin", &watched.socket, last];
@@ -131,7 +131,7 @@ fn a_bundle_is_made_with_a_member_down_and_without_a_quorum() {
     assert!(bundle.read("health.txt").contains("[-]quorum failed"));
     assert!(bundle.read("members.json").contains("missing"));
     assert!(bundle.read("metrics.txt").contains("zk_agent_ready 0"));
-    assert!(bundle.missing().contains("srvr.txt: the server runs but has no quorum"));
+    assert!(bundle.missing().contains("srvr.txt: the server is running but has no quorum"));
 }
 
 #[test]

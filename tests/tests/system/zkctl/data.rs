@@ -57,7 +57,7 @@ fn forms(server: &Server) {
     assert_eq!(good(server, &["get", "/d/bin", "--as", "raw"]), "{\"a\":[1]}");
     assert!(good(server, &["get", "/d/bin", "--as", "json"]).contains("  \"a\": [\n"));
     good(server, &["set", "/d/bin", "no json"]);
-    assert!(bad(server, 1, &["get", "/d/bin", "--as", "json"]).contains("is no JSON"));
+    assert!(bad(server, 1, &["get", "/d/bin", "--as", "json"]).contains("is not valid JSON"));
     assert!(bad(server, 2, &["set", "/d/bin", "-b", "%"]).contains("is not valid base64"));
     assert!(bad(server, 1, &["set", "/d/bin", "-f", "/no/such"]).contains("/no/such"));
 }
@@ -69,7 +69,10 @@ fn modes(server: &Server) {
     good(server, &["create", "/d/con", "-c"]);
     // Gone with the session of the call that made it.
     let ran = zkctl(server.address(), &["create", "/d/eph", "-e"]);
-    assert!(ran.out == "/d/eph\n" && ran.error.contains("ends with this command"), "{ran:?}");
+    assert!(
+        ran.out == "/d/eph\n" && ran.error.contains("deleted when this command exits"),
+        "{ran:?}"
+    );
     bad(server, 3, &["stat", "/d/eph"]);
     let ran = zkctl(server.address(), &["create", "/d/es-", "-e", "-s"]);
     assert!(ran.out.starts_with("/d/es-00000000"), "{ran:?}");
@@ -116,11 +119,11 @@ fn quotas(server: &Server) {
     assert!(bad(server, 2, &["quota", "set", "/q"]).contains("no limit"));
     let warned = zkctl(server.address(), &["quota", "set", "-n", "1", "/q"]);
     assert_eq!(warned.exit, 0);
-    assert!(warned.error.contains("holds 2 znodes already"), "{warned:?}");
+    assert!(warned.error.contains("already contains 2 znodes"), "{warned:?}");
     assert_eq!(good(server, &["quota", "del", "-n", "/q"]), "");
     assert_eq!(good(server, &["listquota", "/q"]), "/q\t2\t-\t-\t5\t-\t1000\n");
     assert_eq!(good(server, &["quota", "del", "/q"]), "");
-    assert!(bad(server, 3, &["quota", "list", "/q"]).contains("it has none"));
+    assert!(bad(server, 3, &["quota", "list", "/q"]).contains("no quota is set"));
     assert_eq!(good(server, &["quota", "list"]), "");
     assert_eq!(good(server, &["setquota", "-N", "5", "/q"]), "");
     assert_eq!(good(server, &["delquota", "/q"]), "");

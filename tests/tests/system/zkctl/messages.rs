@@ -52,7 +52,7 @@ fn mistakes_with_znodes() {
         ("create /n -t 0", 1, &["between 1 ms and"]),
         ("create /n -t soon", 2, &["such as 500ms"]),
         ("create /n -f /no/such", 1, &["/no/such", "readable file"]),
-        ("create -e /n", 0, &["ends with this command"]),
+        ("create -e /n", 0, &["deleted when this command exits"]),
         ("word foo", 2, &["unknown word \"foo\"", "srvr"]),
         ("lock /l -- no-such-program", 127, &["no-such-program"]),
     ] {
@@ -114,7 +114,7 @@ fn mistakes_in_files() {
     let import = |text: &str| fed(server.address(), &["import"], text);
     names(&import(r#"{"path":"/b","acl":["digest:ann:x:r"]}"#), 2, &["in place of a digest"]);
     names(&import("{\0\"\0p\0"), 2, &["UTF-16", "save it as UTF-8"]);
-    names(&import(""), 0, &["no znodes in it"]);
+    names(&import(""), 0, &["contains no znodes"]);
     assert_eq!(good(&server, &["ls", "/"]), "zookeeper\n");
     good_fed(&server, &["import"], "\u{feff}{\"path\":\"/a\"}\r\n{\"path\":\"/b\"}\r");
     good_fed(&server, &["multi"], "\u{feff}create /c\rcreate /d\r");

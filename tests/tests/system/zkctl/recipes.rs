@@ -40,7 +40,7 @@ pub fn check(server: &Server) {
     assert!(json.starts_with("{\"leader\":\"me\",\"token\":"), "{json}");
     signal(&leader, "INT");
     assert_eq!(ended(leader).exit, 143);
-    assert!(bad(server, 10, &["elect", "/e", "--who"]).contains("nobody leads"));
+    assert!(bad(server, 10, &["elect", "/e", "--who"]).contains("there is no leader"));
     zkctl(server.address(), &["rm", "-R", "/l"]);
     zkctl(server.address(), &["rm", "-R", "/e"]);
 }

@@ -269,7 +269,7 @@ fn a_move_never_writes_into_its_own_source() {
     let deeper = format!("{chroot}/a/a");
     for (target, servers) in [("/o/a", &same), ("/o", &same), ("/a", &chroot), ("/x", &deeper)] {
         let words = ["mv", "/o/a", target, "--overwrite", "--to-servers", servers];
-        assert!(bad(&server, 2, &words).contains("would overwrite it"), "{words:?}");
+        assert!(bad(&server, 2, &words).contains("would overwrite the source"), "{words:?}");
     }
     bad(&server, 2, &["mv", "/o/a", "/o", "--overwrite"]);
     assert_eq!(good(&server, &["get", "/o/a"]), "A");

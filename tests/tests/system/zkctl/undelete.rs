@@ -202,7 +202,7 @@ fn a_znode_that_another_client_creates_meanwhile_is_reported() {
     good(&server, &["rm", "/app"]);
     let line = format!("{} undelete /app {}; echo exit=$?", zkctl_at(&server), conf(&server));
     let mut terminal = Terminal::run(&line);
-    terminal.expect("Go on?");
+    terminal.expect("Continue?");
     good(&server, &["create", "/app", "new"]);
     terminal.press("y\n");
     terminal.expect("another client");

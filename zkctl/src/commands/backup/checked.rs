@@ -57,7 +57,7 @@ impl<W: Write> Checked<W> {
         }
 
         let trailer = [&u64::from(self.adler.finish()).to_be_bytes()[..], END_MARKER].concat();
-        (self.tail != trailer).then_some("is damaged or cut off: its checksum does not match")
+        (self.tail != trailer).then_some("is damaged or truncated: its checksum does not match")
     }
 
     /// Writes the withheld trailer, then flushes and returns the inner writer.

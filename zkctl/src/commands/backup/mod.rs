@@ -39,12 +39,15 @@ pub fn clients(ctx: &mut Context<'_>) -> Result<Vec<Client>> {
 pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {
-            return Err(Failure::usage("backup: - needs a file or a pipe as standard output"));
+            return Err(Failure::usage(
+                "backup: cannot write to a terminal; redirect standard output to a file or a pipe",
+            ));
         }
         return download_from_any(ctx, args, None).map(drop);
     }
     if args.file.symlink_metadata().is_ok() {
-        let message = format!("backup: {} exists already; give another name", args.file.display());
+        let message =
+            format!("backup: {} already exists; choose another file name", args.file.display());
         return Err(Failure::new(exit::FAILED, message));
     }
 
@@ -60,7 +63,8 @@ fn download_from_any(
     target: Option<&Path>,
 ) -> Result<Map<String, Value>> {
     let file_error = |error: io::Error| of_file(&args.file, &error);
-    let mut last_failure = Failure::usage("backup: no admin port is named; give --admin");
+    let mut last_failure =
+        Failure::usage("backup: no admin address is known; specify one with --admin");
     for client in clients(ctx)? {
         let pending =
             target.map(|path| PendingFile::create(path, FileAccess::PRIVATE, IfExists::Fail));
@@ -110,7 +114,7 @@ fn invalid_backup_error(client: &Client, answer: &[u8], fault: &str) -> Failure 
         let message = format!("backup: {server} has no quorum; run `zk-agent backup` on its host");
         return Failure::new(exit::NO_QUORUM, message);
     }
-    Failure::new(exit::FAILED, format!("backup: the answer of {server} {fault}; check --admin"))
+    Failure::new(exit::FAILED, format!("backup: the response from {server} {fault}; check --admin"))
 }
 
 /// Returns the summary that `backup` and `restore` print.

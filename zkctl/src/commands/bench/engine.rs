@@ -72,7 +72,8 @@ pub struct Outcome {
 
 impl Outcome {
     fn new(classes: usize) -> Outcome {
-        let latency = Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("bounds are right");
+        let latency =
+            Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("the bounds are valid");
         Outcome {
             classes: vec![Class { latency, answered: 0 }; classes],
             seconds: 0.0,
@@ -84,7 +85,7 @@ impl Outcome {
     /// Merges in the results that another thread collected during the same run.
     pub fn add(&mut self, other: &Outcome) {
         for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
-            mine.latency.add(&theirs.latency).expect("the bounds are the same");
+            mine.latency.add(&theirs.latency).expect("all histograms have the same bounds");
             mine.answered += theirs.answered;
         }
         self.seconds = self.seconds.max(other.seconds);

@@ -66,7 +66,7 @@ fn read_handshake_frame(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<
     stream.read_exact(&mut head)?;
     let length = u32::from_be_bytes(head) as usize;
     if length > 4096 {
-        return Err(io::Error::other("a handshake of more than 4096 bytes"));
+        return Err(io::Error::other("the handshake response is larger than 4096 bytes"));
     }
     bytes.resize(length, 0);
     stream.read_exact(bytes)
@@ -97,7 +97,7 @@ fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
             code => Ok(Err(code)),
         });
         let answer = answer.map_err(|error| io::Error::other(error.to_string()))?;
-        let refused = |code| io::Error::other(format!("the server refuses the identity: {code}"));
+        let refused = |code| io::Error::other(format!("SASL authentication failed: {code}"));
         token = answer.map_err(refused)?.unwrap_or_default().to_vec();
     }
     Ok(())
@@ -130,7 +130,7 @@ impl Link {
         let session = ConnectResponse::decode(&mut Reader::new(&body))
             .map_err(|error| io::Error::other(error.to_string()))?;
         if session.timeout_ms <= 0 || session.protocol_version == KEEPER_REFUSES {
-            return Err(io::Error::other("the server refuses a session"));
+            return Err(io::Error::other("the server refused to open a session"));
         }
 
         if let Some(exchange) = security.exchange(host(address)) {

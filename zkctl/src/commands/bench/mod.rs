@@ -133,14 +133,14 @@ pub struct Bench {
 fn parse_rate(text: &str) -> std::result::Result<f64, String> {
     match text.parse::<f64>() {
         Ok(number) if number > 0.0 && number <= 1e9 => Ok(number),
-        _ => Err("a number above 0".to_owned()),
+        _ => Err("expected a positive number of at most 1000000000".to_owned()),
     }
 }
 
 fn parse_duration(text: &str) -> std::result::Result<f64, String> {
     match crate::base::duration::seconds(text)? {
         seconds if seconds > 0.0 && seconds <= 1e9 => Ok(seconds),
-        _ => Err("give a duration above 0 and below 30 years".to_owned()),
+        _ => Err("expected a positive duration of less than 30 years".to_owned()),
     }
 }
 
@@ -161,7 +161,8 @@ fn open_connections(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
             }
             Err(error) => {
                 let message = format!(
-                    "bench {}: connection {} of {count}: {error}; lower -n, or change -s",
+                    "bench {}: cannot open connection {} of {count}: {error}; reduce -n, or \
+                     choose another server with -s",
                     servers[index],
                     links.len() + 1
                 );
@@ -197,7 +198,7 @@ fn run_bulk(
     match outcome.errors.first_key_value() {
         None => Ok(()),
         Some((error, count)) => {
-            let message = format!("bench: {phase}: {count} times: {error}");
+            let message = format!("bench: {count} requests failed while {phase}: {error}");
             Err(Failure::new(exit::FAILED, message))
         }
     }
@@ -244,7 +245,7 @@ fn measure(
             Some(sum) => sum.add(&outcome),
         }
     }
-    Ok(sum.expect("there is a thread"))
+    Ok(sum.expect("at least one thread has run"))
 }
 
 pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
@@ -277,7 +278,7 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
 
     let outcome = measured?;
     removed.map_err(|failure| {
-        let message = format!("bench: cannot delete {root}: {failure}; use zkctl rm -R");
+        let message = format!("bench: cannot delete {root}: {failure}; remove it with zkctl rm -R");
         Failure { what: message, ..failure }
     })?;
     report(ctx, args, &outcome)?;
@@ -295,7 +296,7 @@ fn open_for_cleanup(ctx: &Context<'_>) -> Result<Vec<Link>> {
             Err(error) => last_error = Some(error),
         }
     }
-    Err(io_failure(last_error.expect("a list of servers is not empty")))
+    Err(io_failure(last_error.expect("the server list is never empty")))
 }
 
 impl Bench {
@@ -395,7 +396,7 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
 
     if outcome.unsent > 0 {
         eprintln!(
-            "zkctl: bench: {} requests were due and never sent: the servers cannot keep up \
+            "zkctl: bench: {} scheduled requests were not sent: the servers cannot keep up \
              with this rate at this depth",
             outcome.unsent
         );

@@ -119,13 +119,13 @@ pub fn kind_of(key: &str) -> std::result::Result<Kind, String> {
     let known = KEYS.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
     known.ok_or_else(|| match nearest(key, names) {
         Some(suggestion) => format!("unknown key {key:?}; did you mean {suggestion}?"),
-        None => format!("unknown key; the keys are {}", names.join(", ")),
+        None => format!("unknown key; valid keys are {}", names.join(", ")),
     })
 }
 
 pub fn check_name(name: &str) -> std::result::Result<(), String> {
     if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)) {
-        return Err("a context's name consists of letters, digits, '-', '_' and '.'".to_owned());
+        return Err("a context name must consist of letters, digits, '-', '_' and '.'".to_owned());
     }
     Ok(())
 }
@@ -134,12 +134,14 @@ pub fn check_name(name: &str) -> std::result::Result<(), String> {
 pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
     let checked = match (key, kind_of(key)?) {
         _ if value.trim().is_empty() => Err("the value is empty".to_owned()),
-        _ if value.contains(char::is_control) => Err("the value has a control character".into()),
+        _ if value.contains(char::is_control) => {
+            Err("the value contains a control character".into())
+        }
         ("servers", _) => addresses(value).map(drop).map_err(|failure| failure.what),
         ("session-timeout", _) => duration::millis(value).map(drop),
         ("auth", _) if !value.contains(':') => Err("expected scheme:auth".to_owned()),
         (_, Kind::Switch) if !matches!(value, "true" | "false") => {
-            Err("write true or false".to_owned())
+            Err("expected true or false".to_owned())
         }
         _ => Ok(()),
     };
@@ -158,8 +160,9 @@ pub fn line_of(key: &str, value: &str) -> String {
 impl File {
     /// Reads the user's contexts file. With `allow_missing`, a missing file is treated as empty.
     pub fn load(allow_missing: bool) -> Result<File> {
-        let no_home =
-            || Failure::usage(format!("contexts: HOME is not set; set it or {PATH_VARIABLE}"));
+        let no_home = || {
+            Failure::usage(format!("cannot locate the contexts file; set HOME or {PATH_VARIABLE}"))
+        };
         let path = file_path().ok_or_else(no_home)?;
         let mut bytes = Vec::new();
         let read = std::fs::File::open(&path)
@@ -175,9 +178,9 @@ impl File {
                 Err(of_file(&path, &error))
             }
             Err(_) if allow_missing => File::parse(&path, ""),
-            Err(_) => {
-                Err(usage_error("no such file of contexts; create one with zkctl context set"))
-            }
+            Err(_) => Err(usage_error(
+                "the contexts file does not exist; create it with zkctl context set",
+            )),
         }
     }
 
@@ -212,7 +215,7 @@ impl File {
         }
 
         if let Some(rest) = line.strip_prefix('[') {
-            let name = rest.strip_suffix(']').ok_or("write [name] alone on its line")?;
+            let name = rest.strip_suffix(']').ok_or("[name] must be on a line of its own")?;
             let name = unquoted(name.trim())?;
             check_name(name)?;
             if let Some(first) = self.sections.iter().find(|section| section.name == name) {
@@ -306,7 +309,7 @@ fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
     match text {
         Some(text) if !text.contains('\0') => Ok(text),
         Some(_) => {
-            Err("the file contains NUL bytes, as UTF-16 without a BOM has; save it as UTF-8")
+            Err("the file contains NUL bytes and may be UTF-16 without a BOM; save it as UTF-8")
         }
         None => Err("the file is neither UTF-8 nor UTF-16; save it as UTF-8"),
     }
@@ -319,8 +322,12 @@ fn unquoted(value: &str) -> std::result::Result<&str, &'static str> {
         Some(quote @ ('"' | '\'')) => {
             value[1..].strip_suffix(quote).ok_or("the line must end with the closing quote")
         }
-        Some('“' | '”' | '„' | '‘' | '’') => Err("replace the typographic quotes by \""),
-        _ if has_comment => Err("a comment needs a line of its own; quote a value that has one"),
+        Some('“' | '”' | '„' | '‘' | '’') => {
+            Err("replace the typographic quotes with \"")
+        }
+        _ if has_comment => Err(
+            "a comment needs a line of its own; if # or ; is part of the value, quote the value",
+        ),
         _ => Ok(value),
     }
 }

@@ -105,9 +105,9 @@ pub fn run(ctx: &mut Context<'_>, command: &ContextCommand) -> Result<()> {
     let file = File::load(true)?;
     match command {
         ContextCommand::List => list(ctx, &file),
-        _ if ctx.cwd.is_some() => {
-            Err(Failure::usage("context: a shell keeps its context; run this command outside it"))
-        }
+        _ if ctx.cwd.is_some() => Err(Failure::usage(
+            "context: contexts cannot be changed in the shell; exit the shell first",
+        )),
         ContextCommand::Set(args) => set(&file, args),
         ContextCommand::Use(args) => set_current(&file, args.name.as_deref()),
         ContextCommand::Remove(args) => remove(&file, &args.name),
@@ -153,14 +153,14 @@ fn set(file: &File, args: &Set) -> Result<()> {
     let is_given = |key: &str| args.options.iter().any(|(given, _)| given == key);
     let old = file.section(&args.name).ok();
     if !is_given("servers") && (old.is_none() || args.unset.iter().any(|key| key == "servers")) {
-        return Err(usage_error("a context needs servers; give --servers host:port".to_owned()));
+        return Err(usage_error("a context needs servers; specify --servers host:port".to_owned()));
     }
 
     let mut lines = file.lines.clone();
     match old {
         Some(_) if added.is_empty() && args.unset.is_empty() => {
             return Err(usage_error(
-                "nothing to change; give options such as --servers".to_owned(),
+                "nothing to change; specify an option such as --servers".to_owned(),
             ));
         }
         Some(section) => {

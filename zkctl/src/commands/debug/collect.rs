@@ -105,8 +105,10 @@ pub fn collect(ctx: &Context<'_>, clients: &[Client]) -> Result<Vec<Source>> {
             others.dedup();
             others.retain(|server| !named.contains(server));
             if others.len() > MEMBERS_MAX {
-                let reason =
-                    format!("{} were not asked; name them in -s", others.len() - MEMBERS_MAX);
+                let reason = format!(
+                    "{} members were skipped; list them with -s",
+                    others.len() - MEMBERS_MAX
+                );
                 ensemble.add_missing("members", &reason);
                 others.truncate(MEMBERS_MAX);
             }
@@ -128,8 +130,13 @@ fn members(ctx: &Context<'_>, named: &[String], sources: &[Source]) -> Result<Op
         return Ok(None);
     }
 
-    let unknown =
-        || Failure::new(exit::NO_QUORUM, "unknown while no server of -s serves; name all in -s");
+    let unknown = || {
+        Failure::new(
+            exit::NO_QUORUM,
+            "the membership is unknown because none of the given servers is serving; list all \
+             members with -s",
+        )
+    };
     let serves = |source: &Source| source.mode.as_ref().is_some_and(|mode| mode != NO_QUORUM);
     let from_session =
         if servers.any(serves) { read_membership(ctx, named) } else { Err(unknown()) };
@@ -169,7 +176,7 @@ fn collect_client_port(server: &str, limit: Duration) -> Source {
             }
             Answer::NotServing => {
                 source.mode = Some(NO_QUORUM.to_owned());
-                source.add_missing(name, "the server runs but has no quorum");
+                source.add_missing(name, "the server is running but has no quorum");
             }
             Answer::Unreached(reason) => {
                 let item = if word == "srvr" { "everything" } else { "the rest" };
@@ -192,7 +199,7 @@ fn collect_admin_port(client: &Client) -> Source {
         Ok(response) if response.status == 404 => {
             source.add_missing(
                 "health, log and slow requests",
-                "only zk-agent's admin port has them",
+                "only zk-agent's admin port provides them",
             );
             &ZOOKEEPER_FILES
         }

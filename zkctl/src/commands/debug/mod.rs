@@ -87,7 +87,7 @@ pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -
     if archive.sources.iter().all(|source| source.files.is_empty() && source.mode.is_none()) {
         return Err(Failure::new(
             exit::NOT_REACHED,
-            "debug bundle: no server answered; name them with -s and --admin",
+            "debug bundle: no server answered; specify the servers with -s and --admin",
         ));
     }
     Ok(())
@@ -101,8 +101,8 @@ fn archive_name(time: Timestamp) -> String {
 fn save(path: &Path, bytes: &[u8]) -> Result<()> {
     write_file(path, bytes, FileAccess::PRIVATE, IfExists::Fail).map_err(|error| {
         let remedy = match error.kind() {
-            ErrorKind::AlreadyExists => "remove it, or name another file",
-            _ => "name another file, or - for standard output",
+            ErrorKind::AlreadyExists => "remove it, or choose another file",
+            _ => "choose another file, or use - for standard output",
         };
         Failure::new(exit::FAILED, format!("debug bundle {}: {error}; {remedy}", path.display()))
     })
@@ -144,9 +144,9 @@ impl Archive {
 
         let mut text = format!(
             "Made by zkctl {} at {}.\n\n\
-             The files hold no passwords and no data of znodes. They do hold names of hosts and\n\
-             users, addresses of clients, and paths of znodes. Settings, log and slow requests are\n\
-             only those of the admin ports below.\n\n{}\nNot collected:\n",
+             The files contain no passwords or znode data. They do contain host names, user\n\
+             names, client addresses and znode paths. Settings, logs and slow requests were\n\
+             collected only from the admin ports listed below.\n\n{}\nNot collected:\n",
             env!("CARGO_PKG_VERSION"),
             self.time.strftime("%Y-%m-%d %H:%M:%S UTC"),
             table(&["address", "mode", "folder", "version"], &rows.collect::<Vec<_>>()),

@@ -340,7 +340,7 @@ pub fn until_healthy(
         ctx.go_on()?;
         if ctx.left().is_some_and(|left| left.is_zero()) {
             let ms = ctx.limit.unwrap_or_default().as_millis();
-            let message = format!("wait {server}: after {ms} ms {remark}");
+            let message = format!("wait {server}: timed out after {ms} ms: {remark}");
             return Err(Failure::new(exit::TIMEOUT, message));
         }
         std::thread::sleep(POLL_INTERVAL);

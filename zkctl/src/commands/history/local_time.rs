@@ -17,7 +17,7 @@ pub fn moment_option(name: &str, text: &str) -> Result<String> {
     let Some(time) = resolve(text, &TimeZone::system())? else {
         return Ok(format!("--{name}={text}"));
     };
-    remark(&format!("--{name} {text} is {time}, by this host's time zone"));
+    remark(&format!("--{name} {text} is {time}, based on this host's time zone"));
     Ok(format!("--{name}={time}"))
 }
 
@@ -41,7 +41,8 @@ fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
         [] => Ok(None),
         [time] if zone.to_datetime(time) == local => Ok(Some(time)),
         _ => Err(Failure::usage(format!(
-            "{text} is ambiguous because the clocks changed then; add an offset such as +01:00"
+            "{text} is ambiguous because the clocks changed at that time; add an offset such as \
+             +01:00"
         ))),
     }
 }

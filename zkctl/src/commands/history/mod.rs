@@ -122,12 +122,12 @@ fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()
     ctx.printer.flush()?;
 
     match list["more_before"].as_str() {
-        _ if omitted > 0 => remark("there are older changes; raise -n"),
+        _ if omitted > 0 => remark("there are older changes; increase -n to see them"),
         Some(zxid) => {
-            remark(&format!("there are older changes; raise -n, or give --before {zxid}"))
+            remark(&format!("there are older changes; increase -n, or use --before {zxid}"))
         }
         None if is_empty => {
-            let hint = if args.recursive { "" } else { "; -R includes the znodes below the path" };
+            let hint = if args.recursive { "" } else { "; use -R to include descendants" };
             remark(&format!(
                 "no changes match in the history since {}{hint}",
                 cell(&list["begins"])
@@ -136,7 +136,9 @@ fn print_list(ctx: &mut Context<'_>, args: &History, stdout: &[u8]) -> Result<()
         None => {}
     }
     if let Some(count @ 1..) = list["unlisted_sessions"].as_u64() {
-        remark(&format!("the log does not name the ephemerals of {count} ended sessions"));
+        remark(&format!(
+            "the transaction log does not list the ephemeral znodes of {count} closed sessions"
+        ));
     }
     Ok(())
 }

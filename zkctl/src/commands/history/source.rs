@@ -77,7 +77,8 @@ impl Source {
             None => Err(Failure::new(
                 exit::FAILED,
                 format!(
-                    "zk-agent history: {}; a past state can need twice the server's memory",
+                    "zk-agent history: {}; rebuilding a past state can require twice the \
+                     server's memory",
                     output.status
                 ),
             )),
@@ -87,7 +88,8 @@ impl Source {
 }
 
 pub fn unknown_output() -> Failure {
-    let message = "zk-agent history has an unknown output; install the version of this zkctl";
+    let message =
+        "unexpected output from zk-agent history; install matching versions of zk-agent and zkctl";
     Failure::new(exit::FAILED, message)
 }
 
@@ -155,13 +157,14 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
             return Ok(None);
         }
         [] if local.is_empty() => format!("{servers} is not this host; run this on a member, or"),
-        [] => format!("no settings for {servers} were found;"),
+        [] => format!("no configuration file was found for {servers};"),
         [first, second, ..] => {
-            format!("both {} and {} have that port;", first.display(), second.display())
+            format!("both {} and {} use that port;", first.display(), second.display())
         }
     };
     Err(Failure::usage(format!(
-        "the history is in a server's files, and {reason} name the server's settings with --conf"
+        "the history is read from a server's files, but {reason} specify the configuration file \
+         with --conf"
     )))
 }
 

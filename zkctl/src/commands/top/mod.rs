@@ -237,7 +237,7 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
             && output == Output::Table
             && !all_failed_at_start
         {
-            remark("a member counts only its own clients; run this on each");
+            remark("a member counts only its own clients; run this on each member");
         }
         let is_last = args.count.is_none_or(|count| round >= count);
         match results.print(ctx, view.columns(output)) {
@@ -357,6 +357,6 @@ mod tests {
         assert_eq!(row[1..5], [json!("leader"), json!(10), Value::Null, json!(2)]);
         let restarted = sample(4, "Received: 1\nZxid: 0x100000001\nMode: leader\n");
         let row = restarted.row("h:1", Some(&after));
-        assert_eq!(row[2], Value::Null, "it counts from zero");
+        assert_eq!(row[2], Value::Null, "a restart resets the counter");
     }
 }

@@ -64,7 +64,8 @@ impl View {
             let entries = answer[list].as_array().ok_or_else(|| client.unexpected(path))?;
             if self == View::Slow && answer["threshold_ms"] == 0 {
                 let server = &client.address;
-                let text = format!("{server} records no slow requests; set agent.slowRequestMs");
+                let text =
+                    format!("{server} does not record slow requests; set agent.slowRequestMs");
                 remark.send(text).expect("the receiver outlives the requests");
             }
             let row = |entry| {

@@ -24,22 +24,22 @@ const ENSEMBLE: usize = 2;
 
 /// The key bindings shown on the help page.
 const HELP: [(&str, &str); 17] = [
-    ("1 2 3, Tab", "the tree, the sessions, the ensemble"),
-    ("↑ ↓, k j", "the previous or next row"),
-    ("PgUp PgDn", "a page of rows"),
-    ("Home End, g G", "the first or last row"),
+    ("1 2 3, Tab", "switch between the tree, sessions and ensemble"),
+    ("↑ ↓, k j", "select the previous or next row"),
+    ("PgUp PgDn", "move up or down by one page"),
+    ("Home End, g G", "select the first or last row"),
     ("q, Ctrl-C", "quit"),
     ("Ctrl-L, Ctrl-Z", "redraw; suspend"),
     ("", ""),
     ("In the tree", ""),
     ("→, Enter, l", "list the children of the selected znode"),
     ("←, Backspace, h", "go up to the parent"),
-    ("/", "show only names that contain a text"),
+    ("/", "filter the children by name"),
     ("Esc", "show all names again"),
     ("Space, b", "scroll the selected znode down or up"),
     ("", ""),
     ("In tables", ""),
-    ("← →, < >", "sort by another column, also a hidden one"),
+    ("← →, < >", "sort by another column, even a hidden one"),
     ("r", "reverse the order"),
 ];
 

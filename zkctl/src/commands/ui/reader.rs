@@ -70,8 +70,10 @@ pub struct Reader {
 fn split_server_error<T>(answer: zkclient::Result<T>) -> zkclient::Result<Part<T>> {
     match answer {
         Err(Error::Server(Code::NO_NODE)) => Ok(Err("no such znode".to_owned())),
-        Err(Error::Server(Code::NO_AUTH)) => Ok(Err("not permitted; start with --auth".to_owned())),
-        Err(Error::Server(code)) => Ok(Err(format!("the server answered {code}"))),
+        Err(Error::Server(Code::NO_AUTH)) => {
+            Ok(Err("not permitted; restart with --auth".to_owned()))
+        }
+        Err(Error::Server(code)) => Ok(Err(format!("the server returned {code}"))),
         answer => answer.map(Ok),
     }
 }

@@ -60,8 +60,7 @@ impl Tree {
         let request = Arc::new(Mutex::new(first));
         let shared_request = Arc::clone(&request);
         let poller = Poller::start(REFRESH_INTERVAL, move || {
-            let request =
-                shared_request.lock().expect("nothing panics while it holds the wish").clone();
+            let request = shared_request.lock().expect("the lock is never poisoned").clone();
             let result = reader.read(&request);
             let has_answered = result.is_ok();
             (result, has_answered)
@@ -231,7 +230,7 @@ impl Tree {
         let rows = self.first_row..self.first_row + self.list_page_rows;
         let visible = rows.filter_map(|row| self.name(row).cloned()).collect();
         let fresh = Wish { parent: self.parent.clone(), visible, selected: self.selected() };
-        let mut request = self.request.lock().expect("nothing panics while it holds the wish");
+        let mut request = self.request.lock().expect("the lock is never poisoned");
         if *request != fresh {
             *request = fresh;
             self.poller.hurry();
