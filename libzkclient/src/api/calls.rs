@@ -15,7 +15,7 @@ use crate::session::watches::WatchKind;
 use crate::session::{Extra, Session, WatchWish};
 
 /// A call about one path.
-fn on_path<'a, R, E: Encode>(
+fn path_call<'a, R, E: Encode>(
     op: Op,
     path: &'a str,
     encode: E,
@@ -134,26 +134,26 @@ impl AddWatchMode {
 /// Data and stat of a znode. Null data is `None`.
 pub type Data = (Option<Vec<u8>>, Stat);
 
-fn nothing(_: &[u8], _: &str) -> Result<()> {
+fn decode_empty(_: &[u8], _: &str) -> Result<()> {
     Ok(())
 }
 
-fn stat(body: &[u8], _: &str) -> Result<Stat> {
+fn decode_stat(body: &[u8], _: &str) -> Result<Stat> {
     Ok(Stat::decode(&mut Reader::new(body))?)
 }
 
-fn data(body: &[u8], _: &str) -> Result<Data> {
+fn decode_data(body: &[u8], _: &str) -> Result<Data> {
     let mut reader = Reader::new(body);
     let data = reader.buffer("GetDataResponse.data")?.map(<[u8]>::to_vec);
     Ok((data, Stat::decode(&mut reader)?))
 }
 
-fn names(reader: &mut Reader<'_>) -> Result<Vec<String>> {
+fn decode_names(reader: &mut Reader<'_>) -> Result<Vec<String>> {
     let list = reader.strings("children")?.unwrap_or_default();
     Ok(list.into_iter().map(|text| text.into_owned()).collect())
 }
 
-fn watching<'a, R, E: Encode>(
+fn with_watch<'a, R, E: Encode>(
     mut call: Call<'a, R, E>,
     wish: WatchWish,
     watch: bool,
@@ -174,7 +174,7 @@ pub fn create<'a>(
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| {
         encode_create(out, path, data, acl, flags, ttl_ms)
     };
-    let mut call = on_path(op, path, encode, |body, chroot| {
+    let mut call = path_call(op, path, encode, |body, chroot| {
         let mut reader = Reader::new(body);
         let path = reader.string("Create2Response.path")?.into_owned();
         Ok((strip(chroot, path), Stat::decode(&mut reader)?))
@@ -194,7 +194,7 @@ pub fn create1<'a>(
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| {
         encode_create(out, path, data, acl, flags, None)
     };
-    let mut call = on_path(Op::CREATE, path, encode, |body, chroot| {
+    let mut call = path_call(Op::CREATE, path, encode, |body, chroot| {
         Ok(strip(chroot, Reader::new(body).string("CreateResponse.path")?.into_owned()))
     });
     call.sequential = mode.is_sequential();
@@ -220,25 +220,25 @@ pub fn restore<'a>(
         out.put_int(version);
         out.put_int(counter);
     };
-    on_path(Op::RESTORE_ZNODE, path, encode, nothing)
+    path_call(Op::RESTORE_ZNODE, path, encode, decode_empty)
 }
 
 /// delete.
 pub fn delete(path: &str, version: i32) -> Call<'_, (), impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, version);
-    on_path(Op::DELETE, path, encode, nothing)
+    path_call(Op::DELETE, path, encode, decode_empty)
 }
 
 /// exists.
 pub fn exists(path: &str, watch: bool) -> Call<'_, Stat, impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    watching(on_path(Op::EXISTS, path, encode, stat), WatchWish::DataOrExist, watch)
+    with_watch(path_call(Op::EXISTS, path, encode, decode_stat), WatchWish::DataOrExist, watch)
 }
 
 /// getData.
 pub fn get(path: &str, watch: bool) -> Call<'_, Data, impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    watching(on_path(Op::GET_DATA, path, encode, data), WatchWish::Data, watch)
+    with_watch(path_call(Op::GET_DATA, path, encode, decode_data), WatchWish::Data, watch)
 }
 
 /// getData of /zookeeper/config, which ignores the chroot.
@@ -256,13 +256,13 @@ pub fn set<'a>(
 ) -> Call<'a, Stat, impl Encode + 'a> {
     let encode =
         move |out: &mut Vec<u8>, path: &str, _: &str| encode_set_data(out, path, data, version);
-    on_path(Op::SET_DATA, path, encode, stat)
+    path_call(Op::SET_DATA, path, encode, decode_stat)
 }
 
 /// getACL.
 pub fn get_acl(path: &str) -> Call<'_, (Vec<Acl>, Stat), impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    on_path(Op::GET_ACL, path, encode, |body, _| {
+    path_call(Op::GET_ACL, path, encode, |body, _| {
         let mut reader = Reader::new(body);
         let acl = Acl::decode_some(&mut reader)?;
         Ok((acl, Stat::decode(&mut reader)?))
@@ -277,67 +277,70 @@ pub fn set_acl<'a>(
 ) -> Call<'a, Stat, impl Encode + 'a> {
     let encode =
         move |out: &mut Vec<u8>, path: &str, _: &str| encode_set_acl(out, path, acl, version);
-    on_path(Op::SET_ACL, path, encode, stat)
+    path_call(Op::SET_ACL, path, encode, decode_stat)
 }
 
 /// getChildren.
 pub fn children(path: &str, watch: bool) -> Call<'_, Vec<String>, impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    let decode = |body: &[u8], _: &str| names(&mut Reader::new(body));
-    watching(on_path(Op::GET_CHILDREN, path, encode, decode), WatchWish::Children, watch)
+    let decode = |body: &[u8], _: &str| decode_names(&mut Reader::new(body));
+    with_watch(path_call(Op::GET_CHILDREN, path, encode, decode), WatchWish::Children, watch)
 }
 
 /// getChildren2.
 pub fn children2(path: &str, watch: bool) -> Call<'_, (Vec<String>, Stat), impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    let call = on_path(Op::GET_CHILDREN2, path, encode, |body, _| {
+    let call = path_call(Op::GET_CHILDREN2, path, encode, |body, _| {
         let mut reader = Reader::new(body);
-        let names = names(&mut reader)?;
+        let names = decode_names(&mut reader)?;
         Ok((names, Stat::decode(&mut reader)?))
     });
-    watching(call, WatchWish::Children, watch)
+    with_watch(call, WatchWish::Children, watch)
 }
 
 /// sync.
 pub fn sync(path: &str) -> Call<'_, (), impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    on_path(Op::SYNC, path, encode, nothing)
+    path_call(Op::SYNC, path, encode, decode_empty)
 }
 
 /// addWatch.
 pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
-    let number = mode as i32;
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, number);
-    watching(on_path(Op::ADD_WATCH, path, encode, nothing), mode.wish(), true)
+    let wire_value = mode as i32;
+    let encode =
+        move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
+    with_watch(path_call(Op::ADD_WATCH, path, encode, decode_empty), mode.wish(), true)
 }
 
 /// removeWatches, on the server only; [`Client::remove_watches`] also removes the local watchers.
 pub fn remove_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
-    let number = kind as i32;
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, number);
-    on_path(Op::REMOVE_WATCHES, path, encode, nothing)
+    let wire_value = kind as i32;
+    let encode =
+        move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
+    path_call(Op::REMOVE_WATCHES, path, encode, decode_empty)
 }
 
 /// checkWatches.
 pub fn check_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
-    let number = kind as i32;
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, number);
-    on_path(Op::CHECK_WATCHES, path, encode, nothing)
+    let wire_value = kind as i32;
+    let encode =
+        move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
+    path_call(Op::CHECK_WATCHES, path, encode, decode_empty)
 }
 
 /// getEphemerals.
 pub fn ephemerals(prefix: &str) -> Call<'_, Vec<String>, impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    on_path(Op::GET_EPHEMERALS, prefix, encode, |body, chroot| {
-        let list = names(&mut Reader::new(body))?;
-        Ok(list.into_iter().map(|path| strip(chroot, path)).collect())
+    path_call(Op::GET_EPHEMERALS, prefix, encode, |body, chroot| {
+        let paths = decode_names(&mut Reader::new(body))?;
+        Ok(paths.into_iter().map(|path| strip(chroot, path)).collect())
     })
 }
 
 /// getAllChildrenNumber.
 pub fn all_children_number(path: &str) -> Call<'_, i32, impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    on_path(Op::GET_ALL_CHILDREN_NUMBER, path, encode, |body, _| {
+    path_call(Op::GET_ALL_CHILDREN_NUMBER, path, encode, |body, _| {
         Ok(Reader::new(body).int("GetAllChildrenNumberResponse.totalNumber")?)
     })
 }
@@ -345,14 +348,14 @@ pub fn all_children_number(path: &str) -> Call<'_, i32, impl Encode> {
 /// whoAmI.
 pub fn who_am_i() -> Call<'static, Vec<(String, String)>, impl Encode> {
     let encode = |_: &mut Vec<u8>, _: &str, _: &str| ();
-    let mut call = on_path(Op::WHO_AM_I, "/", encode, |body, _| {
+    let mut call = path_call(Op::WHO_AM_I, "/", encode, |body, _| {
         let mut reader = Reader::new(body);
-        let mut list = Vec::new();
+        let mut identities = Vec::new();
         for _ in 0..reader.count("WhoAmIResponse.clientInfo")?.unwrap_or(0) {
             let scheme = reader.string("ClientInfo.authScheme")?.into_owned();
-            list.push((scheme, reader.string("ClientInfo.user")?.into_owned()));
+            identities.push((scheme, reader.string("ClientInfo.user")?.into_owned()));
         }
-        Ok(list)
+        Ok(identities)
     });
     call.path = None;
     call
@@ -361,25 +364,28 @@ pub fn who_am_i() -> Call<'static, Vec<(String, String)>, impl Encode> {
 /// reconfig.
 pub fn reconfig<'a>(request: &'a ReconfigRequest<'a>) -> Call<'a, Data, impl Encode + 'a> {
     let encode = |out: &mut Vec<u8>, _: &str, _: &str| request.encode(out);
-    let mut call = on_path(Op::RECONFIG, "/", encode, data);
+    let mut call = path_call(Op::RECONFIG, "/", encode, decode_data);
     call.path = None;
     call
 }
 
 /// Removes a watcher of a persistent watch. Returns whether the server's watch is needed no more,
 /// or `None` if the watcher was not registered.
-fn forget(
+fn remove_local_watcher(
     session: &mut Session<Done, Watcher>,
     server_path: &str,
     mode: AddWatchMode,
     watcher: &Watcher,
 ) -> Option<bool> {
     let kind = mode.watcher_type().tables()[0];
-    session.watches_mut().forget(kind, server_path, Some(watcher)).then(|| {
-        // A removal that follows an unanswered addWatch would take the new watch away.
-        !session.watches().holds(kind, server_path, None)
-            && !session.awaits_watch(mode.wish(), server_path)
-    })
+    if !session.watches_mut().forget(kind, server_path, Some(watcher)) {
+        return None;
+    }
+
+    // If an `addWatch` is still in flight, a removal would also delete that new watch.
+    let is_in_use = session.watches().holds(kind, server_path, None)
+        || session.awaits_watch(mode.wish(), server_path);
+    Some(!is_in_use)
 }
 
 impl Client {
@@ -508,7 +514,10 @@ impl Client {
     /// this path. Fails with NOWATCHER if the watcher is not registered.
     pub fn unwatch(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<()> {
         let server_path = self.full(path, false)?;
-        match self.handle().change(|_, session| forget(session, &server_path, mode, watcher)) {
+        match self
+            .handle()
+            .change(|_, session| remove_local_watcher(session, &server_path, mode, watcher))
+        {
             None => Err(Error::Server(zk_wire::Code::NO_WATCHER)),
             Some(false) => Ok(()),
             Some(true) => self.run(remove_watches(path, mode.watcher_type())),
@@ -521,7 +530,7 @@ impl Client {
         let (Ok(()), Ok(path)) = (self.same_process(), self.full(path, false)) else { return };
         // One lock covers both steps, so that no addWatch of another thread comes between them.
         self.handle().change(|now_ms, session| {
-            if forget(session, &path, mode, watcher) == Some(true) {
+            if remove_local_watcher(session, &path, mode, watcher) == Some(true) {
                 let number = mode.watcher_type() as i32;
                 let body = |out: &mut Vec<u8>| encode_path_int(out, &path, number);
                 let done = Done::Then(Box::new(|_| ()));

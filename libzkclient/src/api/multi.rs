@@ -103,7 +103,7 @@ impl Read<'_> {
 }
 
 /// A call without a path of its own, which strips the chroot from its results.
-fn several<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
+fn batch_call<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
     Call {
         op,
         path: None,
@@ -111,13 +111,13 @@ fn several<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
         absolute: false,
         encode,
         decode: |body, chroot| {
-            let mut list = outcomes(body)?;
-            for outcome in &mut list {
+            let mut results = outcomes(body)?;
+            for outcome in &mut results {
                 if let Outcome::Created(path, _) = outcome {
                     *path = strip(chroot, std::mem::take(path));
                 }
             }
-            Ok(list)
+            Ok(results)
         },
         wish: None,
         watches: false,
@@ -126,15 +126,17 @@ fn several<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
 
 /// multi. The paths are those of the client and must have been checked: [`check_writes`].
 pub fn multi<'a>(writes: &'a [Write<'a>]) -> Call<'a, Vec<Outcome>, impl Encode + 'a> {
-    several(Op::MULTI, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
-        writes.iter().for_each(|write| write.encode(out, chroot));
+    batch_call(Op::MULTI, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
+        for write in writes {
+            write.encode(out, chroot);
+        }
         encode_end(out);
     })
 }
 
 /// multiRead. As for multi, the paths must have been checked.
 pub fn multi_read<'a>(reads: &'a [Read<'a>]) -> Call<'a, Vec<Outcome>, impl Encode + 'a> {
-    several(Op::MULTI_READ, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
+    batch_call(Op::MULTI_READ, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
         for read in reads {
             let op = match read {
                 Read::Get(_) => Op::GET_DATA,
@@ -149,15 +151,19 @@ pub fn multi_read<'a>(reads: &'a [Read<'a>]) -> Call<'a, Vec<Outcome>, impl Enco
 
 /// Checks the paths of a multi.
 pub fn check_writes(client: &Client, writes: &[Write<'_>]) -> Result<()> {
-    writes
-        .iter()
-        .map(Write::path)
-        .try_for_each(|(path, sequential)| client.full(path, sequential).map(|_| ()))
+    for write in writes {
+        let (path, sequential) = write.path();
+        client.full(path, sequential)?;
+    }
+    Ok(())
 }
 
 /// Checks the paths of a multiRead.
 pub fn check_reads(client: &Client, reads: &[Read<'_>]) -> Result<()> {
-    reads.iter().try_for_each(|read| client.full(read.path(), false).map(|_| ()))
+    for read in reads {
+        client.full(read.path(), false)?;
+    }
+    Ok(())
 }
 
 impl Client {
@@ -189,15 +195,15 @@ impl Client {
 /// Reads the record of a reply to multi or multiRead.
 pub fn outcomes(body: &[u8]) -> Result<Vec<Outcome>> {
     let mut reader = Reader::new(body);
-    let mut list = Vec::new();
+    let mut results = Vec::new();
     loop {
         let op = Op(reader.int("MultiHeader.type")?);
         let done = reader.boolean("MultiHeader.done")?;
         reader.int("MultiHeader.err")?;
         if done {
-            return Ok(list);
+            return Ok(results);
         }
-        list.push(match op {
+        results.push(match op {
             Op::CREATE => {
                 Outcome::Created(reader.string("CreateResponse.path")?.into_owned(), None)
             }

@@ -76,12 +76,12 @@ impl Client {
     /// ```
     pub fn create_all(&self, path: &str) -> Result<()> {
         self.full(path, false)?;
-        let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
-        for part in ends.map(|end| &path[..end]) {
-            match self.create(part, b"", Mode::Persistent) {
+        let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
+        for prefix in ends.map(|end| &path[..end]) {
+            match self.create(prefix, b"", Mode::Persistent) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
                 // The server checks the parent's ACL before it looks for the znode.
-                Err(Error::Server(Code::NO_AUTH)) if self.stat(part)?.is_some() => {}
+                Err(Error::Server(Code::NO_AUTH)) if self.stat(prefix)?.is_some() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -105,25 +105,28 @@ impl Client {
         if path == "/" {
             return Err(Error::argument("path", "the root cannot be deleted; name its children"));
         }
-        let mut left = vec![(path.to_owned(), 0)];
-        while let Some((path, rounds)) = left.pop() {
+        let mut remaining = vec![(path.to_owned(), 0)];
+        while let Some((path, rounds)) = remaining.pop() {
             match found(self.remove(&path)) {
                 Err(Error::Server(Code::NOT_EMPTY)) if rounds < ROUNDS_MAX => {}
-                done => {
-                    done?;
+                result => {
+                    result?;
                     continue;
                 }
             }
+
             let names = found(self.children(&path, NO_WATCH))?.unwrap_or_default();
             let children: Vec<String> = names.iter().map(|name| format!("{path}/{name}")).collect();
-            left.push((path, rounds + 1));
+            remaining.push((path, rounds + 1));
+
             let longest = children.iter().map(String::len).max().unwrap_or(1) + self.chroot().len();
             for batch in children.chunks((BATCH_BYTES_MAX / longest).clamp(1, BATCH_MAX)) {
                 let writes: Vec<_> =
-                    batch.iter().map(|it| Write::Delete(it, ANY_VERSION)).collect();
+                    batch.iter().map(|child| Write::Delete(child, ANY_VERSION)).collect();
                 // Most children are leaves. If one is not, the multi changes nothing.
-                if self.multi(&writes)?.iter().any(|it| matches!(it, Outcome::Failed(_))) {
-                    left.extend(batch.iter().map(|child| (child.clone(), 0)));
+                if self.multi(&writes)?.iter().any(|outcome| matches!(outcome, Outcome::Failed(_)))
+                {
+                    remaining.extend(batch.iter().map(|child| (child.clone(), 0)));
                 }
             }
         }

@@ -65,7 +65,10 @@ impl Client {
             }
             _ => None,
         };
-        reason.map_or_else(|| error.to_string(), |reason| format!("{error}; {reason}"))
+        match reason {
+            Some(reason) => format!("{error}; {reason}"),
+            None => error.to_string(),
+        }
     }
 
     /// Turns a timeout of connecting into [`Error::NoSession`], which has the same code.
@@ -73,14 +76,19 @@ impl Client {
         if !matches!(error, Error::Timeout { .. }) {
             return error;
         }
-        let code = error.code();
-        self.why_not_connected().map_or(error, |why| Error::NoSession { code, why })
+        match self.why_not_connected() {
+            Some(why) => Error::NoSession { code: error.code(), why },
+            None => error,
+        }
     }
 }
 
 impl WeakClient {
     /// As [`Client::explain`]; the plain text if the client was dropped.
     pub fn explain(&self, error: &Error) -> String {
-        self.upgrade().map_or_else(|| error.to_string(), |client| client.explain(error))
+        match self.upgrade() {
+            Some(client) => client.explain(error),
+            None => error.to_string(),
+        }
     }
 }

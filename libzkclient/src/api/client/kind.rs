@@ -65,13 +65,13 @@ impl Wait {
         self.came.notify_one();
     }
 
-    pub(super) fn take(&self, until: Option<Instant>) -> Option<Waited> {
+    pub(super) fn take(&self, deadline: Option<Instant>) -> Option<Waited> {
         let mut answer = locked(&self.answer);
         loop {
             if let Some(answer) = answer.take() {
                 return Some(answer);
             }
-            answer = wait(&self.came, answer, until)?;
+            answer = wait(&self.came, answer, deadline)?;
         }
     }
 }
@@ -80,14 +80,14 @@ impl Wait {
 pub(super) fn wait<'a, T>(
     condition: &Condvar,
     guard: MutexGuard<'a, T>,
-    until: Option<Instant>,
+    deadline: Option<Instant>,
 ) -> Option<MutexGuard<'a, T>> {
-    const SOUND: &str = "nothing panics while it holds a client's lock";
-    match until {
-        None => Some(condition.wait(guard).expect(SOUND)),
-        Some(until) => {
-            let left = until.checked_duration_since(Instant::now())?;
-            Some(condition.wait_timeout(guard, left).expect(SOUND).0)
+    const NOT_POISONED: &str = "nothing panics while it holds a client's lock";
+    match deadline {
+        None => Some(condition.wait(guard).expect(NOT_POISONED)),
+        Some(deadline) => {
+            let remaining = deadline.checked_duration_since(Instant::now())?;
+            Some(condition.wait_timeout(guard, remaining).expect(NOT_POISONED).0)
         }
     }
 }
@@ -121,6 +121,7 @@ impl ClientKind {
             Outcome::Closed { .. } => self.notify_observers(State::Closed),
             _ => {}
         }
+
         match outcome {
             Outcome::Reply { done: Done::Then(then), zxid, code, body } => {
                 then(Ok(Answer { zxid, code, body: &bytes[body] }));
@@ -129,12 +130,20 @@ impl ClientKind {
             Outcome::Event { watchers, kind, path, zxid, .. } => {
                 let path = strip(&self.chroot, path);
                 let event = WatchEvent::Node { kind, path, zxid };
-                watchers.iter().for_each(|watcher| (watcher.0)(&event));
+                for watcher in &watchers {
+                    (watcher.0)(&event);
+                }
             }
             Outcome::State { state, watchers } => {
                 let event = WatchEvent::Session(state);
-                let default = self.watcher.iter().filter(|own| !watchers.contains(own));
-                watchers.iter().chain(default).for_each(|watcher| (watcher.0)(&event));
+                for watcher in &watchers {
+                    (watcher.0)(&event);
+                }
+                if let Some(default) = &self.watcher
+                    && !watchers.contains(default)
+                {
+                    (default.0)(&event);
+                }
             }
             Outcome::Closed { done: Some(Done::Then(then)) } => {
                 then(Ok(Answer { zxid: Zxid::ZERO, code: Code::OK, body: &[] }));
@@ -155,12 +164,17 @@ impl ClientKind {
     fn notify_observers(&self, state: State) {
         // An observer may remove itself, so the lock is not held while it runs.
         let observers: Vec<Watcher> = locked(&self.observers).iter().cloned().collect();
-        observers.iter().for_each(|observer| (observer.0)(&WatchEvent::Session(state)));
+        for observer in &observers {
+            (observer.0)(&WatchEvent::Session(state));
+        }
     }
 
     /// Runs `callback` after the callbacks of this client that are already queued.
     pub(crate) fn queue_callback(&self, callback: impl FnOnce() + Send + 'static) {
-        let Some(lane) = &self.lane else { return dispatch::inline(callback) };
+        let Some(lane) = &self.lane else {
+            dispatch::inline(callback);
+            return;
+        };
         let Some(handle) = self.handle.get().and_then(Weak::upgrade) else { return };
         lane.push(Box::new(move || {
             callback();
@@ -185,7 +199,7 @@ impl Kind for ClientKind {
 
     fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<Done, Watcher>>) {
         let mut batch = Vec::new();
-        let mut replies = false;
+        let mut has_replies = false;
         for outcome in outcomes.drain(..) {
             match outcome {
                 // A thread that waits needs no callback: it is woken from here.
@@ -200,18 +214,18 @@ impl Kind for ClientKind {
                 }
                 Outcome::Closed { ref done } => {
                     self.set_state(State::Closed);
-                    let waits = matches!(done, Some(Done::Wait(_)));
-                    let idle = self.lane.as_ref().is_none_or(|lane| lane.is_idle());
+                    let has_waiter = matches!(done, Some(Done::Wait(_)));
+                    let is_idle = self.lane.as_ref().is_none_or(|lane| lane.is_idle());
                     // Observers call the program's listeners, which must run on the lane.
                     let is_observed = !locked(&self.observers).is_empty();
-                    if waits && idle && batch.is_empty() && !is_observed {
+                    if has_waiter && is_idle && batch.is_empty() && !is_observed {
                         self.run(bytes, outcome);
                     } else {
                         batch.push(outcome);
                     }
                 }
                 outcome => {
-                    replies |= matches!(outcome, Outcome::Reply { .. });
+                    has_replies |= matches!(outcome, Outcome::Reply { .. });
                     batch.push(outcome);
                 }
             }
@@ -219,15 +233,22 @@ impl Kind for ClientKind {
         if batch.is_empty() {
             return;
         }
+
         let Some(lane) = &self.lane else {
-            dispatch::inline(|| batch.into_iter().for_each(|outcome| self.run(bytes, outcome)));
+            dispatch::inline(|| {
+                for outcome in batch {
+                    self.run(bytes, outcome);
+                }
+            });
             return;
         };
-        let bytes = if replies { bytes.to_vec() } else { Vec::new() };
+        let bytes = if has_replies { bytes.to_vec() } else { Vec::new() };
         // The reactor holds the handle while it delivers.
         let Some(handle) = self.handle.get().and_then(Weak::upgrade) else { return };
         lane.push(Box::new(move || {
-            batch.into_iter().for_each(|outcome| handle.kind.run(&bytes, outcome));
+            for outcome in batch {
+                handle.kind.run(&bytes, outcome);
+            }
             handle.flush();
         }));
     }
@@ -238,7 +259,11 @@ impl Kind for ClientKind {
         let observers: Vec<Watcher> = locked(&self.move_observers).iter().cloned().collect();
         if is_move && !observers.is_empty() {
             let event = WatchEvent::Session(State::Connecting);
-            self.queue_callback(move || observers.iter().for_each(|observer| (observer.0)(&event)));
+            self.queue_callback(move || {
+                for observer in &observers {
+                    (observer.0)(&event);
+                }
+            });
         }
     }
 

@@ -60,8 +60,10 @@ impl WeakClient {
 
     /// The session's state; `Closed` if the client was dropped.
     pub fn state(&self) -> State {
-        let shared = self.0.upgrade();
-        shared.map_or(State::Closed, |shared| shared.handle.with(|session| session.state()))
+        match self.upgrade() {
+            Some(client) => client.state(),
+            None => State::Closed,
+        }
     }
 }
 
@@ -80,8 +82,9 @@ impl Client {
     /// settings are wrong or the threads cannot be started.
     pub fn open(settings: Settings) -> Result<Client> {
         let lease = Lease::take()?;
-        let (shared, lane) = (lease.shared.clone(), Some(lease.dispatch.lane()));
-        Client::on(settings, shared, lane, Some(lease))
+        let reactor = lease.shared.clone();
+        let lane = lease.dispatch.lane();
+        Client::on(settings, reactor, Some(lane), Some(lease))
     }
 
     /// Opens a session on a given reactor.
@@ -96,13 +99,15 @@ impl Client {
             log::warn!("servers: {warning}");
         }
         if settings.session_timeout_ms < 1 {
-            let why = format!("{} ms; give 1 or more", settings.session_timeout_ms);
-            return Err(Error::argument("session_timeout_ms", why));
+            let reason = format!("{} ms; give 1 or more", settings.session_timeout_ms);
+            return Err(Error::argument("session_timeout_ms", reason));
         }
         if settings.identity.password.len() != zk_wire::connect::PASSWORD_BYTES {
-            let why = format!("a password of {} bytes, not 16", settings.identity.password.len());
-            return Err(Error::argument("identity", why));
+            let reason =
+                format!("a password of {} bytes, not 16", settings.identity.password.len());
+            return Err(Error::argument("identity", reason));
         }
+
         let config = Config {
             timeout_ms: settings.session_timeout_ms,
             identity: settings.identity,
@@ -127,13 +132,19 @@ impl Client {
             state_changed: Condvar::new(),
             handle: OnceLock::new(),
         };
+
         let servers = hosts.into_iter().map(Server::new).collect();
         let handle = Handle::prepare(reactor, config, servers, false, security, kind);
         // Cannot fail: the handle is new.
         let _ = handle.kind.handle.set(Arc::downgrade(&handle));
         handle.begin();
-        let (call_timeout_ms, process) = (settings.call_timeout_ms, std::process::id());
-        Ok(Client { shared: Arc::new(ClientShared { handle, call_timeout_ms, process }) })
+
+        let shared = ClientShared {
+            handle,
+            call_timeout_ms: settings.call_timeout_ms,
+            process: std::process::id(),
+        };
+        Ok(Client { shared: Arc::new(shared) })
     }
 
     /// Opens a session and waits until it is connected, for at most the call timeout. A timeout
@@ -165,8 +176,8 @@ impl Client {
             state = match wait(&kind.state_changed, state, until) {
                 Some(state) => state,
                 None => {
-                    let late = Error::Timeout { waited_ms: wait_ms, maybe_executed: false };
-                    return Err(self.explained(late));
+                    let timeout = Error::Timeout { waited_ms: wait_ms, maybe_executed: false };
+                    return Err(self.explained(timeout));
                 }
             };
         }
@@ -183,18 +194,18 @@ impl Client {
     }
 
     pub(crate) fn same_process(&self) -> Result<()> {
-        match self.shared.process == std::process::id() {
-            true => Ok(()),
-            false => Err(Error::Forked),
+        if self.shared.process != std::process::id() {
+            return Err(Error::Forked);
         }
+        Ok(())
     }
 
     fn may_block(&self) -> Result<()> {
         self.same_process()?;
-        match dispatch::in_callback() || self.shared.handle.kind.lane.is_none() {
-            true => Err(Error::InCallback),
-            false => Ok(()),
+        if dispatch::in_callback() || self.shared.handle.kind.lane.is_none() {
+            return Err(Error::InCallback);
         }
+        Ok(())
     }
 
     /// The session's current state.
@@ -247,11 +258,12 @@ impl Client {
     /// Validates a path and prefixes it with the chroot. A `sequential` path is validated with a
     /// number appended.
     pub(crate) fn full<'a>(&self, path: &'a str, sequential: bool) -> Result<Cow<'a, str>> {
-        let checked = match sequential {
-            true => zk_wire::path::check(&format!("{path}1")),
-            false => zk_wire::path::check(path),
+        let checked = if sequential {
+            zk_wire::path::check(&format!("{path}1"))
+        } else {
+            zk_wire::path::check(path)
         };
-        checked.map_err(|why| Error::argument("path", format!("{path:?}: {why}")))?;
+        checked.map_err(|reason| Error::argument("path", format!("{path:?}: {reason}")))?;
         Ok(join(self.chroot(), path))
     }
 
@@ -272,6 +284,7 @@ impl Client {
             (Some(wish), Some(watcher)) => Some(Box::new((wish, path.to_string(), watcher))),
             _ => None,
         };
+
         let extra = Extra { deadline_ms, watch };
         let chroot = self.chroot();
         let encode = call.encode;
@@ -362,6 +375,7 @@ impl Client {
         if let Some(answer) = wait.take(deadline(waited_ms)) {
             return answer;
         }
+
         self.shared.handle.cancel(ticket);
         // Either the reply or the cancellation arrives, whichever is first.
         match wait.take(None).expect("without a limit it waits until there is one") {
@@ -462,6 +476,7 @@ impl Client {
         if self.may_block().is_err() {
             return self.start_close(|| ());
         }
+
         let wait = Arc::new(Wait::default());
         let done = Some(Done::Wait(wait.clone()));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))?;

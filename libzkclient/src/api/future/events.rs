@@ -25,7 +25,7 @@ pub const UNREAD_EVENTS_MAX: usize = 65_536;
 /// not keep the session open.
 pub struct Events {
     client: WeakClient,
-    inbox: Arc<Mutex<Inbox>>,
+    inbox: Arc<Mutex<EventInbox>>,
     observer: Watcher,
     watch: Option<(String, AddWatchMode, Watcher)>,
     /// Whether `poll_next` has returned the error that ends the stream.
@@ -33,7 +33,7 @@ pub struct Events {
 }
 
 #[derive(Default)]
-struct Inbox {
+struct EventInbox {
     events: VecDeque<WatchEvent>,
     /// Whether events before those in `events` were discarded.
     overflowed: bool,
@@ -42,13 +42,14 @@ struct Inbox {
     waker: Option<Waker>,
 }
 
-impl Inbox {
+impl EventInbox {
     fn push(&mut self, event: &WatchEvent) {
         if self.end.is_some() {
             return;
         }
         if self.events.len() >= UNREAD_EVENTS_MAX {
-            (self.events, self.overflowed) = (VecDeque::new(), true);
+            self.events = VecDeque::new();
+            self.overflowed = true;
         }
         self.events.push_back(event.clone());
     }
@@ -57,18 +58,21 @@ impl Inbox {
         if std::mem::take(&mut self.overflowed) {
             return Some(Err(Error::Busy { limit: UNREAD_EVENTS, max: UNREAD_EVENTS_MAX }));
         }
-        self.events.pop_front().map(Ok).or_else(|| self.end.clone().map(Err))
+        match self.events.pop_front() {
+            Some(event) => Some(Ok(event)),
+            None => self.end.clone().map(Err),
+        }
     }
 }
 
-fn locked(inbox: &Mutex<Inbox>) -> MutexGuard<'_, Inbox> {
+fn locked(inbox: &Mutex<EventInbox>) -> MutexGuard<'_, EventInbox> {
     inbox.lock().expect("nothing panics while it holds an inbox")
 }
 
 /// Changes an inbox and wakes its reader.
-fn change(inbox: &Mutex<Inbox>, change: impl FnOnce(&mut Inbox)) {
+fn update_and_wake(inbox: &Mutex<EventInbox>, update: impl FnOnce(&mut EventInbox)) {
     let mut inbox = locked(inbox);
-    change(&mut inbox);
+    update(&mut inbox);
     let waker = inbox.waker.take();
     drop(inbox);
     if let Some(waker) = waker {
@@ -77,7 +81,7 @@ fn change(inbox: &Mutex<Inbox>, change: impl FnOnce(&mut Inbox)) {
 }
 
 /// The error of a state that no other state follows.
-fn end_of(state: State, recreates: bool) -> Option<Error> {
+fn terminal_error(state: State, recreates: bool) -> Option<Error> {
     match state {
         State::Closed => Some(Error::Closing),
         State::AuthFailed => Some(Error::AuthFailed),
@@ -89,18 +93,22 @@ fn end_of(state: State, recreates: bool) -> Option<Error> {
 impl Events {
     /// A stream of the session's states.
     pub(super) fn new(client: &Client) -> Events {
-        let inbox = Arc::<Mutex<Inbox>>::default();
-        let (shared, recreates) = (inbox.clone(), client.recreates());
+        let inbox = Arc::<Mutex<EventInbox>>::default();
+        let shared = inbox.clone();
+        let recreates = client.recreates();
         let observer = Watcher::new(move |event| {
             let WatchEvent::Session(state) = event else { return };
-            change(&shared, |inbox| match end_of(*state, recreates) {
-                Some(end) => drop(inbox.end.get_or_insert(end)),
+            update_and_wake(&shared, |inbox| match terminal_error(*state, recreates) {
+                Some(end) => {
+                    inbox.end.get_or_insert(end);
+                }
                 None => inbox.push(event),
             });
         });
+
         // The state is read after the observer is added, so that one of the two sees the end.
         client.observe(observer.clone());
-        if let Some(end) = end_of(client.state(), recreates) {
+        if let Some(end) = terminal_error(client.state(), recreates) {
             locked(&inbox).end.get_or_insert(end);
         }
         Events { client: client.clone().downgrade(), inbox, observer, watch: None, ended: false }
@@ -111,7 +119,7 @@ impl Events {
         let shared = self.inbox.clone();
         let watcher = Watcher::new(move |event| {
             if let WatchEvent::Node { .. } = event {
-                change(&shared, |inbox| inbox.push(event));
+                update_and_wake(&shared, |inbox| inbox.push(event));
             }
         });
         self.watch = Some((path.to_owned(), mode, watcher.clone()));
@@ -175,8 +183,11 @@ mod tests {
     #[test]
     fn a_slow_reader_learns_of_the_loss_and_goes_on() {
         let event = |zxid| WatchEvent::Node { kind: 1, path: String::new(), zxid };
-        let (mut inbox, max) = (Inbox::default(), UNREAD_EVENTS_MAX as i64);
-        (0..=max).for_each(|zxid| inbox.push(&event(zxid)));
+        let mut inbox = EventInbox::default();
+        let max = UNREAD_EVENTS_MAX as i64;
+        for zxid in 0..=max {
+            inbox.push(&event(zxid));
+        }
         let loss = inbox.take().unwrap().unwrap_err();
         assert!(loss.to_string().contains("65536 events"), "{loss}");
         assert_eq!((inbox.take(), inbox.take()), (Some(Ok(event(max))), None));

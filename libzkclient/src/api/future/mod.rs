@@ -215,7 +215,7 @@ impl AsyncClient {
             let mut events = Events::new(&self.0);
             let watcher = Some(events.watcher(path, mode));
             // The completion owns the stream, so that it is dropped only after the watch is set.
-            let then = move |set: Result<()>| promise.keep(set.map(|()| events));
+            let then = move |result: Result<()>| promise.keep(result.map(|()| events));
             self.0.start_with(calls::add_watch(path, mode), watcher, self.0.call_timeout_ms(), then)
         })
     }

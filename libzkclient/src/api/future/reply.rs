@@ -15,9 +15,9 @@ use crate::runtime::sync::{Mutex, MutexGuard};
 /// The request is sent when the call is made, not when this future is first polled. Dropping the
 /// future discards the result and does not take the request back: a write is still executed.
 #[must_use = "the request is sent anyway, but its error is lost unless the future is awaited"]
-pub struct Reply<T>(Arc<Mutex<Slot<T>>>);
+pub struct Reply<T>(Arc<Mutex<ReplySlot<T>>>);
 
-struct Slot<T> {
+struct ReplySlot<T> {
     result: Option<Result<T>>,
     waker: Option<Waker>,
 }
@@ -27,12 +27,12 @@ fn locked<T>(slot: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The sending side of a [`Reply`].
-pub(super) struct Promise<T>(Arc<Mutex<Slot<T>>>);
+pub(super) struct Promise<T>(Arc<Mutex<ReplySlot<T>>>);
 
 impl<T> Reply<T> {
     /// Starts an operation. `start` either fails, or sees to it that the promise is kept.
     pub(super) fn of<S>(start: impl FnOnce(Promise<T>) -> Result<S>) -> Reply<T> {
-        let slot = Arc::new(Mutex::new(Slot { result: None, waker: None }));
+        let slot = Arc::new(Mutex::new(ReplySlot { result: None, waker: None }));
         if let Err(error) = start(Promise(slot.clone())) {
             Promise(slot.clone()).keep(Err(error));
         }

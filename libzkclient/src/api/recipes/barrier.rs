@@ -70,7 +70,8 @@ impl Barrier {
             let mut waiter = Waiter::new(&self.client, deadline);
             match waiter.exists(&self.path) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
-                result => drop(result?),
+                Err(error) => return Err(error),
+                Ok(_) => {}
             }
             if !waiter.wait() {
                 return Ok(false);
@@ -152,7 +153,7 @@ impl DoubleBarrier {
             let mut waiter = Waiter::new(&self.client, deadline);
             match waiter.exists(&ready) {
                 Err(Error::Server(Code::NO_NODE)) => {}
-                found => return found.map(|_| true),
+                result => return result.map(|_| true),
             }
             if self.inside(deadline)? >= self.count {
                 return create(&ready).map(|()| true);

@@ -34,7 +34,7 @@ pub enum CacheEvent {
     Ready,
 }
 
-type Listener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
+type CacheListener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 
 /// A copy of a subtree. Reading it needs no request to the server.
 ///
@@ -57,21 +57,21 @@ type Listener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 /// ```
 #[must_use = "the cache is closed when this value is dropped"]
 pub struct Cache {
-    shared: Arc<Shared>,
+    shared: Arc<CacheShared>,
     watcher: Watcher,
     observer: Watcher,
 }
 
-struct Shared {
+struct CacheShared {
     client: Client,
     root: String,
-    state: Mutex<Copy>,
+    state: Mutex<CacheState>,
     ready: Condvar,
-    listener: Listener,
+    listener: CacheListener,
 }
 
 #[derive(Default)]
-struct Copy {
+struct CacheState {
     nodes: BTreeMap<String, (Cached, u64)>,
     /// The number of the current or last full read of the subtree.
     reading: u64,
@@ -83,31 +83,34 @@ struct Copy {
     closed: bool,
 }
 
-impl Shared {
-    fn copy(&self) -> MutexGuard<'_, Copy> {
+impl CacheShared {
+    fn copy(&self) -> MutexGuard<'_, CacheState> {
         self.state.lock().expect("nothing panics while it holds a cache")
     }
 
     /// Reads the whole subtree again, and removes the znodes that are not found.
-    fn read_all(self: &Arc<Shared>) {
-        let reading = {
-            let mut copy = self.copy();
-            copy.reading += 1;
-            copy.missing = 0;
-            copy.current = false;
-            copy.failed = None;
-            copy.reading
+    fn read_all(self: &Arc<CacheShared>) {
+        let generation = {
+            let mut state = self.copy();
+            state.reading += 1;
+            state.missing = 0;
+            state.current = false;
+            state.failed = None;
+            state.reading
         };
-        self.read(self.root.clone(), reading, true);
+        self.read(self.root.clone(), generation, true);
     }
 
     /// Reads one znode, and with `below` its subtree. Replies and events arrive in order, so the
     /// last message about a znode is the newest.
-    fn read(self: &Arc<Shared>, path: String, reading: u64, below: bool) {
-        self.copy().missing += usize::from(below);
-        let (shared, own_path) = (self.clone(), path.clone());
+    fn read(self: &Arc<CacheShared>, path: String, generation: u64, recursive: bool) {
+        if recursive {
+            self.copy().missing += 1;
+        }
+        let shared = self.clone();
+        let owned_path = path.clone();
         let started = self.client.start_with(calls::get(&path, false), None, 0, move |data| {
-            shared.on_data(&own_path, data, reading, below);
+            shared.on_data(&owned_path, data, generation, recursive);
         });
         if let Err(error) = started {
             self.fail(error);
@@ -115,13 +118,13 @@ impl Shared {
     }
 
     fn on_data(
-        self: &Arc<Shared>,
+        self: &Arc<CacheShared>,
         path: &str,
         data: Result<calls::Data>,
-        reading: u64,
-        below: bool,
+        generation: u64,
+        recursive: bool,
     ) {
-        let found = match data {
+        let exists = match data {
             Ok((data, stat)) => {
                 let cached = Cached { data: data.map(Arc::from), stat };
                 self.put(path, cached);
@@ -135,29 +138,38 @@ impl Shared {
             Err(Error::Server(Code::NO_AUTH)) => true,
             // The next connection reads everything again.
             Err(Error::ConnectionLoss { .. } | Error::Timeout { .. }) => return,
-            Err(error) => return self.fail(error),
+            Err(error) => {
+                self.fail(error);
+                return;
+            }
         };
-        if !below {
+        if !recursive {
             return;
         }
-        if !found {
-            return self.answered(reading);
+        if !exists {
+            self.answered(generation);
+            return;
         }
-        let (shared, own_path) = (self.clone(), path.to_owned());
+
+        let shared = self.clone();
+        let owned_path = path.to_owned();
         let call = calls::children(path, false);
         let started = self.client.start_with(call, None, 0, move |names| {
             match names {
-                Ok(names) if shared.copy().reading == reading => {
-                    let base = if own_path == "/" { "" } else { own_path.as_str() };
+                Ok(names) if shared.copy().reading == generation => {
+                    let base = if owned_path == "/" { "" } else { owned_path.as_str() };
                     for name in names {
-                        shared.read(format!("{base}/{name}"), reading, true);
+                        shared.read(format!("{base}/{name}"), generation, true);
                     }
                 }
                 Ok(_) | Err(Error::Server(_)) => {}
                 Err(Error::ConnectionLoss { .. } | Error::Timeout { .. }) => return,
-                Err(error) => return shared.fail(error),
+                Err(error) => {
+                    shared.fail(error);
+                    return;
+                }
             }
-            shared.answered(reading);
+            shared.answered(generation);
         });
         if let Err(error) = started {
             self.fail(error);
@@ -166,20 +178,20 @@ impl Shared {
 
     fn put(&self, path: &str, cached: Cached) {
         let changed = {
-            let mut copy = self.copy();
-            let reading = copy.reading;
-            match copy.nodes.get_mut(path) {
+            let mut state = self.copy();
+            let generation = state.reading;
+            match state.nodes.get_mut(path) {
                 // Unchanged data of the same znode is not reported.
-                Some((known, seen))
-                    if (known.stat.czxid, known.stat.mzxid)
+                Some((existing, last_seen))
+                    if (existing.stat.czxid, existing.stat.mzxid)
                         == (cached.stat.czxid, cached.stat.mzxid) =>
                 {
-                    *seen = reading;
-                    known.stat = cached.stat;
+                    *last_seen = generation;
+                    existing.stat = cached.stat;
                     false
                 }
                 _ => {
-                    copy.nodes.insert(path.to_owned(), (cached.clone(), reading));
+                    state.nodes.insert(path.to_owned(), (cached.clone(), generation));
                     true
                 }
             }
@@ -190,41 +202,45 @@ impl Shared {
     }
 
     fn remove(&self, path: &str) {
-        let was = self.copy().nodes.remove(path).is_some();
-        if was {
+        let was_cached = self.copy().nodes.remove(path).is_some();
+        if was_cached {
             (self.listener)(&CacheEvent::Removed(path.to_owned()));
         }
     }
 
     /// Counts one reply of a full read. After the last, removes the znodes that were not seen.
-    fn answered(&self, reading: u64) {
-        let gone: Vec<String> = {
-            let mut copy = self.copy();
-            if copy.reading != reading {
+    fn answered(&self, generation: u64) {
+        let deleted: Vec<String> = {
+            let mut state = self.copy();
+            if state.reading != generation {
                 return;
             }
-            copy.missing -= 1;
-            if copy.missing > 0 {
+            state.missing -= 1;
+            if state.missing > 0 {
                 return;
             }
-            let unseen = copy.nodes.iter().filter(|(_, (_, seen))| *seen != reading);
+            let unseen = state.nodes.iter().filter(|(_, (_, last_seen))| *last_seen != generation);
             unseen.map(|(path, _)| path.clone()).collect()
         };
+
         // Children before their parents, as they were deleted.
-        gone.iter().rev().for_each(|path| self.remove(path));
+        for path in deleted.iter().rev() {
+            self.remove(path);
+        }
         self.copy().current = true;
         self.ready.notify_all();
         (self.listener)(&CacheEvent::Ready);
     }
 
     fn fail(&self, error: Error) {
-        let mut copy = self.copy();
-        (copy.failed, copy.current) = (Some(error), false);
-        drop(copy);
+        let mut state = self.copy();
+        state.failed = Some(error);
+        state.current = false;
+        drop(state);
         self.ready.notify_all();
     }
 
-    fn on_event(self: &Arc<Shared>, change: &WatchEvent) {
+    fn on_event(self: &Arc<CacheShared>, change: &WatchEvent) {
         if self.copy().closed {
             return;
         }
@@ -235,8 +251,8 @@ impl Shared {
             WatchEvent::Session(_) => self.copy().current = false,
             WatchEvent::Node { kind: event::DELETED, path, .. } => self.remove(path),
             WatchEvent::Node { path, .. } => {
-                let reading = self.copy().reading;
-                self.read(path.clone(), reading, false);
+                let generation = self.copy().reading;
+                self.read(path.clone(), generation, false);
             }
         }
     }
@@ -255,13 +271,14 @@ impl Cache {
         path: &str,
         listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
     ) -> Result<Cache> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(CacheShared {
             client: client.clone(),
             root: path.to_owned(),
             state: Mutex::default(),
             ready: Condvar::new(),
             listener: Box::new(listener),
         });
+
         let weak = Arc::downgrade(&shared);
         let watcher = Watcher::new(move |event| {
             if let Some(shared) = weak.upgrade() {
@@ -271,6 +288,7 @@ impl Cache {
         // The watch is set before the first read, so that no change is missed.
         let mode = AddWatchMode::PersistentRecursive;
         Deadline::of_step().retry(|| client.watch(path, mode, watcher.clone()))?;
+
         // Only an observer learns of a close.
         let weak = Arc::downgrade(&shared);
         let observer = Watcher::new(move |event| {
@@ -279,27 +297,28 @@ impl Cache {
             }
         });
         client.observe(observer.clone());
+
         shared.read_all();
         Ok(Cache { shared, watcher, observer })
     }
 
     /// Waits until the whole subtree was read, for at most `wait`. Returns false on timeout.
     pub fn wait_ready(&self, wait: Duration) -> Result<bool> {
-        let end = Instant::now() + wait;
-        let mut copy = self.shared.copy();
+        let deadline = Instant::now() + wait;
+        let mut state = self.shared.copy();
         loop {
-            if let Some(error) = &copy.failed {
+            if let Some(error) = &state.failed {
                 return Err(error.clone());
             }
-            if copy.current {
+            if state.current {
                 return Ok(true);
             }
-            let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return Ok(false);
             }
-            let waited = self.shared.ready.wait_timeout(copy, left);
-            copy = waited.expect("nothing panics while it holds a cache").0;
+            let waited = self.shared.ready.wait_timeout(state, remaining);
+            state = waited.expect("nothing panics while it holds a cache").0;
         }
     }
 
@@ -316,9 +335,9 @@ impl Cache {
     /// Names of the children of a znode, sorted.
     pub fn children(&self, path: &str) -> Vec<String> {
         let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
-        let copy = self.shared.copy();
-        let below = copy.nodes.range(prefix.clone()..).map(|(path, _)| path);
-        below
+        let state = self.shared.copy();
+        let descendants = state.nodes.range(prefix.clone()..).map(|(path, _)| path);
+        descendants
             .take_while(|path| path.starts_with(&prefix))
             .map(|path| &path[prefix.len()..])
             .filter(|name| !name.is_empty() && !name.contains('/'))
@@ -345,7 +364,7 @@ impl Cache {
 impl Drop for Cache {
     fn drop(&mut self) {
         self.shared.copy().closed = true;
-        let Shared { client, root, .. } = &*self.shared;
+        let CacheShared { client, root, .. } = &*self.shared;
         client.unwatch_later(root, AddWatchMode::PersistentRecursive, &self.watcher);
         client.unobserve(&self.observer);
     }

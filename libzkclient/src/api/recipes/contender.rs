@@ -15,15 +15,15 @@ use crate::error::{Error, Result};
 /// znodes.
 pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
     let deadline = Deadline::of_step();
-    let make = |path: &str, mode| deadline.retry(|| client.create(path, b"", mode));
-    let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
+    let create = |path: &str, mode| deadline.retry(|| client.create(path, b"", mode));
+    let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
     for end in ends.filter(|end| *end > 1) {
-        let part = &path[..end];
+        let prefix = &path[..end];
         let mode = if end == path.len() { Mode::Container } else { Mode::Persistent };
-        match make(part, mode) {
+        match create(prefix, mode) {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
             // A server before 3.5.
-            Err(Error::Server(Code::UNIMPLEMENTED)) => match make(part, Mode::Persistent) {
+            Err(Error::Server(Code::UNIMPLEMENTED)) => match create(prefix, Mode::Persistent) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
                 Err(error) => return Err(error),
             },
@@ -35,14 +35,15 @@ pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
 
 /// A unique name in the form of a UUID.
 pub(super) fn id() -> String {
-    let (a, b) = (crate::runtime::clock::seed(), crate::runtime::clock::seed());
+    let high = crate::runtime::clock::seed();
+    let low = crate::runtime::clock::seed();
     format!(
         "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
-        a >> 32,
-        (a >> 16) & 0xffff,
-        a & 0xffff,
-        b >> 48,
-        b & 0xffff_ffff_ffff
+        high >> 32,
+        (high >> 16) & 0xffff,
+        high & 0xffff,
+        low >> 48,
+        low & 0xffff_ffff_ffff
     )
 }
 
@@ -55,15 +56,15 @@ pub(super) struct Contender {
 
 impl Contender {
     fn of(name: String) -> Option<Contender> {
-        let digits = name.len() - name.bytes().rev().take_while(u8::is_ascii_digit).count();
-        let number = name[digits..].parse().ok()?;
+        let digits_start = name.len() - name.bytes().rev().take_while(u8::is_ascii_digit).count();
+        let number = name[digits_start..].parse().ok()?;
         Some(Contender { name, number })
     }
 
     /// Whether the name has this label. Curator's read-write locks put no dash before the number.
     pub(super) fn is(&self, label: &str) -> bool {
-        let end = self.name.trim_end_matches(|c: char| c.is_ascii_digit());
-        end.strip_suffix('-').unwrap_or(end).ends_with(label)
+        let stem = self.name.trim_end_matches(|c: char| c.is_ascii_digit());
+        stem.strip_suffix('-').unwrap_or(stem).ends_with(label)
     }
 }
 
@@ -74,9 +75,9 @@ pub(super) fn line(client: &Client, dir: &str) -> Result<Vec<Contender>> {
 }
 
 pub(super) fn in_order(names: Vec<String>) -> Vec<Contender> {
-    let mut line: Vec<_> = names.into_iter().filter_map(Contender::of).collect();
-    line.sort_by(|a, b| a.number.cmp(&b.number).then_with(|| a.name.cmp(&b.name)));
-    line
+    let mut contenders: Vec<_> = names.into_iter().filter_map(Contender::of).collect();
+    contenders.sort_by(|a, b| a.number.cmp(&b.number).then_with(|| a.name.cmp(&b.name)));
+    contenders
 }
 
 /// This client's own znode in a line.
@@ -99,29 +100,31 @@ impl OwnNode {
         data: &[u8],
         deadline: Deadline,
     ) -> Result<OwnNode> {
-        let (id, mut maybe) = (id(), false);
-        let asked = format!("{dir}/_c_{id}-{label}-");
-        let taken = deadline.retry(|| {
-            if maybe && let Some(node) = OwnNode::find(client, dir, &id)? {
+        let id = id();
+        let mut maybe_created = false;
+        let prefix = format!("{dir}/_c_{id}-{label}-");
+        let result = deadline.retry(|| {
+            if maybe_created && let Some(node) = OwnNode::find(client, dir, &id)? {
                 return Ok(node);
             }
             loop {
-                match client.create(&asked, data, Mode::EphemeralSequential) {
+                match client.create(&prefix, data, Mode::EphemeralSequential) {
                     Ok((path, stat)) => {
                         return Ok(OwnNode::at(path, stat.czxid, stat.ephemeral_owner));
                     }
                     Err(Error::Server(Code::NO_NODE)) => make_path(client, dir)?,
                     Err(error) => {
-                        maybe |= error.maybe_executed();
+                        maybe_created |= error.maybe_executed();
                         return Err(error);
                     }
                 }
             }
         });
-        if taken.is_err() && maybe {
-            forget_later(client, dir.to_owned(), id);
+
+        if result.is_err() && maybe_created {
+            delete_by_id_later(client, dir.to_owned(), id);
         }
-        taken
+        result
     }
 
     fn at(path: String, czxid: i64, session: i64) -> OwnNode {
@@ -169,23 +172,29 @@ impl OwnNode {
 
 /// Deletes the znode with this id, if there is one, without waiting. It must not stay until the session
 /// ends, so a search that is lost is repeated.
-fn forget_later(client: &Client, dir: String, id: String) {
-    let (again, listed) = (client.clone(), dir.clone());
-    // These fail only if the session has ended. A server that lags behind may not show the znode yet.
-    let _ = client.start_with(calls::sync(&listed), None, 0, move |synced| {
+fn delete_by_id_later(client: &Client, dir: String, id: String) {
+    let retry_client = client.clone();
+    let path = dir.clone();
+    // Sync first, because a lagging server may not have the znode yet. Errors from starting
+    // these calls are ignored, because the znode is deleted when the session ends.
+    let _ = client.start_with(calls::sync(&path), None, 0, move |synced| {
         if synced.is_err_and(|error| is_lost(&error)) {
-            return forget_later(&again, dir, id);
+            delete_by_id_later(&retry_client, dir, id);
+            return;
         }
-        let (client, listed) = (again.clone(), dir.clone());
-        let _ =
-            client.start_with(calls::children(&listed, false), None, 0, move |names| match names {
-                Ok(names) => {
-                    let own = names.into_iter().filter(|name| name.contains(&id));
-                    own.for_each(|name| delete_later(&again, vec![format!("{dir}/{name}")]));
+
+        let client = retry_client.clone();
+        let path = dir.clone();
+        let call = calls::children(&path, false);
+        let _ = client.start_with(call, None, 0, move |names| match names {
+            Ok(names) => {
+                for name in names.iter().filter(|name| name.contains(&id)) {
+                    delete_later(&retry_client, vec![format!("{dir}/{name}")]);
                 }
-                Err(error) if is_lost(&error) => forget_later(&again, dir, id),
-                Err(_) => {}
-            });
+            }
+            Err(error) if is_lost(&error) => delete_by_id_later(&retry_client, dir, id),
+            Err(_) => {}
+        });
     });
 }
 

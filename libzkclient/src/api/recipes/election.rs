@@ -42,8 +42,7 @@ pub struct Leader(Held);
 impl Election {
     /// An election at a path, which is created when needed and deleted automatically.
     pub fn new(client: &Client, path: &str) -> Election {
-        let (client, dir) = (client.clone(), path.to_owned());
-        Election { lock: Lock::new(&client, path), client, dir }
+        Election { lock: Lock::new(client, path), client: client.clone(), dir: path.to_owned() }
     }
 
     /// Becomes a candidate under `name`, and waits until it leads, for at most `wait`.
@@ -60,23 +59,23 @@ impl Election {
     /// Name and term of the first candidates, the leader first.
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
         let deadline = Deadline::of_step();
-        let line = match deadline.retry(|| line(&self.client, &self.dir)) {
+        let contenders = match deadline.retry(|| line(&self.client, &self.dir)) {
             Err(Error::Server(Code::NO_NODE)) => return Ok(Vec::new()),
-            line => line?,
+            contenders => contenders?,
         };
-        let mut found = Vec::new();
-        for contender in line {
-            if found.len() == max {
+        let mut candidates = Vec::new();
+        for contender in contenders {
+            if candidates.len() == max {
                 break;
             }
             let path = format!("{}/{}", self.dir, contender.name);
             match deadline.retry(|| self.client.get(&path, false)) {
-                Ok((name, stat)) => found.push((name.unwrap_or_default(), stat.czxid)),
+                Ok((name, stat)) => candidates.push((name.unwrap_or_default(), stat.czxid)),
                 Err(Error::Server(Code::NO_NODE)) => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(found)
+        Ok(candidates)
     }
 }
 

@@ -141,7 +141,7 @@ impl HoldMonitor {
         // Unlike exists, this leaves no watch if the znode is gone.
         let call = calls::get(&self.path, true);
         // This fails only if the session has ended, which `holding` detects.
-        let _ = self.client.start_with(call, Some(watcher), 0, move |found| match found {
+        let _ = self.client.start_with(call, Some(watcher), 0, move |result| match result {
             Err(Error::Server(Code::NO_NODE)) => monitor.on_deleted(),
             Err(error) if is_lost(&error) => monitor.watch_znode(),
             _ => {}

@@ -12,7 +12,7 @@ use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// What a contender waits for.
-enum Blocker {
+enum LockBlocker {
     /// Nothing: it may acquire.
     Nothing,
     /// The contender with this name.
@@ -90,24 +90,25 @@ impl Drop for Held {
 }
 
 /// Joins the line and waits until `blocker` lets this contender acquire.
-fn acquire_in_line(
+fn acquire_in_order(
     client: &Client,
     dir: &str,
     label: &str,
     data: &[u8],
     wait: Option<Duration>,
-    blocker: impl Fn(&[Contender], usize) -> Blocker,
+    blocker: impl Fn(&[Contender], usize) -> LockBlocker,
 ) -> Result<Option<Held>> {
     let deadline = Deadline::new(wait);
     let node = OwnNode::take(client, dir, label, data, deadline)?;
-    let turn = loop {
-        match wait_turn(client, dir, &node, deadline, &blocker) {
+    let acquired = loop {
+        match wait_for_turn(client, dir, &node, deadline, &blocker) {
             // No session expires while the ensemble is down, so the place in the line is kept.
             Err(Error::Timeout { .. }) if !deadline.is_over() => {}
-            turn => break turn,
+            acquired => break acquired,
         }
     };
-    match turn {
+
+    match acquired {
         Ok(true) => Ok(Some(Held::new(client, node))),
         Ok(false) => {
             node.leave(client)?;
@@ -120,33 +121,36 @@ fn acquire_in_line(
     }
 }
 
-fn wait_turn(
+fn wait_for_turn(
     client: &Client,
     dir: &str,
     node: &OwnNode,
     deadline: Deadline,
-    blocker: impl Fn(&[Contender], usize) -> Blocker,
+    blocker: impl Fn(&[Contender], usize) -> LockBlocker,
 ) -> Result<bool> {
     loop {
-        let line = deadline.retry(|| line(client, dir))?;
-        let Some(at) = line.iter().position(|contender| contender.name == node.name) else {
-            return Err(lost(client, node));
+        let contenders = deadline.retry(|| line(client, dir))?;
+        let Some(position) = contenders.iter().position(|contender| contender.name == node.name)
+        else {
+            return Err(missing_node_error(client, node));
         };
+
         let mut waiter = Waiter::new(client, deadline);
-        match blocker(&line, at) {
-            Blocker::Nothing => return Ok(true),
+        match blocker(&contenders, position) {
+            LockBlocker::Nothing => return Ok(true),
             _ if deadline.is_over() => return Ok(false),
-            Blocker::One(name) => {
+            LockBlocker::One(name) => {
                 let path = format!("{dir}/{name}");
                 match waiter.exists(&path) {
                     Err(Error::Server(Code::NO_NODE)) => continue,
-                    result => drop(result?),
+                    Err(error) => return Err(error),
+                    Ok(_) => {}
                 }
             }
-            Blocker::AnyEarlier => {
+            LockBlocker::AnyEarlier => {
                 // The watch is set together with this list, so any later departure triggers it.
                 let names = waiter.children(dir)?;
-                if in_order(names) != line {
+                if in_order(names) != contenders {
                     continue;
                 }
             }
@@ -158,10 +162,19 @@ fn wait_turn(
 }
 
 /// The error for a contender whose znode has disappeared.
-fn lost(client: &Client, node: &OwnNode) -> Error {
-    match client.identity().id == node.session && !client.state().is_final() {
-        true => Error::Server(Code::NO_NODE),
-        false => Error::SessionExpired,
+fn missing_node_error(client: &Client, node: &OwnNode) -> Error {
+    if client.identity().id == node.session && !client.state().is_final() {
+        Error::Server(Code::NO_NODE)
+    } else {
+        Error::SessionExpired
+    }
+}
+
+/// Implements exclusive locking, in which each contender waits for the one just before it.
+fn predecessor(contenders: &[Contender], position: usize) -> LockBlocker {
+    match contenders[..position].last() {
+        Some(previous) => LockBlocker::One(previous.name.clone()),
+        None => LockBlocker::Nothing,
     }
 }
 
@@ -205,10 +218,7 @@ impl Lock {
 
     /// Like `acquire`, and stores `data` in the znode to identify the holder.
     pub fn acquire_as(&self, data: &[u8], wait: Option<Duration>) -> Result<Option<Held>> {
-        acquire_in_line(&self.client, &self.dir, "lock", data, wait, |line, at| match at {
-            0 => Blocker::Nothing,
-            at => Blocker::One(line[at - 1].name.clone()),
-        })
+        acquire_in_order(&self.client, &self.dir, "lock", data, wait, predecessor)
     }
 }
 
@@ -239,20 +249,17 @@ impl RwLock {
 
     /// Waits for the shared lock; see [`Lock::acquire`].
     pub fn read(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        acquire_in_line(&self.client, &self.dir, "__READ__", b"", wait, |line, at| {
-            match line[..at].iter().rev().find(|contender| contender.is("__WRIT__")) {
-                None => Blocker::Nothing,
-                Some(writer) => Blocker::One(writer.name.clone()),
+        acquire_in_order(&self.client, &self.dir, "__READ__", b"", wait, |contenders, position| {
+            match contenders[..position].iter().rev().find(|contender| contender.is("__WRIT__")) {
+                None => LockBlocker::Nothing,
+                Some(writer) => LockBlocker::One(writer.name.clone()),
             }
         })
     }
 
     /// Waits for the exclusive lock; see [`Lock::acquire`].
     pub fn write(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        acquire_in_line(&self.client, &self.dir, "__WRIT__", b"", wait, |line, at| match at {
-            0 => Blocker::Nothing,
-            at => Blocker::One(line[at - 1].name.clone()),
-        })
+        acquire_in_order(&self.client, &self.dir, "__WRIT__", b"", wait, predecessor)
     }
 }
 
@@ -288,9 +295,8 @@ impl Semaphore {
     /// Waits for a permit; see [`Lock::acquire`].
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         let permits = self.permits;
-        acquire_in_line(&self.client, &self.dir, "lease", b"", wait, |_, at| match at < permits {
-            true => Blocker::Nothing,
-            false => Blocker::AnyEarlier,
+        acquire_in_order(&self.client, &self.dir, "lease", b"", wait, |_, position| {
+            if position < permits { LockBlocker::Nothing } else { LockBlocker::AnyEarlier }
         })
     }
 }

@@ -69,8 +69,8 @@ impl Queue {
     /// Adds an item of a priority, 0 (leaves first) to 999.
     pub fn put_with(&self, data: &[u8], priority: u16) -> Result<()> {
         if priority > PRIORITY_MAX {
-            let why = format!("{priority}; give 0 to {PRIORITY_MAX}");
-            return Err(Error::argument("priority", why));
+            let reason = format!("{priority}; give 0 to {PRIORITY_MAX}");
+            return Err(Error::argument("priority", reason));
         }
         let path = format!("{}/entry-{priority:03}-", self.dir);
         loop {
@@ -132,32 +132,37 @@ impl Queue {
     /// Claims the first unclaimed item; waits for one for at most `wait`. At least once: see
     /// [`Queue`].
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
-        let (own, deadline) = (id(), Deadline::new(wait));
-        self.first(deadline, |path, claims| self.try_claim(path, &own, claims, deadline))
+        let claim_id = id();
+        let deadline = Deadline::new(wait);
+        self.first(deadline, |path, claims| self.try_claim(path, &claim_id, claims, deadline))
     }
 
     fn try_claim(
         &self,
         path: &str,
-        own: &str,
+        claim_id: &str,
         claims: &[String],
         deadline: Deadline,
     ) -> Result<Option<Claimed>> {
-        let (name, folder) = (zk_wire::path::name(path), format!("{}/{CLAIMS}", self.dir));
-        let from = &claims[claims.partition_point(|other| other.as_str() < name)..];
-        if from.first().is_some_and(|other| other == name) {
+        let name = zk_wire::path::name(path);
+        let claims_dir = format!("{}/{CLAIMS}", self.dir);
+        let candidates = &claims[claims.partition_point(|other| other.as_str() < name)..];
+        if candidates.first().is_some_and(|other| other == name) {
             return Ok(None);
         }
+
         // A proof outlives its claim only if somebody has deleted the claim by hand.
-        let stale = from.iter().take_while(|other| other.starts_with(name));
-        let stale: Vec<String> = stale.map(|other| format!("{folder}/{other}")).collect();
-        let (claim, proof) = (format!("{folder}/{name}"), format!("{folder}/{name}-by-{own}"));
+        let stale = candidates.iter().take_while(|other| other.starts_with(name));
+        let stale: Vec<String> = stale.map(|other| format!("{claims_dir}/{other}")).collect();
+        let claim = format!("{claims_dir}/{name}");
+        let proof = format!("{claims_dir}/{name}-by-{claim_id}");
         let acl = Acl::open();
-        let data = Some(own.as_bytes());
+        let data = Some(claim_id.as_bytes());
         let create = |path| Write::Create { path, data, acl: &acl, mode: Mode::Ephemeral };
         // The check prevents a stale claim on an item that is already done.
         let mut writes = vec![Write::Check(path, -1), create(&claim), create(&proof)];
         writes.extend(stale.iter().map(|path| Write::Delete(path, -1)));
+
         // From here on an error drops the claim, which returns the item to the queue if it was made.
         let mut claimed = Claimed {
             client: self.client.clone(),
@@ -172,20 +177,23 @@ impl Queue {
             self.client.multi(&writes)
         })?;
         let is_refused = attempts == 1 && outcomes.first() != Some(&Outcome::Checked);
+
         // After a lost reply the claim is refused for being there; the proof shows whose it is.
-        let proven = match is_refused {
-            true => Err(Error::Server(Code::NO_NODE)),
-            false => deadline.retry(|| self.client.exists(&proof, false)),
+        let proof_stat = if is_refused {
+            Err(Error::Server(Code::NO_NODE))
+        } else {
+            deadline.retry(|| self.client.exists(&proof, false))
         };
-        if let Err(Error::Server(Code::NO_NODE)) = proven {
+        if let Err(Error::Server(Code::NO_NODE)) = proof_stat {
             claimed.claim = None;
             let [Outcome::Failed(_), Outcome::Failed(Code::NO_NODE), ..] = outcomes[..] else {
                 return Ok(None);
             };
-            self.make(&folder)?;
-            return self.try_claim(path, own, claims, deadline);
+            self.make(&claims_dir)?;
+            return self.try_claim(path, claim_id, claims, deadline);
         }
-        claimed.token = proven?.czxid;
+
+        claimed.token = proof_stat?.czxid;
         claimed.data = deadline.retry(|| self.client.get(path, false))?.0.unwrap_or_default();
         Ok(Some(claimed))
     }
@@ -215,11 +223,12 @@ impl Queue {
                 // It was created between the two lists, and is not watched.
                 continue;
             }
+
             let mut claims = claims.unwrap_or_default();
             claims.sort();
             for name in Queue::entries(names) {
-                if let Some(found) = attempt(&format!("{}/{name}", self.dir), &claims)? {
-                    return Ok(Some(found));
+                if let Some(item) = attempt(&format!("{}/{name}", self.dir), &claims)? {
+                    return Ok(Some(item));
                 }
             }
             if !waiter.wait() {
@@ -260,6 +269,7 @@ impl Claimed {
         let writes = [proof, claim, &self.entry].map(|path| Write::Delete(path, -1));
         let outcomes = self.client.multi(&writes)?;
         self.claim = None;
+
         for outcome in outcomes {
             match outcome {
                 Outcome::Failed(Code::OK | Code::RUNTIME_INCONSISTENCY) | Outcome::Deleted => {}

@@ -61,9 +61,9 @@ pub(super) struct Waiter<'a> {
 
 impl<'a> Waiter<'a> {
     pub(super) fn new(client: &'a Client, deadline: Deadline) -> Waiter<'a> {
-        let (send, events) = channel();
+        let (sender, events) = channel();
         // The receiver is gone once the wait is over.
-        let watcher = Watcher::new(move |_| _ = send.send(()));
+        let watcher = Watcher::new(move |_| _ = sender.send(()));
         client.observe(watcher.clone());
         Waiter { client, deadline, watcher, events, paths: Vec::new() }
     }
@@ -86,7 +86,7 @@ impl<'a> Waiter<'a> {
             None => self.events.recv().is_ok(),
             Some(end) => end
                 .checked_duration_since(Instant::now())
-                .is_some_and(|left| self.events.recv_timeout(left).is_ok()),
+                .is_some_and(|remaining| self.events.recv_timeout(remaining).is_ok()),
         }
     }
 }
@@ -108,13 +108,13 @@ impl Drop for Waiter<'_> {
 /// Deletes znodes in one transaction, without waiting, and repeats that while it is lost. The end of the
 /// session ends that too, and removes its ephemerals.
 pub(super) fn delete_later(client: &Client, paths: Vec<String>) {
-    let (again, kept) = (client.clone(), paths.clone());
-    let repeat = move |error: Option<Error>| {
-        if error.is_some_and(|error| is_lost(&error)) {
-            delete_later(&again, kept);
-        }
-    };
+    let retry_client = client.clone();
+    let retry_paths = paths.clone();
     let writes: Vec<_> = paths.iter().map(|path| Write::Delete(path, -1)).collect();
     // This fails only if the session has ended.
-    let _ = client.start_with(multi(&writes), None, 0, move |done| repeat(done.err()));
+    let _ = client.start_with(multi(&writes), None, 0, move |result| {
+        if result.is_err_and(|error| is_lost(&error)) {
+            delete_later(&retry_client, retry_paths);
+        }
+    });
 }
