@@ -1,4 +1,4 @@
-//! A configuration in memory: a cache of a subtree, with a callback for every change.
+//! Keeps a configuration in memory by caching a subtree, and prints every change.
 //!
 //!     cargo run -p zkclient --example config -- localhost:2181
 

@@ -1,4 +1,5 @@
-//! A lock with its fencing token: run it twice at once and see one wait for the other.
+//! Acquires a lock and prints its fencing token. If two copies run at once, one waits for the
+//! other.
 //!
 //!     cargo run -p zkclient --example lock -- localhost:2181
 
@@ -13,7 +14,7 @@ pub fn run(servers: &str) -> Result<()> {
     let lock = Lock::new(&client, "/examples/lock");
     match lock.acquire(Some(Duration::from_secs(30)))? {
         Some(held) => {
-            // Give the token to the resource with each request: it refuses a smaller one.
+            // Send the token with each request, so that the resource can reject former holders.
             println!("held, token {}", held.token());
             held.release()?;
         }

@@ -1,4 +1,4 @@
-//! A queue that workers share. The item of a worker that dies goes to another one.
+//! Shares a queue between workers. If a worker dies, another worker gets its item.
 //!
 //!     cargo run -p zkclient --example queue -- localhost:2181
 
@@ -16,7 +16,7 @@ fn work(servers: &str, name: &str) -> Result<()> {
     // FOREVER would wait for the next item.
     while let Some(claimed) = queue.claim(NO_WAIT)? {
         println!("{name} works on {}", String::from_utf8_lossy(claimed.data()));
-        // After an error before this line, the item returns to the queue.
+        // If the worker fails before this line, the item returns to the queue.
         claimed.done()?;
     }
     client.close()

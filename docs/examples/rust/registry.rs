@@ -22,7 +22,7 @@ pub fn run(servers: &str) -> Result<()> {
     for name in client.list(SERVICES)? {
         match client.read(&format!("{SERVICES}/{name}")) {
             Ok(address) => println!("{name} at {}", String::from_utf8_lossy(&address)),
-            // The instance has ended since the list was made.
+            // The instance stopped after the children were listed.
             Err(Error::Server(Code::NO_NODE)) => {}
             Err(error) => return Err(error),
         }

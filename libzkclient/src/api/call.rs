@@ -1,4 +1,4 @@
-//! An operation as a value, and how paths get and lose their chroot.
+//! Defines [`Call`], which represents an operation as a value, and translates paths for the chroot.
 
 use std::borrow::Cow;
 
@@ -7,12 +7,16 @@ use zk_wire::Op;
 use crate::error::Result;
 use crate::session::WatchWish;
 
-/// Encodes a record. Arguments: the buffer, the path including the chroot, the chroot.
+/// A function that encodes a request body.
+///
+/// It receives the output buffer, the path including the chroot, and the chroot itself.
 pub trait Encode: FnOnce(&mut Vec<u8>, &str, &str) {}
 
 impl<E: FnOnce(&mut Vec<u8>, &str, &str)> Encode for E {}
 
-/// An operation with its arguments, for `Client::run` and `Client::start`. `E` encodes the record.
+/// An operation with its arguments, ready to be passed to `Client::run` or `Client::start`.
+///
+/// `R` is the type of the result, and `E` encodes the request body.
 pub struct Call<'a, R, E> {
     pub(crate) op: Op,
     pub(crate) path: Option<&'a str>,
@@ -27,7 +31,7 @@ pub struct Call<'a, R, E> {
     pub(crate) watches: bool,
 }
 
-/// Prefixes a path with the chroot, for the server.
+/// Converts a client path to a server path by prepending the chroot.
 pub fn join<'a>(chroot: &str, path: &'a str) -> Cow<'a, str> {
     match (chroot, path) {
         ("", path) => Cow::Borrowed(path),
@@ -36,7 +40,7 @@ pub fn join<'a>(chroot: &str, path: &'a str) -> Cow<'a, str> {
     }
 }
 
-/// Removes the chroot from a path, for the user.
+/// Converts a server path to a client path by removing the chroot.
 pub fn strip(chroot: &str, path: String) -> String {
     if chroot.is_empty() {
         return path;
@@ -44,7 +48,7 @@ pub fn strip(chroot: &str, path: String) -> String {
     match path.strip_prefix(chroot) {
         Some("") => "/".to_owned(),
         Some(rest) if rest.starts_with('/') => rest.to_owned(),
-        // Outside the chroot, as the paths of /zookeeper/config are.
+        // The path is outside the chroot, for example `/zookeeper/config`.
         _ => path,
     }
 }

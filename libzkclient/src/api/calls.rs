@@ -1,5 +1,6 @@
-//! Every operation of the protocol, as a [`Call`] value and as a blocking method of [`Client`].
-//! Transactions are in [`crate::api::multi`].
+//! Provides each protocol operation as a [`Call`] value and as a blocking method of [`Client`].
+//!
+//! For transactions, see [`multi`](crate::multi).
 
 use zk_wire::acl::Acl;
 use zk_wire::request::{
@@ -14,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::session::watches::WatchKind;
 use crate::session::{Extra, Session, WatchWish};
 
-/// A call about one path.
+/// Builds a call that operates on a single path.
 fn path_call<'a, R, E: Encode>(
     op: Op,
     path: &'a str,
@@ -37,30 +38,30 @@ fn path_call<'a, R, E: Encode>(
 /// The type of a new znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Stays until deleted.
+    /// The znode exists until it is explicitly deleted.
     Persistent,
-    /// Deleted when the session ends.
+    /// The znode is deleted when the session that created it ends.
     Ephemeral,
-    /// Persistent, with a sequence number appended to the name.
+    /// Like `Persistent`, with a sequence number appended to the name.
     PersistentSequential,
-    /// Ephemeral, with a sequence number appended to the name.
+    /// Like `Ephemeral`, with a sequence number appended to the name.
     EphemeralSequential,
-    /// Deleted after its last child is deleted.
+    /// The znode is deleted automatically after its last child is deleted.
     Container,
-    /// Deleted after this many ms without a change, if it has no children.
+    /// The znode is deleted once it has no children and has not changed for this many milliseconds.
     Ttl(i64),
     /// Like `Ttl`, with a sequence number appended to the name.
     TtlSequential(i64),
 }
 
 impl Mode {
-    /// Whether the server appends a sequence number to the name.
+    /// Returns whether the server appends a sequence number to the name.
     pub fn is_sequential(self) -> bool {
         use Mode::{EphemeralSequential, PersistentSequential, TtlSequential};
         matches!(self, PersistentSequential | EphemeralSequential | TtlSequential(_))
     }
 
-    /// Operation, flags and TTL in ms, as sent to the server.
+    /// Returns the opcode, flags and TTL in milliseconds that represent this mode on the wire.
     pub fn parts(self) -> (Op, i32, Option<i64>) {
         match self {
             Mode::Persistent => (Op::CREATE2, flags::PERSISTENT, None),
@@ -74,24 +75,26 @@ impl Mode {
     }
 }
 
-/// Which watches `check_watches` and `remove_watches` mean (`Watcher.WatcherType`).
+/// The type of watch that `check_watches` and `remove_watches` act on.
+///
+/// This corresponds to ZooKeeper's `Watcher.WatcherType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum WatcherType {
-    /// Set by `children`.
+    /// Watches set by `children`.
     Children = 1,
-    /// Set by `get` and `exists`.
+    /// Watches set by `get` or `exists`.
     Data = 2,
-    /// Any.
+    /// Watches of any type.
     Any = 3,
-    /// Set by `add_watch` with [`AddWatchMode::Persistent`].
+    /// Watches set by `add_watch` with [`AddWatchMode::Persistent`].
     Persistent = 4,
-    /// Set by `add_watch` with [`AddWatchMode::PersistentRecursive`].
+    /// Watches set by `add_watch` with [`AddWatchMode::PersistentRecursive`].
     PersistentRecursive = 5,
 }
 
 impl WatcherType {
-    /// The tables that hold such watches.
+    /// Returns the client-side tables that store watches of this type.
     pub fn tables(self) -> &'static [WatchKind] {
         use WatchKind::{Children, Data, Exist, Persistent, Recursive};
         match self {
@@ -108,9 +111,9 @@ impl WatcherType {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum AddWatchMode {
-    /// Stays after it fired; data and children of one znode.
+    /// Watches the data and children of one znode, and remains set after it fires.
     Persistent = 0,
-    /// Stays after it fired; the znode and everything below.
+    /// Watches a znode and all its descendants, and remains set after it fires.
     PersistentRecursive = 1,
 }
 
@@ -122,7 +125,7 @@ impl AddWatchMode {
         }
     }
 
-    /// The type by which such watches are removed.
+    /// Returns the watcher type to use when removing a watch that was set in this mode.
     pub fn watcher_type(self) -> WatcherType {
         match self {
             AddWatchMode::Persistent => WatcherType::Persistent,
@@ -131,7 +134,7 @@ impl AddWatchMode {
     }
 }
 
-/// Data and stat of a znode. Null data is `None`.
+/// The data and stat of a znode. Null data is represented as `None`.
 pub type Data = (Option<Vec<u8>>, Stat);
 
 fn decode_empty(_: &[u8], _: &str) -> Result<()> {
@@ -163,7 +166,9 @@ fn with_watch<'a, R, E: Encode>(
     call
 }
 
-/// create2, createContainer or createTTL: the path with its number, and the stat.
+/// Builds a call that creates a znode and returns its final path and its stat.
+///
+/// Depending on `mode`, the operation is `create2`, `createContainer` or `createTTL`.
 pub fn create<'a>(
     path: &'a str,
     data: Option<&'a [u8]>,
@@ -183,7 +188,7 @@ pub fn create<'a>(
     call
 }
 
-/// The original create, whose reply has no stat.
+/// Builds a call for the original `create` operation, which returns the path but no stat.
 pub fn create1<'a>(
     path: &'a str,
     data: Option<&'a [u8]>,
@@ -201,11 +206,13 @@ pub fn create1<'a>(
     call
 }
 
-/// restoreZnode: creates a znode with this version of its data, and with `counter` as the sequence
-/// number of its next child. The mode is neither ephemeral nor sequential.
+/// Builds a `restoreZnode` call, which creates a znode with the given data version.
 ///
-/// Apache's servers answer UNIMPLEMENTED and close the connection. A member under an Apache leader gives
-/// the same answer.
+/// `counter` is the sequence number for the znode's next child. `mode` must be neither ephemeral
+/// nor sequential.
+///
+/// This is a zk-agent extension. ZooKeeper replies with `UNIMPLEMENTED` and closes the connection.
+/// A zk-agent member returns the same error while its leader is a ZooKeeper server.
 pub fn restore<'a>(
     path: &'a str,
     data: Option<&'a [u8]>,
@@ -223,32 +230,32 @@ pub fn restore<'a>(
     path_call(Op::RESTORE_ZNODE, path, encode, decode_empty)
 }
 
-/// delete.
+/// Builds a `delete` call, which deletes a znode that has no children.
 pub fn delete(path: &str, version: i32) -> Call<'_, (), impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, version);
     path_call(Op::DELETE, path, encode, decode_empty)
 }
 
-/// exists.
+/// Builds an `exists` call, which returns the stat of a znode.
 pub fn exists(path: &str, watch: bool) -> Call<'_, Stat, impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
     with_watch(path_call(Op::EXISTS, path, encode, decode_stat), WatchWish::DataOrExist, watch)
 }
 
-/// getData.
+/// Builds a `getData` call, which returns the data and stat of a znode.
 pub fn get(path: &str, watch: bool) -> Call<'_, Data, impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
     with_watch(path_call(Op::GET_DATA, path, encode, decode_data), WatchWish::Data, watch)
 }
 
-/// getData of /zookeeper/config, which ignores the chroot.
+/// Builds a `getData` call for `/zookeeper/config`, ignoring the chroot.
 pub fn get_config(watch: bool) -> Call<'static, Data, impl Encode> {
     let mut call = get("/zookeeper/config", watch);
     call.absolute = true;
     call
 }
 
-/// setData.
+/// Builds a `setData` call, which replaces the data of a znode and returns the new stat.
 pub fn set<'a>(
     path: &'a str,
     data: Option<&'a [u8]>,
@@ -259,7 +266,7 @@ pub fn set<'a>(
     path_call(Op::SET_DATA, path, encode, decode_stat)
 }
 
-/// getACL.
+/// Builds a `getACL` call, which returns the ACL and stat of a znode.
 pub fn get_acl(path: &str) -> Call<'_, (Vec<Acl>, Stat), impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
     path_call(Op::GET_ACL, path, encode, |body, _| {
@@ -269,7 +276,7 @@ pub fn get_acl(path: &str) -> Call<'_, (Vec<Acl>, Stat), impl Encode> {
     })
 }
 
-/// setACL.
+/// Builds a `setACL` call, which replaces the ACL of a znode and returns the new stat.
 pub fn set_acl<'a>(
     path: &'a str,
     acl: &'a [Acl],
@@ -280,14 +287,14 @@ pub fn set_acl<'a>(
     path_call(Op::SET_ACL, path, encode, decode_stat)
 }
 
-/// getChildren.
+/// Builds a `getChildren` call, which returns the names of a znode's children.
 pub fn children(path: &str, watch: bool) -> Call<'_, Vec<String>, impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
     let decode = |body: &[u8], _: &str| decode_names(&mut Reader::new(body));
     with_watch(path_call(Op::GET_CHILDREN, path, encode, decode), WatchWish::Children, watch)
 }
 
-/// getChildren2.
+/// Builds a `getChildren2` call, which returns a znode's child names and its stat.
 pub fn children2(path: &str, watch: bool) -> Call<'_, (Vec<String>, Stat), impl Encode> {
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
     let call = path_call(Op::GET_CHILDREN2, path, encode, |body, _| {
@@ -298,13 +305,13 @@ pub fn children2(path: &str, watch: bool) -> Call<'_, (Vec<String>, Stat), impl 
     with_watch(call, WatchWish::Children, watch)
 }
 
-/// sync.
+/// Builds a `sync` call, which waits for the server to catch up with the leader.
 pub fn sync(path: &str) -> Call<'_, (), impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
     path_call(Op::SYNC, path, encode, decode_empty)
 }
 
-/// addWatch.
+/// Builds an `addWatch` call, which sets a persistent watch.
 pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
     let wire_value = mode as i32;
     let encode =
@@ -312,7 +319,9 @@ pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
     with_watch(path_call(Op::ADD_WATCH, path, encode, decode_empty), mode.wish(), true)
 }
 
-/// removeWatches, on the server only; [`Client::remove_watches`] also removes the local watchers.
+/// Builds a `removeWatches` call, which removes watches on the server only.
+///
+/// Use [`Client::remove_watches`] to remove the local watchers as well.
 pub fn remove_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
     let wire_value = kind as i32;
     let encode =
@@ -320,7 +329,7 @@ pub fn remove_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode
     path_call(Op::REMOVE_WATCHES, path, encode, decode_empty)
 }
 
-/// checkWatches.
+/// Builds a `checkWatches` call, which checks that the server has a watch of the given type.
 pub fn check_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
     let wire_value = kind as i32;
     let encode =
@@ -328,7 +337,7 @@ pub fn check_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode>
     path_call(Op::CHECK_WATCHES, path, encode, decode_empty)
 }
 
-/// getEphemerals.
+/// Builds a `getEphemerals` call, which lists the session's ephemeral znodes by path prefix.
 pub fn ephemerals(prefix: &str) -> Call<'_, Vec<String>, impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
     path_call(Op::GET_EPHEMERALS, prefix, encode, |body, chroot| {
@@ -337,7 +346,7 @@ pub fn ephemerals(prefix: &str) -> Call<'_, Vec<String>, impl Encode> {
     })
 }
 
-/// getAllChildrenNumber.
+/// Builds a `getAllChildrenNumber` call, which counts the descendants of a znode.
 pub fn all_children_number(path: &str) -> Call<'_, i32, impl Encode> {
     let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
     path_call(Op::GET_ALL_CHILDREN_NUMBER, path, encode, |body, _| {
@@ -345,7 +354,7 @@ pub fn all_children_number(path: &str) -> Call<'_, i32, impl Encode> {
     })
 }
 
-/// whoAmI.
+/// Builds a `whoAmI` call, which lists the connection's authenticated identities.
 pub fn who_am_i() -> Call<'static, Vec<(String, String)>, impl Encode> {
     let encode = |_: &mut Vec<u8>, _: &str, _: &str| ();
     let mut call = path_call(Op::WHO_AM_I, "/", encode, |body, _| {
@@ -361,7 +370,7 @@ pub fn who_am_i() -> Call<'static, Vec<(String, String)>, impl Encode> {
     call
 }
 
-/// reconfig.
+/// Builds a `reconfig` call, which changes the membership of the ensemble.
 pub fn reconfig<'a>(request: &'a ReconfigRequest<'a>) -> Call<'a, Data, impl Encode + 'a> {
     let encode = |out: &mut Vec<u8>, _: &str, _: &str| request.encode(out);
     let mut call = path_call(Op::RECONFIG, "/", encode, decode_data);
@@ -369,8 +378,10 @@ pub fn reconfig<'a>(request: &'a ReconfigRequest<'a>) -> Call<'a, Data, impl Enc
     call
 }
 
-/// Removes a watcher of a persistent watch. Returns whether the server's watch is needed no more,
-/// or `None` if the watcher was not registered.
+/// Removes a watcher from a persistent watch.
+///
+/// Returns whether the watch on the server is now unused, or `None` if the watcher was not
+/// registered.
 fn remove_local_watcher(
     session: &mut Session<Done, Watcher>,
     server_path: &str,
@@ -389,12 +400,19 @@ fn remove_local_watcher(
 }
 
 impl Client {
-    /// Creates a znode with the open ACL; returns its path, including any sequence number.
+    /// Creates a znode with the open ACL. Returns its path, including any sequence number, and its
+    /// stat.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NODE_EXISTS` if the znode already exists, `NO_NODE` if its parent is missing, or
+    /// `NO_CHILDREN_FOR_EPHEMERALS` if its parent is ephemeral. The [common errors](Client#errors)
+    /// also apply.
     pub fn create(&self, path: &str, data: &[u8], mode: Mode) -> Result<(String, Stat)> {
         self.create_with(path, Some(data), &Acl::open(), mode)
     }
 
-    /// Creates a znode with null data or an ACL of its own.
+    /// Creates a znode with the given ACL. Pass `None` to store null data.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -407,6 +425,11 @@ impl Client {
     /// assert_eq!(client.get_acl("/notice")?.0[0].id.scheme(), "digest");
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails with `INVALID_ACL` if the server rejects the ACL. The errors of [`Client::create`]
+    /// also apply.
     pub fn create_with(
         &self,
         path: &str,
@@ -417,43 +440,79 @@ impl Client {
         self.run(create(path, data, acl, mode))
     }
 
-    /// Creates a znode by the original operation, whose reply has no stat.
+    /// Creates a znode with the original `create` operation, which returns no stat.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::create`].
     pub fn create1(&self, path: &str, data: &[u8], mode: Mode) -> Result<String> {
         self.run(create1(path, Some(data), &Acl::open(), mode))
     }
 
-    /// Deletes a znode without children; [`ANY_VERSION`](crate::ANY_VERSION) matches any.
+    /// Deletes a znode. Pass [`ANY_VERSION`](crate::ANY_VERSION) to skip the version check.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist, `BAD_VERSION` if it has a different
+    /// version, or `NOT_EMPTY` if it has children. The [common errors](Client#errors) also apply.
     pub fn delete(&self, path: &str, version: i32) -> Result<()> {
         self.run(delete(path, version))
     }
 
-    /// The stat of a znode, or NONODE. `watch` sets a watch for the client's default watcher, even
-    /// if the znode does not exist.
+    /// Returns the stat of a znode.
+    ///
+    /// If `watch` is true, this sets a watch for the default watcher, even if the znode does not
+    /// exist.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn exists(&self, path: &str, watch: bool) -> Result<Stat> {
         self.run(exists(path, watch))
     }
 
-    /// Like `exists`, with a watcher that is called once.
+    /// Returns the stat of a znode, and sets a one-time watch that notifies `watcher`.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::exists`].
     pub fn exists_w(&self, path: &str, watcher: Watcher) -> Result<Stat> {
         self.run_watching(exists(path, true), Some(watcher))
     }
 
-    /// Data and stat of a znode.
+    /// Returns the data and stat of a znode, and optionally sets a watch for the default watcher.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn get(&self, path: &str, watch: bool) -> Result<Data> {
         self.run(get(path, watch))
     }
 
-    /// Like `get`, with a watcher that is called once.
+    /// Returns the data and stat of a znode, and sets a one-time watch that notifies `watcher`.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::get`].
     pub fn get_w(&self, path: &str, watcher: Watcher) -> Result<Data> {
         self.run_watching(get(path, true), Some(watcher))
     }
 
-    /// The members of the ensemble, as `/zookeeper/config` holds them.
+    /// Returns the ensemble's membership, as stored in `/zookeeper/config`.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn get_config(&self, watch: bool) -> Result<Data> {
         self.run(get_config(watch))
     }
 
-    /// Sets the data; `None` is null data, [`ANY_VERSION`](crate::ANY_VERSION) matches any.
+    /// Replaces the data of a znode and returns the new stat.
+    ///
+    /// Pass `None` to store null data, and [`ANY_VERSION`](crate::ANY_VERSION) to skip the version
+    /// check.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -466,52 +525,100 @@ impl Client {
     /// assert_eq!(late.unwrap_err().code(), Code::BAD_VERSION);
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist, or `BAD_VERSION` if it has a different
+    /// version. The [common errors](Client#errors) also apply.
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
         self.run(set(path, data, version))
     }
 
-    /// ACL and stat of a znode.
+    /// Returns the ACL and stat of a znode.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
         self.run(get_acl(path))
     }
 
-    /// Sets the ACL; `version` is that of the ACL, -1 matches any.
+    /// Replaces the ACL of a znode. `version` is the expected ACL version, or -1 to skip the check.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist, `BAD_VERSION` if its ACL has a different
+    /// version, or `INVALID_ACL` if the server rejects the ACL. The [common errors](Client#errors)
+    /// also apply.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
         self.run(set_acl(path, acl, version))
     }
 
-    /// Names of the children, in no order.
+    /// Returns the names of a znode's children, in no particular order.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn children(&self, path: &str, watch: bool) -> Result<Vec<String>> {
         self.run(children(path, watch))
     }
 
-    /// Like `children`, with a watcher that is called once.
+    /// Returns the names of a znode's children, and sets a one-time watch that notifies `watcher`.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::children`].
     pub fn children_w(&self, path: &str, watcher: Watcher) -> Result<Vec<String>> {
         self.run_watching(children(path, true), Some(watcher))
     }
 
-    /// Names of the children, in no order, and the stat.
+    /// Returns the names of a znode's children, in no particular order, and the znode's stat.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::children`].
     pub fn children2(&self, path: &str, watch: bool) -> Result<(Vec<String>, Stat)> {
         self.run(children2(path, watch))
     }
 
-    /// Waits until this server has everything that the leader had at the time of the call.
+    /// Waits until the connected server has every change that the leader had at the time of the
+    /// call.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn sync(&self, path: &str) -> Result<()> {
         self.run(sync(path))
     }
 
     /// Sets a persistent watch for the client's default watcher.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
         self.run(add_watch(path, mode))
     }
 
     /// Sets a persistent watch with its own watcher. Adding the same watcher twice has no effect.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn watch(&self, path: &str, mode: AddWatchMode, watcher: Watcher) -> Result<()> {
         self.run_watching(add_watch(path, mode), Some(watcher))
     }
 
-    /// Removes a watcher of a persistent watch, and the watch on the server if it was the last on
-    /// this path. Fails with NOWATCHER if the watcher is not registered.
+    /// Removes a watcher from a persistent watch.
+    ///
+    /// If it was the last watcher on this path, the watch is also removed from the server.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_WATCHER` if the watcher is not registered. The [common errors](Client#errors)
+    /// also apply.
     pub fn unwatch(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<()> {
         let server_path = self.full(path, false)?;
         match self
@@ -524,30 +631,33 @@ impl Client {
         }
     }
 
-    /// Like `unwatch`, without waiting: the watcher gets no more events, and the server is informed
-    /// in the background.
+    /// Removes a watcher like `unwatch`, but informs the server in the background.
     pub(crate) fn unwatch_later(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) {
         let (Ok(()), Ok(path)) = (self.same_process(), self.full(path, false)) else { return };
-        // One lock covers both steps, so that no addWatch of another thread comes between them.
+        // Both steps run under one lock, so another thread cannot add a watch between them.
         self.handle().change(|now_ms, session| {
             if remove_local_watcher(session, &path, mode, watcher) == Some(true) {
                 let number = mode.watcher_type() as i32;
                 let body = |out: &mut Vec<u8>| encode_path_int(out, &path, number);
                 let done = Done::Then(Box::new(|_| ()));
-                // If this fails the server keeps the watch, and its events reach nobody.
+                // If this fails, the server keeps the watch and the client ignores its events.
                 let _ = session.submit(now_ms, Op::REMOVE_WATCHES, body, Extra::default(), done);
             }
         });
     }
 
-    /// Removes all watchers of a kind from a path, here and on the server; the error is NOWATCHER
-    /// when the server has none.
+    /// Removes all watches of the given type from a path, both locally and on the server.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_WATCHER` if the server has no such watch. The [common errors](Client#errors)
+    /// also apply.
     pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
         self.run(remove_watches(path, kind))?;
         self.forget_watches(path, kind)
     }
 
-    /// Removes all watchers of a kind on a path, locally only: they get no more events.
+    /// Removes all local watchers of the given type from a path, without informing the server.
     pub(crate) fn forget_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
         let server_path = self.full(path, false)?.into_owned();
         self.handle().change(|_, session| {
@@ -558,27 +668,50 @@ impl Client {
         Ok(())
     }
 
-    /// Whether the server has such a watch of this session; the error is NOWATCHER when not.
+    /// Checks that the server has a watch of the given type for this session.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_WATCHER` if the server has no such watch. The [common errors](Client#errors)
+    /// also apply.
     pub fn check_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
         self.run(check_watches(path, kind))
     }
 
-    /// Paths of this session's ephemerals that begin with `prefix`, in no order.
+    /// Returns the unsorted paths of this session's ephemeral znodes that start with `prefix`.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
         self.run(ephemerals(prefix))
     }
 
-    /// Number of all znodes below a path.
+    /// Returns the number of descendants of a znode.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn all_children_number(&self, path: &str) -> Result<i32> {
         self.run(all_children_number(path))
     }
 
-    /// Scheme and user of each identity of this connection.
+    /// Returns the scheme and user name of each identity that this connection has authenticated as.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
         self.run(who_am_i())
     }
 
-    /// Changes the members of an ensemble; returns the new configuration.
+    /// Changes the membership of the ensemble and returns the new configuration.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Server`] if reconfig is disabled or the server rejects the new
+    /// membership. The [common errors](Client#errors) also apply.
     pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<Data> {
         self.run(reconfig(request))
     }

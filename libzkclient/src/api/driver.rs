@@ -1,8 +1,8 @@
 //! A client without threads, driven by the caller's own event loop.
 //!
-//! The caller watches one descriptor for reading, and one deadline. [`Driver::process`] does the
-//! pending work and runs the callbacks before it returns. It never blocks on DNS: names are looked
-//! up by a short-lived thread.
+//! The caller monitors one file descriptor and one deadline. [`Driver::process`] does the pending
+//! work and runs the callbacks before it returns. It never blocks on DNS, because host names are
+//! resolved on a short-lived thread.
 
 use std::os::fd::RawFd;
 
@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::runtime::clock::now_ms;
 use crate::runtime::reactor::Reactor;
 
-/// A reactor with one client on it.
+/// A client whose I/O and callbacks are driven by the caller's event loop.
 ///
 /// ```
 /// # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -37,27 +37,33 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Opens a session that makes progress only in [`Driver::process`]. Its blocking calls are
-    /// refused; the forms with a completion may be used from any thread.
+    /// Opens a session that makes progress only during [`Driver::process`].
+    ///
+    /// Blocking calls on this session fail, but callback-based calls can be made from any thread.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the reactor
+    /// cannot be created.
     pub fn open(settings: Settings) -> Result<Driver> {
         let reactor = Reactor::new().map_err(|error| Error::io("making the reactor", &error))?;
         let client = Client::on(settings, reactor.shared(), None, None)?;
         Ok(Driver { reactor, client })
     }
 
-    /// The client.
+    /// Returns the client, which you can use to start calls.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// The descriptor to watch for reading (an epoll descriptor); it never changes and the driver
-    /// owns it.
+    /// Returns the epoll descriptor to monitor for readability. The driver owns the descriptor, and
+    /// it never changes.
     pub fn fd(&self) -> RawFd {
         self.reactor.fd()
     }
 
-    /// The ms after which `process` must be called even if the descriptor is not readable; `None`
-    /// for never.
+    /// Returns the number of milliseconds after which `process` must be called even if the
+    /// descriptor is not readable, or `None` if no timer is pending.
     pub fn wait_ms(&mut self) -> Option<u64> {
         match self.reactor.deadline_ms() {
             u64::MAX => None,
@@ -65,8 +71,14 @@ impl Driver {
         }
     }
 
-    /// Does the pending work and runs its callbacks in this thread. Waits at most `wait_ms` for
-    /// work; pass 0 if the caller's own loop waits.
+    /// Does the pending work and runs callbacks on the current thread.
+    ///
+    /// This waits up to `wait_ms` for work to arrive. Pass 0 if your own event loop does the
+    /// waiting.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Io`] if polling fails.
     pub fn process(&mut self, wait_ms: u64) -> Result<()> {
         match self.reactor.turn(wait_ms) {
             Ok(_) => Ok(()),

@@ -1,4 +1,4 @@
-//! The Rust API: calls as values, the client that sends them, and the recipes on top.
+//! The Rust API, which consists of calls, the clients that send them, and higher-level recipes.
 
 pub mod call;
 pub mod client;

@@ -1,4 +1,6 @@
-//! Several operations in one request: `multi` is atomic, `multi_read` has a result for each read.
+//! Combines several operations into one request.
+//!
+//! A `multi` applies its writes atomically. A `multi_read` returns a separate result for each read.
 
 use zk_wire::acl::Acl;
 use zk_wire::multi::{encode_end, encode_header};
@@ -10,58 +12,61 @@ use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
-/// An operation of a multi.
+/// An operation in a `multi` transaction.
 #[derive(Clone, Debug)]
 pub enum Write<'a> {
-    /// Create a znode.
+    /// Creates a znode.
     Create {
-        /// Its path.
+        /// The path of the new znode.
         path: &'a str,
-        /// Its data; `None` is null.
+        /// The initial data, or `None` for null data.
         data: Option<&'a [u8]>,
-        /// Its ACL.
+        /// The ACL of the new znode.
         acl: &'a [Acl],
-        /// Its type.
+        /// The type of the new znode.
         mode: Mode,
     },
-    /// Delete a znode of this version; -1 matches any.
+    /// Deletes a znode if it has the given version. A version of -1 always matches.
     Delete(&'a str, i32),
-    /// Set the data of a znode of this version; -1 matches any.
+    /// Sets the data of a znode if it has the given version. A version of -1 always matches.
     Set(&'a str, Option<&'a [u8]>, i32),
-    /// Fail unless the znode exists in this version; -1 matches any.
+    /// Checks that a znode exists and has the given version. A version of -1 always matches.
     Check(&'a str, i32),
 }
 
-/// A read of a multi-read.
+/// An operation in a `multi_read` request.
 #[derive(Clone, Debug)]
 pub enum Read<'a> {
-    /// Data and stat.
+    /// Reads the data and stat of a znode.
     Get(&'a str),
-    /// Names of the children.
+    /// Lists the children of a znode.
     Children(&'a str),
 }
 
 /// The result of one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Created at this path; the stat is missing where the server sends none.
+    /// The znode was created at this path. The stat is `None` if the server did not send one.
     Created(String, Option<Stat>),
-    /// Deleted.
+    /// The znode was deleted.
     Deleted,
-    /// Set.
+    /// The data was set, and the znode now has this stat.
     Set(Stat),
     /// The check passed.
     Checked,
-    /// Data and stat.
+    /// The data and stat of the znode.
     Data(Option<Vec<u8>>, Stat),
-    /// Names of the children, in no order.
+    /// The names of the znode's children, in no particular order.
     Children(Vec<String>),
-    /// Not done. The code is OK before the operation that failed, the reason for that operation,
-    /// and RUNTIMEINCONSISTENCY after it.
+    /// The operation was not applied.
+    ///
+    /// In a failed transaction, the operation that caused the failure has the actual error code.
+    /// Earlier operations have `OK`, and later ones have `RUNTIME_INCONSISTENCY`.
     Failed(Code),
 }
 
 impl Write<'_> {
+    /// Returns the path, and whether the server will append a sequence number to it.
     fn path(&self) -> (&str, bool) {
         match self {
             Write::Create { path, mode, .. } => (path, mode.is_sequential()),
@@ -102,7 +107,7 @@ impl Read<'_> {
     }
 }
 
-/// A call without a path of its own, which strips the chroot from its results.
+/// Builds a multi-operation call whose decoder strips the chroot from the created paths.
 fn batch_call<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
     Call {
         op,
@@ -124,7 +129,8 @@ fn batch_call<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
     }
 }
 
-/// multi. The paths are those of the client and must have been checked: [`check_writes`].
+/// Builds a `multi` call. Paths are relative to the chroot, and must first be validated with
+/// [`check_writes`].
 pub fn multi<'a>(writes: &'a [Write<'a>]) -> Call<'a, Vec<Outcome>, impl Encode + 'a> {
     batch_call(Op::MULTI, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
         for write in writes {
@@ -134,7 +140,7 @@ pub fn multi<'a>(writes: &'a [Write<'a>]) -> Call<'a, Vec<Outcome>, impl Encode 
     })
 }
 
-/// multiRead. As for multi, the paths must have been checked.
+/// Builds a `multiRead` call. The paths must first be validated with [`check_reads`].
 pub fn multi_read<'a>(reads: &'a [Read<'a>]) -> Call<'a, Vec<Outcome>, impl Encode + 'a> {
     batch_call(Op::MULTI_READ, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
         for read in reads {
@@ -149,7 +155,11 @@ pub fn multi_read<'a>(reads: &'a [Read<'a>]) -> Call<'a, Vec<Outcome>, impl Enco
     })
 }
 
-/// Checks the paths of a multi.
+/// Validates the paths in a `multi` request.
+///
+/// # Errors
+///
+/// Fails with [`Error::BadArgument`] if a path is invalid.
 pub fn check_writes(client: &Client, writes: &[Write<'_>]) -> Result<()> {
     for write in writes {
         let (path, sequential) = write.path();
@@ -158,7 +168,11 @@ pub fn check_writes(client: &Client, writes: &[Write<'_>]) -> Result<()> {
     Ok(())
 }
 
-/// Checks the paths of a multiRead.
+/// Validates the paths in a `multiRead` request.
+///
+/// # Errors
+///
+/// Fails with [`Error::BadArgument`] if a path is invalid.
 pub fn check_reads(client: &Client, reads: &[Read<'_>]) -> Result<()> {
     for read in reads {
         client.full(read.path(), false)?;
@@ -167,7 +181,7 @@ pub fn check_reads(client: &Client, reads: &[Read<'_>]) -> Result<()> {
 }
 
 impl Client {
-    /// Does all operations or none. On failure one of the outcomes has the reason.
+    /// Applies several operations atomically, so that either all or none of them take effect.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -180,19 +194,34 @@ impl Client {
     /// assert_eq!(client.read("/a")?, b"1");
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors). If an operation fails, the call still
+    /// returns `Ok`, and that operation's [`Outcome::Failed`] contains the reason.
     pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
         check_writes(self, writes)?;
         self.run(multi(writes))
     }
 
-    /// Reads several znodes at one point in time.
+    /// Reads several znodes at a single point in time.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors). The failure of an individual read is
+    /// reported as [`Outcome::Failed`] instead.
     pub fn multi_read(&self, reads: &[Read<'_>]) -> Result<Vec<Outcome>> {
         check_reads(self, reads)?;
         self.run(multi_read(reads))
     }
 }
 
-/// Reads the record of a reply to multi or multiRead.
+/// Decodes the body of a `multi` or `multiRead` reply.
+///
+/// # Errors
+///
+/// Fails with [`Error::Decode`] if the body is malformed, or [`Error::Protocol`] if it contains an
+/// unexpected operation.
 pub fn outcomes(body: &[u8]) -> Result<Vec<Outcome>> {
     let mut reader = Reader::new(body);
     let mut results = Vec::new();

@@ -1,4 +1,4 @@
-//! The most common calls in their plainest form, and names for the flags of the full forms.
+//! Provides convenience methods for common calls, and named constants for their arguments.
 
 use zk_wire::{Code, Stat};
 
@@ -7,22 +7,24 @@ use crate::api::client::Client;
 use crate::api::multi::{Outcome, Write};
 use crate::error::{Error, Result};
 
-/// As a `version` argument: the znode may have any version.
+/// A `version` argument that matches any version of the znode.
 pub const ANY_VERSION: i32 = -1;
 
-/// As a `watch` argument: the next change goes to [`Settings::watcher`](crate::Settings::watcher).
+/// A `watch` argument that reports the next change to
+/// [`Settings::watcher`](crate::Settings::watcher).
 pub const WATCH: bool = true;
 
-/// As a `watch` argument: the call sets no watch.
+/// A `watch` argument that sets no watch.
 pub const NO_WATCH: bool = false;
 
-/// Children that one multi deletes, and the bytes of their paths.
+/// The maximum number of children that `remove_all` deletes in one multi.
 const BATCH_MAX: usize = 100;
+/// The maximum total length of the paths in one such multi, in bytes.
 const BATCH_BYTES_MAX: usize = 64 << 10;
-/// How often a znode is emptied while others give it new children.
+/// How many times `remove_all` empties a znode while other clients keep adding children.
 const ROUNDS_MAX: u8 = 10;
 
-/// Turns the error of a missing znode into `None`.
+/// Converts a `NO_NODE` error into `None`.
 pub(crate) fn found<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(Error::Server(Code::NO_NODE)) => Ok(None),
@@ -30,40 +32,64 @@ pub(crate) fn found<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Sorts the names of children.
 pub(crate) fn sorted(mut names: Vec<String>) -> Vec<String> {
     names.sort_unstable();
     names
 }
 
 impl Client {
-    /// The data of a znode; null data is empty. [`Client::get`] also returns the stat.
+    /// Returns the data of a znode, treating null data as empty. Use [`Client::get`] to also get
+    /// the stat.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn read(&self, path: &str) -> Result<Vec<u8>> {
         Ok(self.get(path, NO_WATCH)?.0.unwrap_or_default())
     }
 
-    /// Replaces the data of an existing znode, whatever its version. [`Client::set`] checks it.
+    /// Replaces the data of an existing znode, regardless of its version. Use [`Client::set`] for a
+    /// conditional update.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn write(&self, path: &str, data: impl AsRef<[u8]>) -> Result<Stat> {
         self.set(path, Some(data.as_ref()), ANY_VERSION)
     }
 
-    /// Deletes a znode without children, whatever its version. [`Client::delete`] checks it.
+    /// Deletes a znode, regardless of its version. Use [`Client::delete`] for a conditional delete.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist, or `NOT_EMPTY` if it has children. The
+    /// [common errors](Client#errors) also apply.
     pub fn remove(&self, path: &str) -> Result<()> {
         self.delete(path, ANY_VERSION)
     }
 
-    /// The stat of a znode, or `None` if it does not exist.
+    /// Returns the stat of a znode, or `None` if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn stat(&self, path: &str) -> Result<Option<Stat>> {
         found(self.exists(path, NO_WATCH))
     }
 
-    /// Names of the children, sorted.
+    /// Returns the sorted names of a znode's children.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the znode does not exist. The [common errors](Client#errors) also
+    /// apply.
     pub fn list(&self, path: &str) -> Result<Vec<String>> {
         self.children(path, NO_WATCH).map(sorted)
     }
 
-    /// Creates a znode and its ancestors where they are missing: persistent, empty and with the
-    /// open ACL.
+    /// Creates a znode and any missing ancestors as empty persistent znodes with the open ACL.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -74,6 +100,10 @@ impl Client {
     /// assert_eq!(client.stat("/app/config/size")?, None);
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`Client::create`], except that an existing znode is not an error.
     pub fn create_all(&self, path: &str) -> Result<()> {
         self.full(path, false)?;
         let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
@@ -88,8 +118,10 @@ impl Client {
         Ok(())
     }
 
-    /// Deletes a znode and all its descendants. One that is missing is no error, so the call may be
-    /// repeated after a failure. It is not atomic: others may see a part of the subtree.
+    /// Deletes a znode and all its descendants.
+    ///
+    /// Missing znodes are ignored, so the call can be retried after a failure. It is not atomic, so
+    /// other clients may see a partially deleted subtree.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -100,7 +132,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::BadArgument`] for `/`, and `NOT_EMPTY` if others keep creating children.
+    ///
+    /// Fails with [`Error::BadArgument`] for `/`, or `NOT_EMPTY` if other clients keep creating
+    /// children. The [common errors](Client#errors) also apply.
     pub fn remove_all(&self, path: &str) -> Result<()> {
         if path == "/" {
             return Err(Error::argument("path", "the root cannot be deleted; name its children"));
@@ -123,7 +157,7 @@ impl Client {
             for batch in children.chunks((BATCH_BYTES_MAX / longest).clamp(1, BATCH_MAX)) {
                 let writes: Vec<_> =
                     batch.iter().map(|child| Write::Delete(child, ANY_VERSION)).collect();
-                // Most children are leaves. If one is not, the multi changes nothing.
+                // Most children are leaves. If the batch fails, delete its children individually.
                 if self.multi(&writes)?.iter().any(|outcome| matches!(outcome, Outcome::Failed(_)))
                 {
                     remaining.extend(batch.iter().map(|child| (child.clone(), 0)));

@@ -1,17 +1,17 @@
-//! Errors with the reasons that only the session knows.
+//! Adds likely causes to errors, based on the failures that the session has recorded.
 
 use super::{Client, Settings, WeakClient};
 use crate::error::{Error, LOGIN_REQUIRED, Result};
 use crate::session::REQUEST_BYTES_DEFAULT;
 
 impl Settings {
-    /// The default settings for these servers: `host[:port][,host[:port]...][/chroot]`.
+    /// Returns the default settings for a connection string of the form
+    /// `host[:port][,host[:port]...][/chroot]`.
     pub fn new(servers: &str) -> Settings {
         Settings { servers: servers.to_owned(), ..Settings::default() }
     }
 
-    /// Opens a session and waits until it is connected, for at most the call timeout. On timeout
-    /// the error is [`Error::NoSession`], with the reason for each server.
+    /// Opens a session and waits up to the call timeout for it to connect.
     ///
     /// ```
     /// # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -23,6 +23,11 @@ impl Settings {
     /// assert_eq!(client.session_timeout_ms(), 10_000);
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// On timeout, fails with [`Error::NoSession`], which gives the reason for each server. Other
+    /// errors are the same as for [`Client::connect`].
     pub fn connect(self) -> Result<Client> {
         let client = Client::open(self)?;
         let connected = client.wait_connected(client.call_timeout_ms());
@@ -32,22 +37,29 @@ impl Settings {
 }
 
 impl Client {
-    /// Connects to `host[:port][,host[:port]...][/chroot]` with the default settings; see
-    /// [`Settings::connect`].
+    /// Connects to `host[:port][,host[:port]...][/chroot]` with the default settings.
+    ///
+    /// # Errors
+    ///
+    /// See [`Settings::connect`].
     pub fn connect_to(servers: &str) -> Result<Client> {
         Settings::new(servers).connect()
     }
 
-    /// Why the client has no connection, for each server: an unknown host, a refused connection, a
-    /// silent server, another protocol, TLS or SASL. `None` while it is connected.
+    /// Explains why the client is not connected, or returns `None` if it is connected.
+    ///
+    /// The text gives a reason for each server, such as an unknown host, a refused connection, no
+    /// response, a different protocol, or a TLS or SASL failure.
     pub fn why_not_connected(&self) -> Option<String> {
         self.shared.handle.why_not_connected()
     }
 
-    /// The text of an error that this client has just returned, with its likely cause. A timeout
-    /// without a connection gets [`Client::why_not_connected`]. A lost connection names
-    /// `jute.maxbuffer` if a request was larger than that setting's default: Apache's server closes
-    /// the connection on such a request, where zk-agent answers with an error that names the setting.
+    /// Formats an error that this client has just returned, together with its likely cause.
+    ///
+    /// For a timeout while disconnected, the text includes [`Client::why_not_connected`]. For a
+    /// connection loss, it mentions `jute.maxbuffer` if a request exceeded that setting's default.
+    /// ZooKeeper closes the connection after such a request, whereas zk-agent replies with an
+    /// error.
     pub fn explain(&self, error: &Error) -> String {
         let reason = match error {
             Error::AuthFailed if self.shared.handle.with(|session| session.lacks_login()) => {
@@ -71,7 +83,7 @@ impl Client {
         }
     }
 
-    /// Turns a timeout of connecting into [`Error::NoSession`], which has the same code.
+    /// Converts a connection timeout into an [`Error::NoSession`] with the same error code.
     pub(crate) fn with_reason(&self, error: Error) -> Error {
         if !matches!(error, Error::Timeout { .. }) {
             return error;
@@ -84,7 +96,7 @@ impl Client {
 }
 
 impl WeakClient {
-    /// As [`Client::explain`]; the plain text if the client was dropped.
+    /// Formats an error like [`Client::explain`], but omits the cause if the client was dropped.
     pub fn explain(&self, error: &Error) -> String {
         match self.upgrade() {
             Some(client) => client.explain(error),

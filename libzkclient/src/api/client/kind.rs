@@ -1,7 +1,7 @@
-//! The Rust client's part of a handle: delivers replies and events.
+//! Delivers replies and events to users of the Rust API.
 //!
-//! A waiting thread is woken by the thread that runs the reactor. Everything else is a callback and
-//! runs on the handle's lane, in order of arrival.
+//! The reactor thread wakes blocked callers directly. Everything else is delivered through
+//! callbacks, which run in order of arrival on the handle's callback queue (its lane).
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
@@ -19,14 +19,14 @@ use crate::runtime::worker::Lease;
 use crate::session::Outcome;
 use crate::state::{State, WatchEvent};
 
-/// A reply: the result code, and the record on success.
+/// A reply from the server whose body has not been decoded yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Answer<'a> {
     /// The server's zxid when it answered.
     pub zxid: Zxid,
     /// The result code.
     pub code: Code,
-    /// The record.
+    /// The encoded reply body.
     pub body: &'a [u8],
 }
 
@@ -43,13 +43,13 @@ pub(super) type Then = Box<dyn for<'a> FnOnce(Result<Answer<'a>>) + Send>;
 
 /// The receiver of a reply.
 pub enum Done {
-    /// A thread.
+    /// A thread that is blocked until the reply arrives.
     Wait(Arc<Wait>),
-    /// A function that is called as a callback.
+    /// A callback that is invoked with the reply.
     Then(Then),
 }
 
-/// A reply for a waiting thread: zxid, result code and record.
+/// The zxid, result code and body of a reply, copied for a blocked thread.
 pub(super) type Waited = Result<(Zxid, Code, Vec<u8>)>;
 
 /// The slot on which a thread waits for its reply.
@@ -76,7 +76,7 @@ impl Wait {
     }
 }
 
-/// Waits on a condition; `None` on timeout.
+/// Waits on a condition variable. Returns `None` if the deadline has already passed.
 pub(super) fn wait<'a, T>(
     condition: &Condvar,
     guard: MutexGuard<'a, T>,
@@ -96,17 +96,17 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("nothing panics while it holds a client's lock")
 }
 
-/// The client's part of a handle.
+/// The state of a handle that is specific to the Rust API.
 pub struct ClientKind {
     pub(super) chroot: String,
     pub(super) watcher: Option<Watcher>,
-    /// Further watchers of the session's states. Unlike all others they also get `Closed`.
+    /// Internal watchers of the session state. Unlike other watchers, they also receive `Closed`.
     pub(super) observers: Mutex<HashSet<Watcher>>,
     /// The observers that are also notified when the client leaves its server for another one.
     pub(super) move_observers: Mutex<HashSet<Watcher>>,
     /// Whether an expired session is replaced.
     pub(super) recreates: bool,
-    /// Where callbacks run; without one they run in the thread that runs the reactor.
+    /// The queue for callbacks. If this is `None`, callbacks run on the reactor's thread.
     pub(super) lane: Option<Arc<Lane>>,
     pub(super) lease: Mutex<Option<Lease>>,
     pub(super) state: Mutex<State>,
@@ -150,7 +150,8 @@ impl ClientKind {
                 self.give_back();
             }
             Outcome::Closed { done: None } => self.give_back(),
-            // A waiting thread returns the lease itself, so that it can join the library's threads.
+            // A blocked caller releases the lease itself, so that it can join the library's
+            // threads.
             Outcome::Closed { done: Some(Done::Wait(wait)) } => {
                 wait.set(Ok((Zxid::ZERO, Code::OK, Vec::new())));
             }
@@ -202,7 +203,7 @@ impl Kind for ClientKind {
         let mut has_replies = false;
         for outcome in outcomes.drain(..) {
             match outcome {
-                // A thread that waits needs no callback: it is woken from here.
+                // Blocked callers are woken directly, without going through the lane.
                 Outcome::Reply { done: Done::Wait(_), .. }
                 | Outcome::Failed { done: Done::Wait(_), .. } => self.run(bytes, outcome),
                 Outcome::State { state, ref watchers } => {
@@ -243,7 +244,7 @@ impl Kind for ClientKind {
             return;
         };
         let bytes = if has_replies { bytes.to_vec() } else { Vec::new() };
-        // The reactor holds the handle while it delivers.
+        // The upgrade succeeds because the reactor keeps the handle alive during delivery.
         let Some(handle) = self.handle.get().and_then(Weak::upgrade) else { return };
         lane.push(Box::new(move || {
             for outcome in batch {
@@ -254,7 +255,7 @@ impl Kind for ClientKind {
     }
 
     fn on_hang_up(&self) {
-        // Unless this is a move, `deliver` has already announced a new state.
+        // Unless the client is switching servers, `deliver` has already reported a new state.
         let is_move = locked(&self.state).is_connected();
         let observers: Vec<Watcher> = locked(&self.move_observers).iter().cloned().collect();
         if is_move && !observers.is_empty() {

@@ -1,9 +1,8 @@
-//! The Rust API: a handle that any thread may use, with blocking calls and with completions.
+//! Defines [`Client`], a thread-safe session handle with blocking and callback-based calls.
 //!
-//! Clones share one session; when the last one is dropped the session is closed in the background.
-//! This module checks paths and prefixes them with the chroot. Callbacks run one at a time and in
-//! order, on the library's callback thread. A blocking call inside a callback is refused, because
-//! it would hold up all others.
+//! The client validates paths and prepends the chroot. Callbacks run one at a time and in order on
+//! the library's callback thread. A blocking call inside a callback fails, because it would stall
+//! all other callbacks.
 
 mod settings;
 mod kind;
@@ -33,10 +32,36 @@ pub use kind::{Answer, ClientKind, Done, Wait};
 use kind::{Then, Waited, locked, wait};
 pub use settings::{Settings, Watcher};
 
-/// Longest wait for the server to confirm a close, in ms.
+/// The maximum time to wait for the server to confirm a close, in milliseconds.
 pub const CLOSE_WAIT_MS: u64 = 3000;
 
 /// A session with a ZooKeeper-compatible ensemble.
+///
+/// Clones share the session. Dropping the last clone closes the session in the background.
+///
+/// # Errors
+///
+/// Each method documents its specific errors. Names such as `NO_NODE` refer to the
+/// [`Code`](crate::Code) in an [`Error::Server`]. In addition, these errors are common to all
+/// requests:
+///
+/// - [`Error::BadArgument`] if a path is invalid.
+///
+/// - [`Error::Server`] if the server rejects the request, for example with `NO_AUTH`.
+///
+/// - [`Error::ConnectionLoss`] or [`Error::Timeout`] if no reply arrives.
+///
+/// - [`Error::SessionExpired`], [`Error::AuthFailed`] or [`Error::Closing`] if the session ended.
+///
+/// - [`Error::Busy`] if too many requests are outstanding.
+///
+/// - [`Error::InCallback`] for a blocking call in a callback or on a [`Driver`](crate::Driver).
+///
+/// - [`Error::Forked`] if the client was inherited from a parent process.
+///
+/// - [`Error::Protocol`] or [`Error::Decode`] if the reply is malformed.
+///
+/// Check [`Error::maybe_executed`] before you retry a write.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<ClientShared>,
@@ -48,17 +73,17 @@ struct ClientShared {
     process: u32,
 }
 
-/// A client that does not keep the session open.
+/// A weak reference to a client, which does not keep the session open.
 #[derive(Clone)]
 pub struct WeakClient(Weak<ClientShared>);
 
 impl WeakClient {
-    /// The client, unless it was dropped.
+    /// Returns the client, or `None` if it was dropped.
     pub fn upgrade(&self) -> Option<Client> {
         self.0.upgrade().map(|shared| Client { shared })
     }
 
-    /// The session's state; `Closed` if the client was dropped.
+    /// Returns the session state, or `Closed` if the client was dropped.
     pub fn state(&self) -> State {
         match self.upgrade() {
             Some(client) => client.state(),
@@ -68,18 +93,22 @@ impl WeakClient {
 }
 
 impl Client {
-    /// The same client, without keeping the session open.
+    /// Converts this client into a weak reference that does not keep the session open.
     pub fn downgrade(self) -> WeakClient {
         WeakClient(Arc::downgrade(&self.shared))
     }
 
-    /// How long a call waits for its answer, in ms; 0 for no limit.
+    /// Returns how long a call waits for its reply, in milliseconds. Zero means no limit.
     pub fn call_timeout_ms(&self) -> u64 {
         self.shared.call_timeout_ms
     }
 
-    /// Opens a session without waiting for it: calls may be made at once. Fails only when the
-    /// settings are wrong or the threads cannot be started.
+    /// Opens a session without waiting for a connection. Calls can be made immediately.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the library's
+    /// threads cannot be started.
     pub fn open(settings: Settings) -> Result<Client> {
         let lease = Lease::take()?;
         let reactor = lease.shared.clone();
@@ -135,7 +164,7 @@ impl Client {
 
         let servers = hosts.into_iter().map(Server::new).collect();
         let handle = Handle::prepare(reactor, config, servers, false, security, kind);
-        // Cannot fail: the handle is new.
+        // This cannot fail, because the cell was just created.
         let _ = handle.kind.handle.set(Arc::downgrade(&handle));
         handle.begin();
 
@@ -147,15 +176,25 @@ impl Client {
         Ok(Client { shared: Arc::new(shared) })
     }
 
-    /// Opens a session and waits until it is connected, for at most the call timeout. A timeout
-    /// is a plain [`Error::Timeout`]; [`Settings::connect`] returns the reason as well.
+    /// Opens a session and waits up to the call timeout for it to connect.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`Client::open`] and [`Client::wait_connected`]. Use
+    /// [`Settings::connect`] to also get the reason for a timeout.
     pub fn connect(settings: Settings) -> Result<Client> {
         let client = Client::open(settings)?;
         client.wait_connected(client.shared.call_timeout_ms)?;
         Ok(client)
     }
 
-    /// Waits until the session is connected, for at most `wait_ms`; 0 for no limit.
+    /// Waits up to `wait_ms` milliseconds for the session to connect. Zero means no limit.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::NoSession`] if TLS or SASL prevented the connection, and otherwise with
+    /// [`Error::Timeout`] when the time is up. It also fails if the session has ended, inside a
+    /// callback, or after a fork.
     pub fn wait_connected(&self, wait_ms: u64) -> Result<()> {
         self.may_block()?;
         let until = deadline(wait_ms);
@@ -183,7 +222,7 @@ impl Client {
         }
     }
 
-    /// Adds the reason to an error if TLS or SASL has prevented the session.
+    /// Adds the cause to an error if a TLS or SASL failure prevented the session from connecting.
     pub(crate) fn explained(&self, error: Error) -> Error {
         match self.shared.handle.trouble() {
             Some(why) if !matches!(error, Error::Closing) => {
@@ -208,43 +247,48 @@ impl Client {
         Ok(())
     }
 
-    /// The session's current state.
+    /// Returns the current session state.
     pub fn state(&self) -> State {
         self.shared.handle.with(|session| session.state())
     }
 
-    /// The data needed to resume the session, in this process or another.
+    /// Returns the data needed to resume the session, in this process or another.
     pub fn identity(&self) -> Identity {
         self.shared.handle.with(|session| session.identity().clone())
     }
 
-    /// The timeout that was asked for, or once connected the one that was granted, in ms.
+    /// Returns the negotiated session timeout in milliseconds, or the requested timeout if the
+    /// client has not connected yet.
     pub fn session_timeout_ms(&self) -> i32 {
         self.shared.handle.with(|session| session.timeout_ms())
     }
 
-    /// The server that is connected or being connected.
+    /// Returns the address of the server that the client is connected or connecting to.
     pub fn server(&self) -> Option<SocketAddr> {
         self.shared.handle.with(|session| session.address())
     }
 
-    /// The session's statistics.
+    /// Returns the session's statistics.
     pub fn counters(&self) -> Counters {
         self.shared.handle.with(|session| session.counters())
     }
 
-    /// The number of calls that wait for a reply.
+    /// Returns the number of calls that are waiting for a reply.
     pub fn outstanding(&self) -> usize {
         self.shared.handle.with(|session| session.outstanding())
     }
 
-    /// The prefix of every path of this client; empty if there is none.
+    /// Returns the chroot that is prepended to every path, or an empty string if there is none.
     pub fn chroot(&self) -> &str {
         &self.shared.handle.kind.chroot
     }
 
-    /// Replaces the list of servers; `servers` must have no chroot. The client moves to another
-    /// server with the probability that keeps the load balanced.
+    /// Replaces the server list. The client may switch servers to keep the load balanced.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if `servers` is malformed or contains a chroot, or with
+    /// [`Error::Forked`] after a fork.
     pub fn set_servers(&self, servers: &str) -> Result<()> {
         self.same_process()?;
         let parsed = ConnectString::parse(servers)?;
@@ -297,13 +341,21 @@ impl Client {
         watch.then(|| self.shared.handle.kind.watcher.clone().unwrap_or_else(no_op_watcher))
     }
 
-    /// Makes a call and waits for its answer.
+    /// Sends a request and waits for its reply.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn run<R, E: Encode>(&self, call: Call<'_, R, E>) -> Result<R> {
         let watcher = self.watcher_of(call.watches);
         self.run_watching(call, watcher)
     }
 
-    /// Makes a call that sets a watch with its own watcher, and waits for its answer.
+    /// Sends a request whose watch notifies `watcher`, and waits for its reply.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn run_watching<R, E: Encode>(
         &self,
         call: Call<'_, R, E>,
@@ -312,7 +364,11 @@ impl Client {
         self.run_with(call, watcher, self.shared.call_timeout_ms)
     }
 
-    /// As `run_watching`, with a time limit of its own (0 for none).
+    /// Runs a call like [`Client::run_watching`], with a custom timeout. Zero means no limit.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn run_with<R, E: Encode>(
         &self,
         call: Call<'_, R, E>,
@@ -325,8 +381,8 @@ impl Client {
         decode(Answer { zxid, code, body: &body }.ok()?, self.chroot())
     }
 
-    /// Starts a call and passes its result to `then`, on the library's callback thread. On an error
-    /// nothing was sent and `then` is not called; otherwise it is called exactly once.
+    /// Starts a call and passes its result to `then`, which runs exactly once on the library's
+    /// callback thread.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -337,6 +393,11 @@ impl Client {
     /// assert_eq!(answer.recv().unwrap()?, ["zookeeper"]);
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is invalid, the session has ended, too many requests are outstanding, or
+    /// the process has forked. In that case, nothing is sent and `then` is not called.
     pub fn start<R: 'static, E: Encode>(
         &self,
         call: Call<'_, R, E>,
@@ -346,7 +407,12 @@ impl Client {
         self.start_with(call, watcher, self.shared.call_timeout_ms, then)
     }
 
-    /// As `start`, with a watcher and a time limit of its own (0 for none).
+    /// Starts a call like [`Client::start`], with a custom watcher and timeout. A timeout of zero
+    /// means no limit.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::start`].
     pub fn start_with<R: 'static, E: Encode>(
         &self,
         call: Call<'_, R, E>,
@@ -386,15 +452,24 @@ impl Client {
         }
     }
 
-    /// Cancels a started call: its completion is called with `Error::Cancelled`. Returns false if
-    /// the reply arrived first.
+    /// Cancels a call, so that its callback receives [`Error::Cancelled`]. Returns false if the
+    /// reply arrived first.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Forked`] after a fork.
     pub fn cancel(&self, ticket: Ticket) -> Result<bool> {
         self.same_process()?;
         Ok(self.shared.handle.cancel(ticket))
     }
 
-    /// Sends any operation with any record, and waits for header and record of its answer, whatever
-    /// its result code. No chroot is applied.
+    /// Sends an arbitrary request, and returns the header and body of the reply. The chroot is not
+    /// applied.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors), except that an error code from the
+    /// server is returned in the header.
     pub fn raw(&self, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> Result<(ReplyHeader, Vec<u8>)> {
         let answer = self.wait_for(self.shared.call_timeout_ms, |done| {
             let submitted = self.shared.handle.submit(op, body, Extra::default(), done);
@@ -403,8 +478,15 @@ impl Client {
         answer.map(|(zxid, code, body)| (ReplyHeader { xid: 0, zxid, code }, body))
     }
 
-    /// Adds an identity for this session, for `digest` by `user:password`, and waits for the
-    /// server's answer. It is sent again on every connection. A refusal ends the session.
+    /// Adds credentials to the session and waits for the server to accept them.
+    ///
+    /// For the `digest` scheme, `auth` is `user:password`. The credentials are sent again on every
+    /// new connection.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::AuthFailed`] if the server rejects the credentials, which also ends the
+    /// session. The [common errors](Client#errors) also apply.
     pub fn auth(&self, scheme: &str, auth: &[u8]) -> Result<()> {
         self.may_block()?;
         let wait = Arc::new(Wait::default());
@@ -418,7 +500,11 @@ impl Client {
         }
     }
 
-    /// As `auth`, with a completion.
+    /// Adds credentials like [`Client::auth`], but passes the result to `then` instead of blocking.
+    ///
+    /// # Errors
+    ///
+    /// Fails without calling `then` if the session has ended or the process has forked.
     pub fn start_auth(
         &self,
         scheme: &str,
@@ -436,38 +522,44 @@ impl Client {
         added.map_err(|(error, _)| error)
     }
 
-    /// Adds a watcher that gets every state of the session from now on, `Closed` included.
+    /// Adds a watcher that receives every later session state, including `Closed`.
     pub(crate) fn observe(&self, observer: Watcher) {
         locked(&self.shared.handle.kind.observers).insert(observer);
     }
 
-    /// As `observe`, but the watcher also gets `Connecting` when a changed server list makes the
-    /// client leave its server.
+    /// Adds a watcher like `observe`. The watcher also receives `Connecting` when a change to the
+    /// server list makes the client switch servers.
     pub(crate) fn observe_with_moves(&self, observer: Watcher) {
         locked(&self.shared.handle.kind.move_observers).insert(observer.clone());
         self.observe(observer);
     }
 
-    /// Removes a watcher of `observe` or `observe_with_moves`.
+    /// Removes a watcher that was added by `observe` or `observe_with_moves`.
     pub(crate) fn unobserve(&self, observer: &Watcher) {
         locked(&self.shared.handle.kind.observers).remove(observer);
         locked(&self.shared.handle.kind.move_observers).remove(observer);
     }
 
-    /// Whether an expired session is replaced by a new one.
+    /// Returns whether an expired session is replaced by a new one.
     pub(crate) fn recreates(&self) -> bool {
         self.shared.handle.kind.recreates
     }
 
-    /// The underlying handle, for local access to the watches.
+    /// Returns the underlying handle, which gives access to the local watch tables.
     pub(crate) fn handle(&self) -> &Arc<Handle<ClientKind>> {
         &self.shared.handle
     }
 
-    /// Ends the session, which removes its ephemerals and watches. Earlier calls are answered
-    /// first. Waits until the server has confirmed the close, at most three seconds, and until all
-    /// callbacks are done; inside a callback it does not wait. All clones are closed too; a second
-    /// close is an error.
+    /// Closes the session for all clones, which removes its ephemeral znodes and watches.
+    ///
+    /// Earlier calls are answered first. This waits up to three seconds for the server to confirm
+    /// the close, and then for all callbacks to finish. Inside a callback, it returns without
+    /// waiting.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Closing`] if the client is already closed, or [`Error::Forked`] after a
+    /// fork.
     pub fn close(&self) -> Result<()> {
         if let Err(error) = self.same_process() {
             self.shared.handle.disown();
@@ -485,7 +577,11 @@ impl Client {
         answer.map(|_| ())
     }
 
-    /// As `close`, without waiting; `then` is the last callback.
+    /// Closes the session without blocking, and runs `then` as the client's last callback.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::close`].
     pub fn start_close(&self, then: impl FnOnce() + Send + 'static) -> Result<()> {
         self.same_process()?;
         let done = Some(Done::Then(Box::new(move |_| then())));
@@ -499,7 +595,7 @@ impl Drop for ClientShared {
             self.handle.disown();
             return;
         }
-        // An error means that it is already closed.
+        // An error means that the session is already closed.
         let _ = self.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, None));
     }
 }

@@ -1,4 +1,4 @@
-//! The settings of a client, and its watchers.
+//! Defines the client's settings and the [`Watcher`] callback type.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -10,31 +10,34 @@ use crate::state::WatchEvent;
 /// The settings of a client. Only `servers` is required.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// `host[:port][,host[:port]...][/chroot]`.
+    /// The connection string, in the form `host[:port][,host[:port]...][/chroot]`.
     pub servers: String,
-    /// The session timeout to ask for, in ms, at least 1. The server may grant another.
+    /// The requested session timeout in milliseconds, which must be at least 1. The server may
+    /// grant a different value.
     pub session_timeout_ms: i32,
-    /// How long a call waits for its answer, in ms; 0 for no limit.
+    /// How long a call waits for its reply, in milliseconds. Zero means no limit.
     pub call_timeout_ms: u64,
-    /// The session to resume; `Identity::new()` for a new one.
+    /// The session to resume, or `Identity::new()` to create a new session.
     pub identity: Identity,
     /// Whether to accept a read-only server, which has lost its quorum.
     pub read_only: bool,
-    /// Whether an expired session is replaced by a new one, with its watches and identities but
-    /// without its ephemerals. The watcher gets `Expired` and then `Connected`.
+    /// Whether to replace an expired session with a new one.
+    ///
+    /// The new session keeps the watches and credentials, but not the ephemeral znodes. Watchers
+    /// receive `Expired` and then `Connected`.
     pub recreate: bool,
     /// Whether the servers are tried in random order.
     pub shuffle: bool,
-    /// Most calls that may wait for a reply.
+    /// The maximum number of calls that can be waiting for a reply.
     pub pending_max: usize,
-    /// Most bytes of calls that are not sent yet.
+    /// The maximum total size of unsent requests, in bytes.
     pub queued_bytes_max: usize,
-    /// TLS; `None` for connections in plain text.
+    /// The TLS settings, or `None` for plaintext connections.
     pub tls: Option<Tls>,
-    /// How the client authenticates by SASL; `None` when it does not.
+    /// The SASL settings, or `None` to connect without SASL.
     pub sasl: Option<Sasl>,
-    /// The default watcher: gets the session's states, and the events of watches that have no
-    /// watcher of their own.
+    /// The default watcher. It receives session state changes, and the events of watches that were
+    /// set without a specific watcher.
     pub watcher: Option<Watcher>,
 }
 
@@ -58,7 +61,10 @@ impl Default for Settings {
     }
 }
 
-/// A callback for events. Clones are the same watcher; two made from the same function are not.
+/// A callback that receives watch events.
+///
+/// Clones of a watcher are equal. Watchers that are created separately are distinct, even if they
+/// call the same function.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -76,7 +82,7 @@ impl Default for Settings {
 pub struct Watcher(pub(super) Arc<dyn Fn(&WatchEvent) + Send + Sync>);
 
 impl Watcher {
-    /// A watcher that calls `callback`, on the library's callback thread.
+    /// Creates a watcher that runs `callback` on the library's callback thread.
     pub fn new(callback: impl Fn(&WatchEvent) + Send + Sync + 'static) -> Watcher {
         Watcher(Arc::new(callback))
     }

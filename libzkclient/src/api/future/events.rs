@@ -1,8 +1,8 @@
-//! A stream of events.
+//! Provides an asynchronous stream of watch events and session state changes.
 //!
-//! Events of znodes come from a persistent watch, states and the end from an observer of the
-//! client; both run as callbacks, so the order is that of arrival. No waker is woken or dropped
-//! while the inbox is locked.
+//! Znode events come from a persistent watch, and state changes come from a session observer. Both
+//! run as callbacks, so events stay in order of arrival. Wakers are never woken or dropped while
+//! the inbox is locked.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,15 +14,17 @@ use crate::error::{Error, Result, UNREAD_EVENTS};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
 
-/// Most events that a stream keeps for its reader. One more discards them all, and the reader gets
-/// [`Error::Busy`] in their place.
+/// The maximum number of unread events that a stream buffers.
+///
+/// If the limit is exceeded, the buffered events are discarded and the reader gets [`Error::Busy`]
+/// instead.
 pub const UNREAD_EVENTS_MAX: usize = 65_536;
 
-/// The events of a persistent watch and the states of the session, in the order of arrival.
+/// A stream of persistent watch events and session state changes, in order of arrival.
 ///
-/// A server does not repeat what a persistent watch has missed without a connection: read the
-/// znodes again after [`State::Connected`]. Dropping the stream removes the watch. The stream does
-/// not keep the session open.
+/// The server does not replay events that a persistent watch missed while the client was
+/// disconnected, so read the znodes again after [`State::Connected`]. Dropping the stream removes
+/// the watch. The stream does not keep the session open.
 pub struct Events {
     client: WeakClient,
     inbox: Arc<Mutex<EventInbox>>,
@@ -35,9 +37,9 @@ pub struct Events {
 #[derive(Default)]
 struct EventInbox {
     events: VecDeque<WatchEvent>,
-    /// Whether events before those in `events` were discarded.
+    /// Whether older events were discarded because the buffer was full.
     overflowed: bool,
-    /// Why no event follows those in `events`.
+    /// The error that ends the stream once all buffered events have been read.
     end: Option<Error>,
     waker: Option<Waker>,
 }
@@ -69,7 +71,6 @@ fn locked(inbox: &Mutex<EventInbox>) -> MutexGuard<'_, EventInbox> {
     inbox.lock().expect("nothing panics while it holds an inbox")
 }
 
-/// Changes an inbox and wakes its reader.
 fn update_and_wake(inbox: &Mutex<EventInbox>, update: impl FnOnce(&mut EventInbox)) {
     let mut inbox = locked(inbox);
     update(&mut inbox);
@@ -80,7 +81,7 @@ fn update_and_wake(inbox: &Mutex<EventInbox>, update: impl FnOnce(&mut EventInbo
     }
 }
 
-/// The error of a state that no other state follows.
+/// Returns the error that ends the stream if `state` is final.
 fn terminal_error(state: State, recreates: bool) -> Option<Error> {
     match state {
         State::Closed => Some(Error::Closing),
@@ -91,7 +92,7 @@ fn terminal_error(state: State, recreates: bool) -> Option<Error> {
 }
 
 impl Events {
-    /// A stream of the session's states.
+    /// Creates a stream of session state changes.
     pub(super) fn new(client: &Client) -> Events {
         let inbox = Arc::<Mutex<EventInbox>>::default();
         let shared = inbox.clone();
@@ -106,7 +107,8 @@ impl Events {
             });
         });
 
-        // The state is read after the observer is added, so that one of the two sees the end.
+        // Read the state after adding the observer, so that the end of the session cannot be
+        // missed.
         client.observe(observer.clone());
         if let Some(end) = terminal_error(client.state(), recreates) {
             locked(&inbox).end.get_or_insert(end);
@@ -126,17 +128,27 @@ impl Events {
         watcher
     }
 
-    /// Waits for the next event. Dropping this future loses no event.
+    /// Waits for the next event. This is cancel safe: dropping the future never loses an event.
     ///
-    /// [`Error::Busy`] means that more than [`UNREAD_EVENTS_MAX`] events were unread and are
-    /// discarded; the stream goes on. Any other error is final and is returned from then on: the
-    /// session has expired (without `recreate`), was refused or was closed.
+    /// # Errors
+    ///
+    /// [`Error::Busy`] means that more than [`UNREAD_EVENTS_MAX`] unread events accumulated and
+    /// were discarded. The stream continues afterward.
+    ///
+    /// Any other error is final, and every later call returns it too. It means that the session
+    /// expired without `recreate`, failed to authenticate, or was closed.
     pub async fn recv(&mut self) -> Result<WatchEvent> {
         std::future::poll_fn(|context| self.poll_recv(context)).await
     }
 
-    /// As `Stream::poll_next` of the crate `futures`: the final error comes once, and then `None`.
-    /// `futures::stream::poll_fn(move |context| events.poll_next(context))` is such a stream.
+    /// Polls for the next event, like `Stream::poll_next` in the `futures` crate.
+    ///
+    /// To get a `Stream`, use `futures::stream::poll_fn(move |cx| events.poll_next(cx))`.
+    ///
+    /// # Errors
+    ///
+    /// Yields the same errors as [`Events::recv`]. A final error is yielded once, followed by
+    /// `None`.
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<WatchEvent>>> {
         if self.ended {
             return Poll::Ready(None);
@@ -159,7 +171,7 @@ impl Events {
 
 impl Drop for Events {
     fn drop(&mut self) {
-        // The session may drop the watcher under its lock, so the inbox must not own a task then.
+        // Drop the waker now, because the session may later drop the inbox while holding its lock.
         let waker = locked(&self.inbox).waker.take();
         drop(waker);
         let Some(client) = self.client.upgrade() else { return };

@@ -1,5 +1,7 @@
-//! The `async` interface. It needs no particular runtime: the library's own threads do the I/O and
-//! the timers, and wake the tasks. No call blocks.
+//! Provides the `async` API.
+//!
+//! It works with any runtime, because the library's own threads handle I/O and timers and wake the
+//! tasks. None of its calls block.
 
 mod reply;
 mod events;
@@ -17,7 +19,7 @@ use crate::error::{Error, Result};
 pub use events::{Events, UNREAD_EVENTS_MAX};
 pub use reply::Reply;
 
-/// A session for `async` code, with any runtime. Clones share the session.
+/// An `async` client that works with any runtime. Clones share the session.
 ///
 /// Each call sends its request at once and returns a [`Reply`] that borrows nothing. The server
 /// executes the requests in the order of the calls, so a program can send many at once.
@@ -46,24 +48,27 @@ impl From<Client> for AsyncClient {
 }
 
 impl AsyncClient {
-    /// Opens a session and waits until it is connected; errors as for [`Settings::connect`]. The
-    /// files of TLS are read in the calling thread.
+    /// Opens a session and waits until it is connected. TLS files are read on the calling thread.
+    ///
+    /// # Errors
+    ///
+    /// See [`Settings::connect`].
     pub async fn connect(settings: Settings) -> Result<AsyncClient> {
         let client = AsyncClient(Client::open(settings)?);
-        // Any answer proves the session, and the time limit of the call needs no runtime's timer.
+        // Any reply shows that the session is established. Using a request also provides a timeout
+        // without depending on a runtime's timer.
         match client.stat("/").await {
             Ok(_) | Err(Error::Server(_)) => Ok(client),
             Err(error) => Err(client.0.with_reason(client.0.explained(error))),
         }
     }
 
-    /// The same session as a [`Client`]: for its state, its identity and the other methods that do
-    /// not block.
+    /// Returns the underlying [`Client`], for non-blocking methods such as `state` and `identity`.
     pub fn client(&self) -> &Client {
         &self.0
     }
 
-    /// Makes any call of [`calls`](crate::api::calls).
+    /// Sends any request from the [`calls`](crate::api::calls) module.
     ///
     /// ```
     /// # let (doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -73,6 +78,10 @@ impl AsyncClient {
     /// assert!(mine.is_empty());
     /// # Ok(()) });
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn run<R: Send + 'static, E: Encode>(&self, call: Call<'_, R, E>) -> Reply<R> {
         self.run_then(call, |result| result)
     }
@@ -85,12 +94,20 @@ impl AsyncClient {
         Reply::of(|promise| self.0.start(call, move |result| promise.keep(then(result))))
     }
 
-    /// As [`Client::create`].
+    /// Creates a znode with the open ACL, and returns its final path and its stat.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::create`].
     pub fn create(&self, path: &str, data: &[u8], mode: Mode) -> Reply<(String, Stat)> {
         self.create_with(path, Some(data), &Acl::open(), mode)
     }
 
-    /// As [`Client::create_with`].
+    /// Creates a znode with the given ACL. Pass `None` to store null data.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::create_with`].
     pub fn create_with(
         &self,
         path: &str,
@@ -101,74 +118,130 @@ impl AsyncClient {
         self.run(calls::create(path, data, acl, mode))
     }
 
-    /// As [`Client::read`].
+    /// Returns the data of a znode, treating null data as empty.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::read`].
     pub fn read(&self, path: &str) -> Reply<Vec<u8>> {
         self.run_then(calls::get(path, NO_WATCH), |data| Ok(data?.0.unwrap_or_default()))
     }
 
-    /// Data and stat of a znode.
+    /// Returns the data and stat of a znode.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::get`].
     pub fn get(&self, path: &str) -> Reply<Data> {
         self.run(calls::get(path, NO_WATCH))
     }
 
-    /// As [`Client::write`].
+    /// Replaces the data of an existing znode, regardless of its version.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::write`].
     pub fn write(&self, path: &str, data: impl AsRef<[u8]>) -> Reply<Stat> {
         self.set(path, Some(data.as_ref()), ANY_VERSION)
     }
 
-    /// As [`Client::set`].
+    /// Replaces the data of a znode if its version matches.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::set`].
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Reply<Stat> {
         self.run(calls::set(path, data, version))
     }
 
-    /// As [`Client::remove`].
+    /// Deletes a znode, regardless of its version.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::remove`].
     pub fn remove(&self, path: &str) -> Reply<()> {
         self.delete(path, ANY_VERSION)
     }
 
-    /// As [`Client::delete`].
+    /// Deletes a znode if its version matches.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::delete`].
     pub fn delete(&self, path: &str, version: i32) -> Reply<()> {
         self.run(calls::delete(path, version))
     }
 
-    /// As [`Client::create_all`], on a thread of its own.
+    /// Creates a znode and any missing ancestors, using a separate thread.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::create_all`] and [`AsyncClient::unblock`].
     pub fn create_all(&self, path: &str) -> Reply<()> {
         let path = path.to_owned();
         self.unblock(move |client| client.create_all(&path))
     }
 
-    /// As [`Client::remove_all`], on a thread of its own.
+    /// Deletes a znode and all its descendants, using a separate thread.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::remove_all`] and [`AsyncClient::unblock`].
     pub fn remove_all(&self, path: &str) -> Reply<()> {
         let path = path.to_owned();
         self.unblock(move |client| client.remove_all(&path))
     }
 
-    /// As [`Client::stat`].
+    /// Returns the stat of a znode, or `None` if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::stat`].
     pub fn stat(&self, path: &str) -> Reply<Option<Stat>> {
         self.run_then(calls::exists(path, NO_WATCH), found)
     }
 
-    /// As [`Client::list`].
+    /// Returns the sorted names of a znode's children.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::list`].
     pub fn list(&self, path: &str) -> Reply<Vec<String>> {
         self.run_then(calls::children(path, NO_WATCH), |names| names.map(sorted))
     }
 
-    /// As [`Client::get_acl`].
+    /// Returns the ACL and stat of a znode.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::get_acl`].
     pub fn get_acl(&self, path: &str) -> Reply<(Vec<Acl>, Stat)> {
         self.run(calls::get_acl(path))
     }
 
-    /// As [`Client::set_acl`].
+    /// Replaces the ACL of a znode if its ACL version matches.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::set_acl`].
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Reply<Stat> {
         self.run(calls::set_acl(path, acl, version))
     }
 
-    /// As [`Client::sync`].
+    /// Waits for the connected server to catch up with the leader.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::sync`].
     pub fn sync(&self, path: &str) -> Reply<()> {
         self.run(calls::sync(path))
     }
 
-    /// As [`Client::multi`].
+    /// Applies several operations atomically.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::multi`].
     pub fn multi(&self, writes: &[Write<'_>]) -> Reply<Vec<Outcome>> {
         Reply::of(|promise| {
             multi::check_writes(&self.0, writes)?;
@@ -176,7 +249,11 @@ impl AsyncClient {
         })
     }
 
-    /// As [`Client::multi_read`].
+    /// Reads several znodes at a single point in time.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::multi_read`].
     pub fn multi_read(&self, reads: &[Read<'_>]) -> Reply<Vec<Outcome>> {
         Reply::of(|promise| {
             multi::check_reads(&self.0, reads)?;
@@ -184,13 +261,19 @@ impl AsyncClient {
         })
     }
 
-    /// As [`Client::auth`], but without a time limit: it waits for a connection.
+    /// Adds credentials to the session. This waits for a connection without a timeout.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::auth`].
     pub fn auth(&self, scheme: &str, auth: &[u8]) -> Reply<()> {
         Reply::of(|promise| self.0.start_auth(scheme, auth, move |result| promise.keep(result)))
     }
 
-    /// Sets a persistent watch, and returns its events once the server has set it. Needs a server
-    /// of 3.6 or later. Dropping the future removes the watch, as dropping the stream does.
+    /// Sets a persistent watch, and returns its event stream once the server has confirmed it.
+    ///
+    /// This requires ZooKeeper 3.6 or later, or a compatible server. Dropping the future or the
+    /// stream removes the watch.
     ///
     /// ```
     /// # let (doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -209,6 +292,10 @@ impl AsyncClient {
     /// }
     /// # Ok(()) });
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn watch(&self, path: &str, mode: AddWatchMode) -> Reply<Events> {
         Reply::of(|promise| {
             self.0.same_process()?;
@@ -220,13 +307,15 @@ impl AsyncClient {
         })
     }
 
-    /// The changes of the session's state from now on.
+    /// Returns a stream of all later session state changes.
     pub fn states(&self) -> Events {
         Events::new(&self.0)
     }
 
-    /// Runs blocking code, such as a [recipe](crate::api::recipes), on a thread of its own. If the future
-    /// is dropped, the code still runs to its end and its result is dropped, which releases a lock.
+    /// Runs blocking code, such as a [recipe](crate::api::recipes), on a separate thread.
+    ///
+    /// If the future is dropped, the code still runs to completion. Its result is then dropped,
+    /// which releases any lock that it returned.
     ///
     /// ```
     /// # let (doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -240,6 +329,11 @@ impl AsyncClient {
     /// drop(held);
     /// # Ok(()) });
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns the error from `work`, or [`Error::Io`] if `work` panics or the thread cannot be
+    /// started.
     pub fn unblock<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Client) -> Result<T> + Send + 'static,
@@ -257,7 +351,11 @@ impl AsyncClient {
         })
     }
 
-    /// As [`Client::close`].
+    /// Closes the session, which removes its ephemeral znodes and watches.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::close`].
     pub fn close(&self) -> Reply<()> {
         Reply::of(|promise| self.0.start_close(move || promise.keep(Ok(()))))
     }

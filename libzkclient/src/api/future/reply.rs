@@ -1,7 +1,7 @@
-//! The future of one call.
+//! Defines [`Reply`], the future that an asynchronous call returns.
 //!
-//! No waker is woken or dropped, and no result dropped, while the slot is locked: each of them can
-//! run code of the caller.
+//! Waking a waker, or dropping a waker or a result, can run user code. None of these may happen
+//! while the slot is locked.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use std::task::{Context, Poll, Waker};
 use crate::error::Result;
 use crate::runtime::sync::{Mutex, MutexGuard};
 
-/// The result of a call that is under way.
+/// A future that resolves to the result of a call.
 ///
 /// The request is sent when the call is made, not when this future is first polled. Dropping the
-/// future discards the result and does not take the request back: a write is still executed.
+/// future discards the result but does not cancel the request, so a write is still executed.
 #[must_use = "the request is sent anyway, but its error is lost unless the future is awaited"]
 pub struct Reply<T>(Arc<Mutex<ReplySlot<T>>>);
 
@@ -30,7 +30,7 @@ fn locked<T>(slot: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(super) struct Promise<T>(Arc<Mutex<ReplySlot<T>>>);
 
 impl<T> Reply<T> {
-    /// Starts an operation. `start` either fails, or sees to it that the promise is kept.
+    /// Starts an operation. `start` must either fail or ensure that the promise is fulfilled.
     pub(super) fn of<S>(start: impl FnOnce(Promise<T>) -> Result<S>) -> Reply<T> {
         let slot = Arc::new(Mutex::new(ReplySlot { result: None, waker: None }));
         if let Err(error) = start(Promise(slot.clone())) {
@@ -67,7 +67,7 @@ impl<T> Future for Reply<T> {
 }
 
 impl<T> Drop for Reply<T> {
-    /// Lets go of the task at once, although the answer may take long.
+    /// Releases the task's waker immediately, because the reply may take a long time to arrive.
     fn drop(&mut self) {
         let waker = locked(&self.0).waker.take();
         drop(waker);

@@ -11,7 +11,7 @@ use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
-/// A barrier: clients wait as long as its znode exists.
+/// A barrier that blocks clients for as long as its znode exists.
 ///
 /// The znode is persistent: if the client that set it dies, the barrier stays until another client
 /// removes it.
@@ -34,12 +34,16 @@ pub struct Barrier {
 }
 
 impl Barrier {
-    /// A barrier at a path.
+    /// Returns a handle for the barrier at `path`, without setting it.
     pub fn new(client: &Client, path: &str) -> Barrier {
         Barrier { client: client.clone(), path: path.to_owned() }
     }
 
-    /// Sets the barrier; does nothing if it is already set.
+    /// Sets the barrier, unless it is already set.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn set(&self) -> Result<()> {
         let deadline = Deadline::of_step();
         loop {
@@ -54,6 +58,10 @@ impl Barrier {
     }
 
     /// Removes the barrier, which releases all waiting clients.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn remove(&self) -> Result<()> {
         let deadline = Deadline::of_step();
         match deadline.retry(|| self.client.delete(&self.path, -1)) {
@@ -62,8 +70,12 @@ impl Barrier {
         }
     }
 
-    /// Waits until the barrier is removed, for at most `wait` (`None`: no limit). Returns false on
-    /// timeout.
+    /// Waits until the barrier is removed. Returns false if the optional `wait` limit is reached
+    /// first.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn wait(&self, wait: Option<Duration>) -> Result<bool> {
         let deadline = Deadline::new(wait);
         loop {
@@ -80,10 +92,11 @@ impl Barrier {
     }
 }
 
-/// A double barrier: `count` participants enter together and leave together.
+/// A barrier that a fixed number of participants enter and leave together.
 ///
-/// Each participant has an ephemeral znode. One that dies before enough have entered must enter
-/// again; one that dies inside counts as having left. Use a new path for each round.
+/// Each participant has an ephemeral znode. A participant that dies before the group is complete
+/// must enter again. If it dies after that, it is treated as having left. Use a new path for each
+/// round.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -113,7 +126,11 @@ pub struct DoubleBarrier {
 const READY: &str = "ready";
 
 impl DoubleBarrier {
-    /// A double barrier at a path for `count` participants, at least one.
+    /// Returns a handle for the double barrier at `path`, for `count` participants.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if `count` is zero.
     pub fn new(client: &Client, path: &str, count: usize) -> Result<DoubleBarrier> {
         if count == 0 {
             return Err(Error::argument("count", "0; give 1 or more"));
@@ -127,8 +144,12 @@ impl DoubleBarrier {
         Ok(names.iter().filter(|name| *name != READY).count())
     }
 
-    /// Enters, and waits until enough participants have. On timeout it leaves again and returns
-    /// false.
+    /// Enters the barrier and waits for the other participants to enter. On timeout, this leaves
+    /// the barrier and returns false.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn enter(&self, wait: Option<Duration>) -> Result<bool> {
         let entered = self.wait_inside(Deadline::new(wait));
         match entered {
@@ -174,7 +195,11 @@ impl DoubleBarrier {
         }
     }
 
-    /// Leaves, and waits until all participants have. Returns false on timeout.
+    /// Leaves the barrier and waits for all other participants to leave. Returns false on timeout.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn leave(&self, wait: Option<Duration>) -> Result<bool> {
         let deadline = Deadline::new(wait);
         self.go(deadline)?;

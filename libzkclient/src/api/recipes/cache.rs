@@ -14,21 +14,21 @@ use crate::error::{Error, Result};
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
 
-/// A znode as the cache knows it.
+/// A cached copy of a znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cached {
-    /// Its data; `None` is null.
+    /// The znode's data, or `None` for null data.
     pub data: Option<Arc<[u8]>>,
-    /// Its stat, as of the last change of data; counts of children may be older.
+    /// The znode's stat as of its last data change. The child counts may be out of date.
     pub stat: Stat,
 }
 
-/// What has changed in a cache.
+/// A change to the contents of a cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CacheEvent {
-    /// A znode is new, or has other data.
+    /// A znode was created, or its data changed.
     Changed(String, Cached),
-    /// A znode is gone.
+    /// A znode was deleted.
     Removed(String),
     /// The whole subtree was read, for the first time or after a lost connection.
     Ready,
@@ -36,12 +36,14 @@ pub enum CacheEvent {
 
 type CacheListener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 
-/// A copy of a subtree. Reading it needs no request to the server.
+/// An in-memory copy of a subtree, which can be read without contacting the server.
 ///
-/// The copy lags by the latency of the connection. While the connection is lost it is not updated
-/// ([`Cache::is_current`] is false), and afterwards the subtree is read again. Changes of one znode
-/// are seen in order, but some may be skipped. If the session expires and is not recreated, the
-/// copy stays as it was. Dropping the cache removes the watch.
+/// The cache lags behind the server by the connection's latency. While the client is disconnected,
+/// the cache is not updated and [`Cache::is_current`] returns false. The subtree is read again
+/// after the client reconnects.
+///
+/// Changes to a znode are seen in order, but some may be skipped. If the session expires and is not
+/// recreated, the cache keeps its last contents. Dropping the cache removes the watch.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -72,13 +74,14 @@ struct CacheShared {
 
 #[derive(Default)]
 struct CacheState {
+    /// The cached znodes by path, each with the generation in which it was last seen.
     nodes: BTreeMap<String, (Cached, u64)>,
-    /// The number of the current or last full read of the subtree.
+    /// A counter that identifies the current or most recent full read of the subtree.
     reading: u64,
-    /// Replies that this read still waits for.
+    /// The number of znodes that the current full read is still waiting for.
     missing: usize,
     current: bool,
-    /// Why the copy is incomplete; cleared when the next full read begins.
+    /// The error that left the cache incomplete. It is cleared when the next full read begins.
     failed: Option<Error>,
     closed: bool,
 }
@@ -101,8 +104,9 @@ impl CacheShared {
         self.read(self.root.clone(), generation, true);
     }
 
-    /// Reads one znode, and with `below` its subtree. Replies and events arrive in order, so the
-    /// last message about a znode is the newest.
+    /// Reads a znode, including its subtree if `recursive` is set.
+    ///
+    /// Replies and events arrive in order, so the last message about a znode is always the newest.
     fn read(self: &Arc<CacheShared>, path: String, generation: u64, recursive: bool) {
         if recursive {
             self.copy().missing += 1;
@@ -134,9 +138,9 @@ impl CacheShared {
                 self.remove(path);
                 false
             }
-            // A subtree without read permission is left out.
+            // Subtrees that the client is not allowed to read are omitted.
             Err(Error::Server(Code::NO_AUTH)) => true,
-            // The next connection reads everything again.
+            // The whole subtree is read again after the client reconnects.
             Err(Error::ConnectionLoss { .. } | Error::Timeout { .. }) => return,
             Err(error) => {
                 self.fail(error);
@@ -181,7 +185,7 @@ impl CacheShared {
             let mut state = self.copy();
             let generation = state.reading;
             match state.nodes.get_mut(path) {
-                // Unchanged data of the same znode is not reported.
+                // Do not report a znode that was neither modified nor recreated.
                 Some((existing, last_seen))
                     if (existing.stat.czxid, existing.stat.mzxid)
                         == (cached.stat.czxid, cached.stat.mzxid) =>
@@ -208,7 +212,8 @@ impl CacheShared {
         }
     }
 
-    /// Counts one reply of a full read. After the last, removes the znodes that were not seen.
+    /// Records that a full read has finished with one znode. Once the read is complete, this
+    /// removes the cached znodes that it did not find.
     fn answered(&self, generation: u64) {
         let deleted: Vec<String> = {
             let mut state = self.copy();
@@ -223,7 +228,7 @@ impl CacheShared {
             unseen.map(|(path, _)| path.clone()).collect()
         };
 
-        // Children before their parents, as they were deleted.
+        // Remove children before their parents, which is the order in which they were deleted.
         for path in deleted.iter().rev() {
             self.remove(path);
         }
@@ -259,13 +264,23 @@ impl CacheShared {
 }
 
 impl Cache {
-    /// A copy of the subtree at `path`, the znode itself included; it need not exist yet.
+    /// Starts caching the znode at `path` and its descendants. The znode does not have to exist
+    /// yet.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the watch cannot be set. See [`Client::watch`].
     pub fn new(client: &Client, path: &str) -> Result<Cache> {
         Cache::with_listener(client, path, |_| ())
     }
 
-    /// Like `new`, with a listener that is called for every change, on the library's callback
-    /// thread, in the order in which the copy changes.
+    /// Starts caching a subtree like [`Cache::new`], and calls `listener` for every change.
+    ///
+    /// The listener runs on the library's callback thread, in the order in which the cache changes.
+    ///
+    /// # Errors
+    ///
+    /// See [`Cache::new`].
     pub fn with_listener(
         client: &Client,
         path: &str,
@@ -289,7 +304,7 @@ impl Cache {
         let mode = AddWatchMode::PersistentRecursive;
         Deadline::of_step().retry(|| client.watch(path, mode, watcher.clone()))?;
 
-        // Only an observer learns of a close.
+        // Ordinary watchers are not notified when the client is closed, so add an observer.
         let weak = Arc::downgrade(&shared);
         let observer = Watcher::new(move |event| {
             if let (WatchEvent::Session(State::Closed), Some(shared)) = (event, weak.upgrade()) {
@@ -302,7 +317,12 @@ impl Cache {
         Ok(Cache { shared, watcher, observer })
     }
 
-    /// Waits until the whole subtree was read, for at most `wait`. Returns false on timeout.
+    /// Waits up to `wait` for the whole subtree to be read. Returns false on timeout.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error that interrupted the read, such as [`Error::SessionExpired`] or
+    /// [`Error::Closing`].
     pub fn wait_ready(&self, wait: Duration) -> Result<bool> {
         let deadline = Instant::now() + wait;
         let mut state = self.shared.copy();
@@ -322,17 +342,18 @@ impl Cache {
         }
     }
 
-    /// Whether the copy follows the server: the subtree was read on the current connection.
+    /// Returns whether the cache is up to date, meaning that the subtree was read on the current
+    /// connection.
     pub fn is_current(&self) -> bool {
         self.shared.copy().current
     }
 
-    /// A znode.
+    /// Returns the cached znode at `path`, if there is one.
     pub fn get(&self, path: &str) -> Option<Cached> {
         self.shared.copy().nodes.get(path).map(|(cached, _)| cached.clone())
     }
 
-    /// Names of the children of a znode, sorted.
+    /// Returns the sorted names of a znode's cached children.
     pub fn children(&self, path: &str) -> Vec<String> {
         let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
         let state = self.shared.copy();
@@ -345,17 +366,17 @@ impl Cache {
             .collect()
     }
 
-    /// Every path, in order.
+    /// Returns the sorted paths of all cached znodes.
     pub fn paths(&self) -> Vec<String> {
         self.shared.copy().nodes.keys().cloned().collect()
     }
 
-    /// Number of znodes.
+    /// Returns the number of cached znodes.
     pub fn len(&self) -> usize {
         self.shared.copy().nodes.len()
     }
 
-    /// Whether the cache has no znode.
+    /// Returns whether the cache contains no znodes.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

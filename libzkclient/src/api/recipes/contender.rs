@@ -1,8 +1,8 @@
-//! A contender for a lock: an ephemeral sequential znode, which is found again after a lost reply.
+//! Creates, orders and removes the ephemeral sequential znodes that contend for a lock.
 //!
-//! The name has the form of Curator's locks, `_c_<id>-<label>-<number>`, so that both libraries can
-//! share a lock. The id is chosen before the znode is created. If the connection is lost before the
-//! reply, the id identifies the znode that may have been created.
+//! Names follow Curator's format, `_c_<id>-<label>-<number>`, so that both libraries can share a
+//! lock. The ID is chosen before the znode is created. If the reply is lost, the client uses the ID
+//! to find out whether the znode exists.
 
 use zk_wire::Code;
 
@@ -11,8 +11,8 @@ use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
-/// Creates a path as a container, if the server has containers, and its ancestors as persistent
-/// znodes.
+/// Creates `path` as a container if the server supports containers, and creates its ancestors as
+/// persistent znodes.
 pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
     let deadline = Deadline::of_step();
     let create = |path: &str, mode| deadline.retry(|| client.create(path, b"", mode));
@@ -22,7 +22,7 @@ pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
         let mode = if end == path.len() { Mode::Container } else { Mode::Persistent };
         match create(prefix, mode) {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
-            // A server before 3.5.
+            // Servers older than ZooKeeper 3.5 do not support containers.
             Err(Error::Server(Code::UNIMPLEMENTED)) => match create(prefix, Mode::Persistent) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
                 Err(error) => return Err(error),
@@ -33,7 +33,7 @@ pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
     Ok(())
 }
 
-/// A unique name in the form of a UUID.
+/// Returns a random ID that is formatted like a UUID.
 pub(super) fn id() -> String {
     let high = crate::runtime::clock::seed();
     let low = crate::runtime::clock::seed();
@@ -47,7 +47,7 @@ pub(super) fn id() -> String {
     )
 }
 
-/// The znode of any contender in a line.
+/// The znode of a client that holds a lock or is waiting for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Contender {
     pub(super) name: String,
@@ -61,14 +61,15 @@ impl Contender {
         Some(Contender { name, number })
     }
 
-    /// Whether the name has this label. Curator's read-write locks put no dash before the number.
+    /// Returns whether the name has this label. Curator's read-write locks omit the dash before the
+    /// number.
     pub(super) fn is(&self, label: &str) -> bool {
         let stem = self.name.trim_end_matches(|c: char| c.is_ascii_digit());
         stem.strip_suffix('-').unwrap_or(stem).ends_with(label)
     }
 }
 
-/// The contenders below a path, in order of arrival. Names without a number are ignored.
+/// Returns the contenders under `dir` in order of arrival, ignoring names without a number.
 pub(super) fn line(client: &Client, dir: &str) -> Result<Vec<Contender>> {
     let names = client.children(dir, false)?;
     Ok(in_order(names))
@@ -80,19 +81,19 @@ pub(super) fn in_order(names: Vec<String>) -> Vec<Contender> {
     contenders
 }
 
-/// This client's own znode in a line.
+/// The contender znode that this client created.
 #[derive(Clone, Debug)]
 pub(super) struct OwnNode {
     pub(super) path: String,
     pub(super) name: String,
-    /// The czxid: larger for every later contender, in this line and any other.
+    /// The znode's czxid, which is larger for every later contender of any lock.
     pub(super) token: i64,
     /// The session that owns the znode.
     pub(super) session: i64,
 }
 
 impl OwnNode {
-    /// Joins the end of a line.
+    /// Creates a contender znode at the end of the wait queue.
     pub(super) fn take(
         client: &Client,
         dir: &str,
@@ -133,7 +134,7 @@ impl OwnNode {
     }
 
     fn find(client: &Client, dir: &str, id: &str) -> Result<Option<OwnNode>> {
-        // A server that lags behind may not show it yet.
+        // Sync first, because a lagging server may not have the znode yet.
         match client.sync(dir).and_then(|()| client.children(dir, false)) {
             Ok(names) => {
                 for name in names.into_iter().filter(|name| name.contains(id)) {
@@ -153,7 +154,7 @@ impl OwnNode {
         }
     }
 
-    /// Leaves the line; succeeds if the znode is already gone. After an error it goes on trying.
+    /// Deletes the znode if it still exists. After an error, this keeps retrying in the background.
     pub(super) fn leave(&self, client: &Client) -> Result<()> {
         match Deadline::of_step().retry(|| client.delete(&self.path, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
@@ -164,14 +165,16 @@ impl OwnNode {
         }
     }
 
-    /// Leaves the line without waiting.
+    /// Deletes the znode in the background.
     pub(super) fn leave_later(&self, client: &Client) {
         delete_later(client, vec![self.path.clone()]);
     }
 }
 
-/// Deletes the znode with this id, if there is one, without waiting. It must not stay until the session
-/// ends, so a search that is lost is repeated.
+/// Deletes the znode with this ID in the background, if it exists.
+///
+/// A leftover znode would block the lock until the session ends, so the search is retried after a
+/// connection loss.
 fn delete_by_id_later(client: &Client, dir: String, id: String) {
     let retry_client = client.clone();
     let path = dir.clone();

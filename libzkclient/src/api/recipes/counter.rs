@@ -9,9 +9,10 @@ use crate::error::{Error, Result};
 
 /// A counter stored in a znode as decimal text, compatible with the counters of other clients.
 ///
-/// Each change is a compare-and-set on the version that was read, so that none is lost. If the
-/// connection is lost before the reply, `add` fails with an error that reports whether the change
-/// may have been made: a counter cannot distinguish its own change from another client's.
+/// Each update is a compare-and-set on the znode's version, so concurrent updates are never lost.
+/// If the connection is lost before the reply, `add` fails with an error that reports whether the
+/// update may have been applied. It cannot retry, because it cannot distinguish its own update from
+/// another client's.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -27,12 +28,12 @@ pub struct Counter {
 }
 
 impl Counter {
-    /// A counter at a path; it is 0 until it is changed.
+    /// Returns a handle for the counter at `path`. A new counter starts at 0.
     pub fn new(client: &Client, path: &str) -> Counter {
         Counter { client: client.clone(), path: path.to_owned() }
     }
 
-    /// Value and version; the version is -1 when nothing was ever counted.
+    /// Returns the value and the znode's version, which is -1 if the znode does not exist.
     fn read(&self) -> Result<(i64, i32)> {
         let (data, stat) = match self.client.get(&self.path, false) {
             Err(Error::Server(Code::NO_NODE)) => return Ok((0, -1)),
@@ -49,12 +50,21 @@ impl Counter {
         Ok((value, stat.version))
     }
 
-    /// The value.
+    /// Returns the current value.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if the znode does not contain a number. The
+    /// [common errors](Client#errors) also apply.
     pub fn get(&self) -> Result<i64> {
         Ok(self.read()?.0)
     }
 
-    /// Adds `difference` and returns the new value. An overflow is an error.
+    /// Adds `difference` and returns the new value.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] on overflow. The errors of [`Counter::get`] also apply.
     pub fn add(&self, difference: i64) -> Result<i64> {
         loop {
             let (value, version) = self.read()?;
@@ -67,7 +77,11 @@ impl Counter {
         }
     }
 
-    /// Sets the value to `new` if it is `old`; returns false otherwise.
+    /// Sets the value to `new` if it equals `old`. Returns whether the value was set.
+    ///
+    /// # Errors
+    ///
+    /// See [`Counter::get`].
     pub fn compare_and_set(&self, old: i64, new: i64) -> Result<bool> {
         loop {
             let (value, version) = self.read()?;

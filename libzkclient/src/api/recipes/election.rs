@@ -1,4 +1,4 @@
-//! The election of a leader among candidates.
+//! Implements leader election on top of the lock recipe.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use super::waiting::Deadline;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
-/// An election: at most one candidate leads, in order of arrival.
+/// A leader election in which candidates lead one at a time, in order of arrival.
 ///
-/// A leader leads until it resigns, its session ends or its process dies; the next one then leads
-/// within the session timeout. A leader that was paused for longer may believe that it still leads:
-/// the term is the fencing token that distinguishes the two.
+/// A candidate remains the leader until it resigns, its session ends or its process dies. The next
+/// candidate then takes over within the session timeout. A leader that was paused for longer than
+/// that may believe that it still leads, so use the term as a fencing token.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -34,29 +34,43 @@ pub struct Election {
     dir: String,
 }
 
-/// A candidate that has won.
+/// A guard that represents the leadership of an election. Dropping it resigns.
 #[derive(Debug)]
 #[must_use = "the leader resigns when this value is dropped"]
 pub struct Leader(Held);
 
 impl Election {
-    /// An election at a path, which is created when needed and deleted automatically.
+    /// Returns a handle for the election at `path`. The znode is created on demand and deleted
+    /// automatically.
     pub fn new(client: &Client, path: &str) -> Election {
         Election { lock: Lock::new(client, path), client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Becomes a candidate under `name`, and waits until it leads, for at most `wait`.
+    /// Joins the election as `name` and waits up to `wait` to become the leader. Returns `None` on
+    /// timeout.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
     pub fn campaign(&self, name: &[u8], wait: Option<Duration>) -> Result<Option<Leader>> {
         Ok(self.lock.acquire_as(name, wait)?.map(Leader))
     }
 
     /// Returns the name and term of the current leader, if there is one. The connected server may
     /// lag; call `sync` first for an up-to-date answer.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn leader(&self) -> Result<Option<(Vec<u8>, i64)>> {
         Ok(self.candidates(1)?.pop())
     }
 
-    /// Name and term of the first candidates, the leader first.
+    /// Returns the name and term of up to `max` candidates, starting with the leader.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
         let deadline = Deadline::of_step();
         let contenders = match deadline.retry(|| line(&self.client, &self.dir)) {
@@ -80,22 +94,31 @@ impl Election {
 }
 
 impl Leader {
-    /// The term: larger for every later leader. Pass it to the resources that the leader controls.
+    /// Returns the term, which is larger for every later leader. Pass it as a fencing token to the
+    /// resources that the leader controls.
     pub fn term(&self) -> i64 {
         self.0.token()
     }
 
-    /// Whether it still leads.
+    /// Returns whether this candidate is still the leader.
     pub fn holding(&self) -> Holding {
         self.0.holding()
     }
 
     /// Calls `listener` when [`Leader::holding`] changes. See [`Held::on_change`] for the rules.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Closing`] if the client is closed, or [`Error::Forked`] after a fork.
     pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
         self.0.on_change(listener)
     }
 
     /// Resigns, and waits for the server's confirmation.
+    ///
+    /// # Errors
+    ///
+    /// See [`Held::release`].
     pub fn resign(self) -> Result<()> {
         self.0.release()
     }

@@ -18,22 +18,22 @@ use crate::runtime::dispatch;
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
 
-/// Whether something that was acquired is still held.
+/// The status of an acquired lock, permit or leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holding {
-    /// Held, as far as the client can know. The server's view may differ within the session
-    /// timeout; only a fencing token is safe.
+    /// The lock is held, as far as the client knows. The server's view may differ for up to the
+    /// session timeout, so only a fencing token guarantees exclusive access.
     Held,
     /// The connection is lost. The lock is held until the session expires, which the client will
     /// not notice. Stop any work that must be exclusive.
     Suspect,
-    /// Lost: the session has expired, or another client has deleted the znode.
+    /// The lock is lost, because the session expired or another client deleted the znode.
     Lost,
 }
 
 type HoldListener = Arc<dyn Fn(Holding) + Send + Sync>;
 
-/// Follows the znode and the session of one holder.
+/// A monitor for the znode and the session of one lock holder.
 pub(super) struct HoldMonitor {
     client: Client,
     path: String,
@@ -138,7 +138,7 @@ impl HoldMonitor {
             WatchEvent::Session(_) => {}
         });
         let monitor = Arc::clone(self);
-        // Unlike exists, this leaves no watch if the znode is gone.
+        // Unlike `exists`, `get` does not leave a watch behind if the znode is gone.
         let call = calls::get(&self.path, true);
         // This fails only if the session has ended, which `holding` detects.
         let _ = self.client.start_with(call, Some(watcher), 0, move |result| match result {

@@ -1,4 +1,4 @@
-//! Locks, read-write locks and semaphores, all first come, first served.
+//! Implements fair locks, read-write locks and semaphores.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +11,20 @@ use super::waiting::{Deadline, Waiter};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
-/// What a contender waits for.
+/// The contenders that prevent a client from acquiring the lock.
 enum LockBlocker {
-    /// Nothing: it may acquire.
+    /// No contender is in the way, so the lock is acquired.
     Nothing,
-    /// The contender with this name.
+    /// The client must wait for the contender with this name to leave.
     One(String),
-    /// Any contender before it.
+    /// The client must wait for any earlier contender to leave.
     AnyEarlier,
 }
 
-/// Something that was acquired: released by `release`, by being dropped, by the end of the session
-/// and by the death of the process.
+/// A guard for an acquired lock or semaphore permit.
+///
+/// The lock is released when you call `release` or drop the guard, when the session ends, or when
+/// the process dies.
 #[derive(Debug)]
 #[must_use = "the lock or permit is released when this value is dropped"]
 pub struct Held {
@@ -38,18 +40,21 @@ impl Held {
         Held { client: client.clone(), token: node.token, monitor, node: Some(node) }
     }
 
-    /// The fencing token: the czxid of the znode, which is larger for every later holder of any
-    /// lock of the ensemble. Pass it to the resource with each request.
+    /// Returns the fencing token, which you should pass to the protected resource with each
+    /// request.
+    ///
+    /// The token is the znode's czxid, so it is larger for every later holder of any lock in the
+    /// ensemble.
     pub fn token(&self) -> i64 {
         self.token
     }
 
-    /// The path of the holder's znode.
+    /// Returns the path of the holder's znode.
     pub fn path(&self) -> &str {
         self.node.as_ref().map_or("", |node| &node.path)
     }
 
-    /// Whether it is still held.
+    /// Returns whether the lock is still held.
     pub fn holding(&self) -> Holding {
         self.monitor.holding()
     }
@@ -64,13 +69,18 @@ impl Held {
     /// not block. Outside a callback, replacing the listener and releasing or dropping the lock
     /// wait for a running listener to return, so do not hold a mutex that the listener needs.
     ///
-    /// Fails with [`Error::Closing`] if the client is closed, and [`Error::Forked`] after a fork.
+    /// # Errors
+    ///
+    /// Fails with [`Error::Closing`] if the client is closed, or [`Error::Forked`] after a fork.
     pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
         Arc::clone(&self.monitor).listen(Arc::new(listener))
     }
 
-    /// Releases it and waits for the confirmation. After an error it may be held until the session
-    /// ends.
+    /// Releases the lock and waits for the server's confirmation.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the znode cannot be deleted. The lock may then remain held until the session ends.
     pub fn release(mut self) -> Result<()> {
         self.monitor.stop_listening();
         match self.node.take() {
@@ -89,7 +99,7 @@ impl Drop for Held {
     }
 }
 
-/// Joins the line and waits until `blocker` lets this contender acquire.
+/// Joins the wait queue, and waits until `blocker` reports that no contender is in the way.
 fn acquire_in_order(
     client: &Client,
     dir: &str,
@@ -102,7 +112,7 @@ fn acquire_in_order(
     let node = OwnNode::take(client, dir, label, data, deadline)?;
     let acquired = loop {
         match wait_for_turn(client, dir, &node, deadline, &blocker) {
-            // No session expires while the ensemble is down, so the place in the line is kept.
+            // Sessions do not expire while the ensemble is down, so keep the place in the queue.
             Err(Error::Timeout { .. }) if !deadline.is_over() => {}
             acquired => break acquired,
         }
@@ -161,7 +171,7 @@ fn wait_for_turn(
     }
 }
 
-/// The error for a contender whose znode has disappeared.
+/// Returns the error to report when the client's own contender znode has disappeared.
 fn missing_node_error(client: &Client, node: &OwnNode) -> Error {
     if client.identity().id == node.session && !client.state().is_final() {
         Error::Server(Code::NO_NODE)
@@ -178,11 +188,12 @@ fn predecessor(contenders: &[Contender], position: usize) -> LockBlocker {
     }
 }
 
-/// A lock: one holder at a time, first come, first served. A release wakes only the next waiter.
+/// An exclusive lock that is granted in order of arrival. A release wakes only the next waiter.
 ///
-/// The znode of a holder is ephemeral. When its process dies, the next waiter gets the lock after
-/// the session timeout; when its connection is lost, it holds the lock until the session expires. A
-/// holder that was paused for longer does not know that it has lost it: use the token.
+/// The holder's znode is ephemeral. If the holder dies or loses its connection, the next waiter
+/// gets the lock when the holder's session expires. A holder that was paused for longer than the
+/// session timeout does not know that it has lost the lock, so protect resources with the fencing
+/// token.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -202,28 +213,43 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// A lock at a path, which is created when needed and deleted automatically.
+    /// Returns a handle for the lock at `path`. The znode is created on demand and deleted
+    /// automatically.
     pub fn new(client: &Client, path: &str) -> Lock {
         Lock { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Waits for the lock for at most `wait`: `None` means no limit, and zero takes the lock only
-    /// if it is free. Returns `None` on timeout. Must not be called in a callback.
+    /// Waits up to `wait` to acquire the lock, and returns `None` on timeout.
+    ///
+    /// A `wait` of `None` means no limit, and zero acquires the lock only if it is free. Do not
+    /// call this from a callback.
     ///
     /// Keep the result in a variable. `lock.acquire(FOREVER)?;` releases the lock immediately, and
     /// the compiler does not warn about a discarded `Option`.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if another client deletes this client's znode while it is waiting. The
+    /// [common errors](Client#errors) also apply.
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         self.acquire_as(b"", wait)
     }
 
-    /// Like `acquire`, and stores `data` in the znode to identify the holder.
+    /// Acquires the lock like [`Lock::acquire`], and stores `data` in the znode to identify the
+    /// holder.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
     pub fn acquire_as(&self, data: &[u8], wait: Option<Duration>) -> Result<Option<Held>> {
         acquire_in_order(&self.client, &self.dir, "lock", data, wait, predecessor)
     }
 }
 
-/// A lock for any number of readers or one writer, in order of arrival: a waiting writer blocks
-/// later readers. Failures as for [`Lock`].
+/// A lock that allows any number of readers or one writer.
+///
+/// It is granted in order of arrival, so a waiting writer blocks later readers. It handles failures
+/// in the same way as [`Lock`].
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -242,12 +268,16 @@ pub struct RwLock {
 }
 
 impl RwLock {
-    /// A lock at a path, as for [`Lock::new`].
+    /// Returns a handle for the read-write lock at `path`. See [`Lock::new`].
     pub fn new(client: &Client, path: &str) -> RwLock {
         RwLock { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Waits for the shared lock; see [`Lock::acquire`].
+    /// Waits up to `wait` for shared access, and returns `None` on timeout.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
     pub fn read(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         acquire_in_order(&self.client, &self.dir, "__READ__", b"", wait, |contenders, position| {
             match contenders[..position].iter().rev().find(|contender| contender.is("__WRIT__")) {
@@ -257,14 +287,20 @@ impl RwLock {
         })
     }
 
-    /// Waits for the exclusive lock; see [`Lock::acquire`].
+    /// Waits up to `wait` for exclusive access, and returns `None` on timeout.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
     pub fn write(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         acquire_in_order(&self.client, &self.dir, "__WRIT__", b"", wait, predecessor)
     }
 }
 
-/// A semaphore: at most `permits` holders, first come, first served. All users must give the same
-/// number. Failures as for [`Lock`]. Each release wakes all waiters.
+/// A semaphore that grants a fixed number of permits in order of arrival.
+///
+/// All clients must specify the same number of permits. Each release wakes all waiters. The
+/// semaphore handles failures in the same way as [`Lock`].
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -284,7 +320,11 @@ pub struct Semaphore {
 }
 
 impl Semaphore {
-    /// A semaphore at a path, as for [`Lock::new`], of at least one permit.
+    /// Returns a handle for the semaphore at `path`. See [`Lock::new`].
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if `permits` is zero.
     pub fn new(client: &Client, path: &str, permits: usize) -> Result<Semaphore> {
         if permits == 0 {
             return Err(Error::argument("permits", "0; give 1 or more"));
@@ -292,7 +332,11 @@ impl Semaphore {
         Ok(Semaphore { client: client.clone(), dir: path.to_owned(), permits })
     }
 
-    /// Waits for a permit; see [`Lock::acquire`].
+    /// Waits up to `wait` for a permit, and returns `None` on timeout.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         let permits = self.permits;
         acquire_in_order(&self.client, &self.dir, "lease", b"", wait, |_, position| {

@@ -1,11 +1,12 @@
-//! Common patterns on ZooKeeper: locks, elections, queues, barriers, counters, and a cache of a
-//! subtree.
+//! Common coordination patterns: locks, elections, queues, barriers, counters and a subtree cache.
 //!
-//! All of them block. Each type documents what happens when a process
-//! dies, a connection is lost or a session expires. Each holder gets a *fencing token*: a number
-//! that grows with every holder. A resource that remembers the largest token it has seen, and
-//! refuses smaller ones, is safe even from a holder that was paused for longer than its session
-//! timeout and does not know that it has lost.
+//! All recipes use blocking calls. Each type documents what happens when a process dies, a
+//! connection is lost or a session expires.
+//!
+//! Each lock holder gets a *fencing token*, a number that increases with every new holder. A
+//! protected resource should remember the largest token that it has seen and reject smaller ones.
+//! It is then safe even from a holder that was paused for longer than its session timeout and does
+//! not know that it has lost the lock.
 
 mod waiting;
 mod contender;
@@ -27,8 +28,8 @@ pub use holding::Holding;
 pub use lock::{Held, Lock, RwLock, Semaphore};
 pub use queue::{Claimed, Queue};
 
-/// As a `wait` argument: no time limit.
+/// A `wait` argument that waits without a time limit.
 pub const FOREVER: Option<Duration> = None;
 
-/// As a `wait` argument: the call asks the server and returns at once.
+/// A `wait` argument that makes a single attempt and does not wait for other clients.
 pub const NO_WAIT: Option<Duration> = Some(Duration::ZERO);

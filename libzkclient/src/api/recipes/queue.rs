@@ -1,4 +1,4 @@
-//! A queue, first in first out or by priority.
+//! Implements a distributed FIFO queue with optional priorities.
 //!
 //! ```text
 //! QUEUE/entry-100-0000000007               an item: priority and number
@@ -6,8 +6,9 @@
 //! QUEUE/claims/entry-100-0000000007-by-ID  the proof of that claim: ephemeral, a unique name
 //! ```
 //!
-//! A claim is created and deleted in one transaction with its proof, and a new claim deletes the
-//! proofs of earlier ones. So a worker that has lost its claim cannot delete that of another.
+//! A claim and its proof are always created and deleted in the same transaction, and a new claim
+//! deletes the proofs of earlier claims. This prevents a worker that has lost its claim from
+//! deleting another worker's claim.
 
 use std::time::Duration;
 
@@ -22,12 +23,16 @@ use crate::error::{Error, Result};
 
 /// A queue of small items, kept in persistent znodes, which outlive all sessions.
 ///
-/// `take` removes an item before it returns it. Delivery is at most once: the item is lost if the
-/// consumer dies before it is done, or if the connection is lost before the reply (the error
-/// reports that). `claim` returns an item and removes it when it is done. Delivery is at least
-/// once: another consumer gets the item if the claimer dies or its session expires; the token grows
-/// with every claim. Use only one of the two on a queue. Items of equal priority leave in order of
-/// arrival.
+/// Items of equal priority are delivered in order of arrival. There are two ways to consume items,
+/// which must not be mixed on the same queue.
+///
+/// `take` removes an item before returning it, so delivery is at most once. The item is lost if the
+/// consumer dies before processing it, or if the connection is lost before the reply. In the second
+/// case, the call returns an error.
+///
+/// `claim` leaves the item in the queue until the consumer marks it as done, so delivery is at
+/// least once. If the consumer dies or its session expires, another consumer gets the item with a
+/// larger fencing token.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -48,25 +53,34 @@ pub struct Queue {
     dir: String,
 }
 
-/// Largest priority number; 0 leaves first.
+/// The largest priority value. Items with lower values are delivered first.
 pub const PRIORITY_MAX: u16 = 999;
 
 /// The child of the queue that holds the claims.
 const CLAIMS: &str = "claims";
 
 impl Queue {
-    /// A queue at a path, which is created when needed.
+    /// Returns a handle for the queue at `path`. The znode is created on demand.
     pub fn new(client: &Client, path: &str) -> Queue {
         Queue { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Adds an item of the default priority (100). If the connection is lost before the reply, the
-    /// error reports that it may have been added; there is no automatic retry.
+    /// Adds an item with the default priority of 100.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors). The request is not retried after a
+    /// connection loss, because the item may already have been added.
     pub fn put(&self, data: &[u8]) -> Result<()> {
         self.put_with(data, 100)
     }
 
-    /// Adds an item of a priority, 0 (leaves first) to 999.
+    /// Adds an item with a priority from 0 to 999. Items with lower values are delivered first.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if the priority is out of range. The errors of
+    /// [`Queue::put`] also apply.
     pub fn put_with(&self, data: &[u8], priority: u16) -> Result<()> {
         if priority > PRIORITY_MAX {
             let reason = format!("{priority}; give 0 to {PRIORITY_MAX}");
@@ -82,7 +96,7 @@ impl Queue {
         }
     }
 
-    /// A queue is not a container: it would vanish whenever it is empty.
+    /// Creates `path` as a persistent znode. A container would be deleted whenever it became empty.
     fn make(&self, path: &str) -> Result<()> {
         make_path(&self.client, zk_wire::path::parent(path).unwrap_or_default())?;
         match Deadline::of_step().retry(|| self.client.create(path, b"", Mode::Persistent)) {
@@ -98,7 +112,11 @@ impl Queue {
         entries
     }
 
-    /// Number of items, claimed ones included.
+    /// Returns the number of items, including claimed items.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn len(&self) -> Result<usize> {
         match self.client.children(&self.dir, false) {
             Ok(names) => Ok(Queue::entries(names).len()),
@@ -107,13 +125,23 @@ impl Queue {
         }
     }
 
-    /// Whether there is no item.
+    /// Returns whether the queue contains no items.
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors).
     pub fn is_empty(&self) -> Result<bool> {
         Ok(self.len()? == 0)
     }
 
-    /// Takes the first item off the queue; waits for one for at most `wait` (`None`: no limit). At
-    /// most once: see [`Queue`].
+    /// Removes and returns the first item, waiting up to `wait` for one to arrive.
+    ///
+    /// Returns `None` on timeout. Delivery is at most once, as described for [`Queue`].
+    ///
+    /// # Errors
+    ///
+    /// Fails with one of the [common errors](Client#errors). If [`Error::maybe_executed`] is true,
+    /// an item may have been lost.
     pub fn take(&self, wait: Option<Duration>) -> Result<Option<Vec<u8>>> {
         let deadline = Deadline::new(wait);
         self.first(deadline, |path, _| {
@@ -129,8 +157,13 @@ impl Queue {
         })
     }
 
-    /// Claims the first unclaimed item; waits for one for at most `wait`. At least once: see
-    /// [`Queue`].
+    /// Claims the first unclaimed item, waiting up to `wait` for one to arrive.
+    ///
+    /// Returns `None` on timeout. Delivery is at least once, as described for [`Queue`].
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
         let claim_id = id();
         let deadline = Deadline::new(wait);
@@ -151,7 +184,7 @@ impl Queue {
             return Ok(None);
         }
 
-        // A proof outlives its claim only if somebody has deleted the claim by hand.
+        // A proof outlives its claim only if the claim was deleted manually.
         let stale = candidates.iter().take_while(|other| other.starts_with(name));
         let stale: Vec<String> = stale.map(|other| format!("{claims_dir}/{other}")).collect();
         let claim = format!("{claims_dir}/{name}");
@@ -163,7 +196,7 @@ impl Queue {
         let mut writes = vec![Write::Check(path, -1), create(&claim), create(&proof)];
         writes.extend(stale.iter().map(|path| Write::Delete(path, -1)));
 
-        // From here on an error drops the claim, which returns the item to the queue if it was made.
+        // Create the guard first, so that any error below releases a claim that was made.
         let mut claimed = Claimed {
             client: self.client.clone(),
             entry: path.to_owned(),
@@ -178,7 +211,8 @@ impl Queue {
         })?;
         let is_refused = attempts == 1 && outcomes.first() != Some(&Outcome::Checked);
 
-        // After a lost reply the claim is refused for being there; the proof shows whose it is.
+        // A retry after a lost reply fails if the first attempt created the claim. The proof shows
+        // whether the claim belongs to this client.
         let proof_stat = if is_refused {
             Err(Error::Server(Code::NO_NODE))
         } else {
@@ -198,7 +232,10 @@ impl Queue {
         Ok(Some(claimed))
     }
 
-    /// Tries the items in order. `attempt` gets a path and the sorted children of `CLAIMS`.
+    /// Calls `attempt` on each item in order until it returns a value, waiting for changes if
+    /// necessary.
+    ///
+    /// `attempt` receives the item's path and the sorted children of the claims znode.
     fn first<T>(
         &self,
         deadline: Deadline,
@@ -206,8 +243,8 @@ impl Queue {
     ) -> Result<Option<T>> {
         loop {
             let mut waiter = Waiter::new(&self.client, deadline);
-            // The watches are set before the attempts, so that no later change is missed. A claim
-            // that ends frees its item.
+            // Set the watches before trying the items, so that no change is missed. Claims are
+            // watched too, because releasing a claim makes its item available.
             let claims = match waiter.children(&format!("{}/{CLAIMS}", self.dir)) {
                 Err(Error::Server(Code::NO_NODE)) => None,
                 claims => Some(claims?),
@@ -220,7 +257,7 @@ impl Queue {
                 names => names?,
             };
             if claims.is_none() && names.iter().any(|name| name == CLAIMS) {
-                // It was created between the two lists, and is not watched.
+                // The claims znode was created between the two reads, so it is not watched yet.
                 continue;
             }
 
@@ -238,7 +275,7 @@ impl Queue {
     }
 }
 
-/// An item that was claimed. Dropped without `done`, it goes back to the queue.
+/// A claimed queue item. If it is dropped without calling `done`, it returns to the queue.
 #[derive(Debug)]
 #[must_use = "the item returns to the queue when this value is dropped"]
 pub struct Claimed {
@@ -251,18 +288,23 @@ pub struct Claimed {
 }
 
 impl Claimed {
-    /// The item's data.
+    /// Returns the item's data.
     pub fn data(&self) -> &[u8] {
         &self.data
     }
 
-    /// A number that is larger for every later claim, of this item and of any other.
+    /// Returns the fencing token, which is larger for every later claim of any item.
     pub fn token(&self) -> i64 {
         self.token
     }
 
-    /// Removes the item. NONODE means that the claim was lost, usually with its session, and that
-    /// another consumer has or gets the item: the work may be done twice.
+    /// Marks the item as processed and removes it from the queue.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `NO_NODE` if the claim was lost, usually because the session expired. Another
+    /// consumer then gets the item, so the work may be done twice. The
+    /// [common errors](Client#errors) also apply.
     pub fn done(mut self) -> Result<()> {
         let Some([proof, claim]) = &self.claim else { return Ok(()) };
         // The proof is deleted in the same transaction, so that a lost claim removes nothing.

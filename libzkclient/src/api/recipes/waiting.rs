@@ -1,4 +1,4 @@
-//! How recipes wait: for a watch, and for a connection after a lost request or reply.
+//! Provides the deadlines, retries and watch-based waiting that the recipes share.
 
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -12,10 +12,11 @@ use crate::session::watches::WatchKind;
 
 /// How long a recipe waits between two attempts after a lost connection.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// How long a step is repeated that has no time limit from its caller.
+/// How long to retry a step for which the caller gave no time limit.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 
-/// Whether a request or its reply was lost. A server that falls silent ends its requests with a timeout.
+/// Returns whether a request or its reply was lost. This includes timeouts, which is how requests
+/// to an unresponsive server fail.
 pub(super) fn is_lost(error: &Error) -> bool {
     matches!(error, Error::ConnectionLoss { .. } | Error::Timeout { maybe_executed: true, .. })
 }
@@ -29,7 +30,7 @@ impl Deadline {
         Deadline(wait.map(|wait| Instant::now() + wait))
     }
 
-    /// For a step without a limit from its caller.
+    /// Returns the default deadline for a step that has no time limit from the caller.
     pub(super) fn of_step() -> Deadline {
         Deadline::new(Some(STEP_LIMIT))
     }
@@ -38,7 +39,8 @@ impl Deadline {
         self.0.is_some_and(|end| Instant::now() >= end)
     }
 
-    /// Repeats a call that is lost, until the deadline. It must be safe to repeat.
+    /// Retries `call` until the deadline whenever its request or reply is lost. The call must be
+    /// idempotent.
     pub(super) fn retry<T>(self, mut call: impl FnMut() -> Result<T>) -> Result<T> {
         loop {
             match call() {
@@ -49,8 +51,10 @@ impl Deadline {
     }
 }
 
-/// One wait for some watches. It also ends when the session changes its state or is closed, and leaves
-/// no watcher behind.
+/// A one-time wait for any of several watches to fire.
+///
+/// The wait also ends when the session changes state or is closed. Dropping this value removes its
+/// watcher.
 pub(super) struct Waiter<'a> {
     client: &'a Client,
     deadline: Deadline,
@@ -80,7 +84,7 @@ impl<'a> Waiter<'a> {
         self.deadline.retry(|| self.client.children_w(path, self.watcher.clone()))
     }
 
-    /// Waits until something has happened; returns false at the deadline.
+    /// Waits for a watch event or a session state change. Returns false on timeout.
     pub(super) fn wait(self) -> bool {
         match self.deadline.0 {
             None => self.events.recv().is_ok(),
@@ -94,7 +98,8 @@ impl<'a> Waiter<'a> {
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         self.client.unobserve(&self.watcher);
-        // The server keeps one watch for each path, whose event reaches nobody.
+        // Remove the watches only locally. The server keeps one watch per path, and the client
+        // ignores its event.
         for path in self.paths.iter().flat_map(|path| self.client.full(path, false)) {
             self.client.handle().change(|_, session| {
                 for kind in [WatchKind::Data, WatchKind::Exist, WatchKind::Children] {
@@ -105,8 +110,9 @@ impl Drop for Waiter<'_> {
     }
 }
 
-/// Deletes znodes in one transaction, without waiting, and repeats that while it is lost. The end of the
-/// session ends that too, and removes its ephemerals.
+/// Deletes znodes in a single background transaction, retrying after a connection loss.
+///
+/// Retries stop when the session ends, which deletes its ephemeral znodes anyway.
 pub(super) fn delete_later(client: &Client, paths: Vec<String>) {
     let retry_client = client.clone();
     let retry_paths = paths.clone();
