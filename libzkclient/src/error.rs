@@ -161,16 +161,16 @@ impl Error {
 
 impl std::fmt::Display for Error {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let outcome = |maybe: &bool| match maybe {
-            true => "it may have been executed",
-            false => "it was not sent",
+        let outcome = |maybe_executed: &bool| {
+            if *maybe_executed { "it may have been executed" } else { "it was not sent" }
         };
         match self {
             // zk-agent sends this code only for such a request; Apache's server disconnects instead.
             Error::Server(code @ Code::CONNECTION_LOSS) => write!(
                 f,
-                "the server answered {code}: the request is larger than it accepts (jute.maxbuffer, \
-                 by default 1048575 bytes); send less, or raise that setting on all servers"
+                "the server answered {code}: the request is larger than it accepts \
+                 (jute.maxbuffer, by default 1048575 bytes); send less, or raise that setting on \
+                 all servers"
             ),
             Error::Server(code) => {
                 let meaning = match *code {

@@ -24,7 +24,7 @@
 //! | read and write znodes | [`Client`] |
 //! | do the same in `async` code, with any runtime | [`AsyncClient`] |
 //! | set timeouts, TLS and SASL | [`Settings`] |
-//! | learn of changes | [`Watcher`], [`EventKind`], [`Events`] |
+//! | watch for changes | [`Watcher`], [`EventKind`], [`Events`] |
 //! | use locks, elections, queues, barriers, counters and caches | [`recipes`] |
 //! | change several znodes at once | [`Client::multi`] |
 //! | restrict access | [`Client::create_with`], [`Acl`] |
@@ -33,14 +33,15 @@
 //!
 //! A client reconnects by itself and keeps its session and its watches. Any thread may use it, and
 //! clones share the session. The library logs through the crate `log`.
+#![deny(missing_docs)]
 #![deny(unsafe_code)]
 
 // `Client` is the Rust API. The C API (`ffi`) is built on it; the drop-in for Apache's C client
 // (`compat`) uses `handle` directly. The path of a call from C to the socket and back:
 //
 // caller -> ffi -----------> calls, client -> handle -> session -----> transport -> socket
-//           checks, copies,  record, chroot   lock      xid, frame     the caller writes a lone
-//           catches panics                                             call, the reactor the rest
+//           checks, copies,  encoding,        lock      xid, frame     written by the caller if
+//           catches panics   chroot                                    idle, else by the reactor
 //
 // callback <- dispatch <- client <- session <----------- handle <- reactor <- socket
 //             one lane    decodes   matches replies      reads     polls
@@ -62,8 +63,10 @@ mod runtime;
 mod api;
 #[cfg(feature = "capi")]
 #[allow(non_camel_case_types)]
+#[allow(missing_docs, reason = "the C headers document this API")]
 pub mod ffi;
 #[cfg(feature = "compat")]
+#[allow(missing_docs, reason = "this implements ZooKeeper's C API")]
 pub mod compat;
 
 #[doc(inline)]

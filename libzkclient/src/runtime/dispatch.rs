@@ -25,37 +25,37 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// How long a lane waits for a thread before another is started, in ms; also the shortest time
 /// between two such starts.
-const RELIEF_MS: u64 = 20;
+const STALL_MS: u64 = 20;
 
 /// Most callback threads.
 const THREADS_MAX: usize = 256;
 
 thread_local! {
-    static LANE: Cell<usize> = const { Cell::new(0) };
+    static CURRENT_LANE: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Whether this thread is running a callback.
 pub fn in_callback() -> bool {
-    LANE.get() != 0
+    CURRENT_LANE.get() != 0
 }
 
 /// Runs callbacks in the caller's thread; [`in_callback`] is true meanwhile.
 pub fn inline(run: impl FnOnce()) {
-    let before = LANE.replace(usize::MAX);
+    let previous = CURRENT_LANE.replace(usize::MAX);
     run();
-    LANE.set(before);
+    CURRENT_LANE.set(previous);
 }
 
 /// All lanes and their threads.
 pub struct Dispatch {
-    state: Mutex<State>,
+    state: Mutex<DispatchState>,
     wake: Condvar,
     /// Lanes with queued or running jobs.
     busy: AtomicUsize,
 }
 
 #[derive(Default)]
-struct State {
+struct DispatchState {
     ready: VecDeque<(Arc<Lane>, u64)>,
     threads: Vec<JoinHandle<()>>,
     running: usize,
@@ -68,12 +68,12 @@ struct State {
     stop: bool,
 }
 
-impl State {
+impl DispatchState {
     /// Whether a lane waits because callbacks block all threads.
     fn wants_relief(&self, now_ms: u64) -> bool {
         let Some((_, since_ms)) = self.ready.front() else { return false };
-        let late = now_ms >= self.started_ms.max(*since_ms) + RELIEF_MS;
-        late && self.idle == 0 && !self.starting && self.running < THREADS_MAX
+        let is_overdue = now_ms >= self.started_ms.max(*since_ms) + STALL_MS;
+        is_overdue && self.idle == 0 && !self.starting && self.running < THREADS_MAX
     }
 }
 
@@ -81,11 +81,11 @@ impl State {
 pub struct Lane {
     number: usize,
     dispatch: Arc<Dispatch>,
-    jobs: Mutex<Jobs>,
+    jobs: Mutex<JobQueue>,
 }
 
 #[derive(Default)]
-struct Jobs {
+struct JobQueue {
     queue: VecDeque<Job>,
     /// Whether the lane is in `ready` or is being run.
     scheduled: bool,
@@ -99,14 +99,17 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Dispatch {
     /// A dispatcher without threads: the first job starts one.
     pub fn new() -> Arc<Dispatch> {
-        let (state, wake) = (Mutex::default(), Condvar::new());
-        Arc::new(Dispatch { state, wake, busy: AtomicUsize::new(0) })
+        Arc::new(Dispatch {
+            state: Mutex::default(),
+            wake: Condvar::new(),
+            busy: AtomicUsize::new(0),
+        })
     }
 
     /// A lane for another handle.
     pub fn lane(self: &Arc<Dispatch>) -> Arc<Lane> {
-        static NUMBER: AtomicUsize = AtomicUsize::new(1);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+        static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(1);
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         Arc::new(Lane { number, dispatch: self.clone(), jobs: Mutex::default() })
     }
 
@@ -124,7 +127,7 @@ impl Dispatch {
         }
     }
 
-    fn start(self: &Arc<Dispatch>, state: &mut State) {
+    fn start(self: &Arc<Dispatch>, state: &mut DispatchState) {
         state.started_ms = now_ms();
         let dispatch = self.clone();
         let builder = std::thread::Builder::new().name("zkc-callbacks".to_owned());
@@ -166,14 +169,14 @@ impl Dispatch {
                 state.idle -= 1;
                 continue;
             };
+
             drop(state);
-            let more = lane.run_once();
+            let has_more = lane.run_once();
             state = locked(&self.state);
-            match more {
-                true => state.ready.push_back((lane, now_ms())),
-                false => {
-                    self.busy.fetch_sub(1, Ordering::Relaxed);
-                }
+            if has_more {
+                state.ready.push_back((lane, now_ms()));
+            } else {
+                self.busy.fetch_sub(1, Ordering::Relaxed);
             }
         }
     }
@@ -186,8 +189,12 @@ impl Dispatch {
             std::mem::take(&mut state.threads)
         };
         self.wake.notify_all();
+
         // A callback of the last handle may call this; its thread then ends by itself.
-        for thread in threads.into_iter().filter(|_| !in_callback()) {
+        if in_callback() {
+            return;
+        }
+        for thread in threads {
             // A callback's panic was already caught and logged.
             let _ = thread.join();
         }
@@ -212,19 +219,19 @@ impl Lane {
 
     /// Whether this thread runs a callback of this lane.
     pub fn is_current(&self) -> bool {
-        LANE.get() == self.number
+        CURRENT_LANE.get() == self.number
     }
 
     /// Runs the queued jobs. Returns whether more have arrived meanwhile.
     fn run_once(&self) -> bool {
-        let due = std::mem::take(&mut locked(&self.jobs).queue);
-        LANE.set(self.number);
-        for job in due {
+        let batch = std::mem::take(&mut locked(&self.jobs).queue);
+        CURRENT_LANE.set(self.number);
+        for job in batch {
             if catch_unwind(AssertUnwindSafe(job)).is_err() {
                 log::error!("callbacks: a callback has panicked; the others continue");
             }
         }
-        LANE.set(0);
+        CURRENT_LANE.set(0);
         let mut jobs = locked(&self.jobs);
         jobs.scheduled = !jobs.queue.is_empty();
         jobs.scheduled
@@ -243,16 +250,16 @@ mod tests {
     fn a_lane_runs_in_order_and_survives_a_panic() {
         let dispatch = Dispatch::new();
         let lane = dispatch.lane();
-        let (send, seen) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         for number in 0..100 {
-            let send = send.clone();
+            let sender = sender.clone();
             lane.push(Box::new(move || {
-                send.send((number, in_callback())).unwrap();
+                sender.send((number, in_callback())).unwrap();
                 assert!(number != 50, "a callback's own failure");
             }));
         }
         for number in 0..100 {
-            assert_eq!(seen.recv().unwrap(), (number, true));
+            assert_eq!(receiver.recv().unwrap(), (number, true));
         }
         assert!(!in_callback());
         dispatch.stop();
@@ -260,10 +267,10 @@ mod tests {
     }
 
     /// Calls `relieve` until a message arrives.
-    fn relieved<T>(dispatch: &Arc<Dispatch>, seen: &mpsc::Receiver<T>) -> T {
+    fn recv_while_relieving<T>(dispatch: &Arc<Dispatch>, receiver: &mpsc::Receiver<T>) -> T {
         loop {
             dispatch.relieve();
-            match seen.recv_timeout(Duration::from_millis(5)) {
+            match receiver.recv_timeout(Duration::from_millis(5)) {
                 Ok(value) => return value,
                 Err(mpsc::RecvTimeoutError::Timeout) => {}
                 Err(error) => panic!("{error}"),
@@ -276,26 +283,27 @@ mod tests {
     #[test]
     fn a_second_thread_stays_while_the_first_is_held_up() {
         let dispatch = Dispatch::new();
-        let (slow, other) = (dispatch.lane(), dispatch.lane());
+        let slow = dispatch.lane();
+        let other = dispatch.lane();
         let (release, wait) = mpsc::channel::<()>();
-        let (send, seen) = mpsc::channel();
-        let done = send.clone();
+        let (sender, receiver) = mpsc::channel();
+        let done = sender.clone();
         slow.push(Box::new(move || {
             wait.recv().unwrap();
             done.send(0).unwrap();
         }));
         for number in 1..=100 {
-            let send = send.clone();
-            other.push(Box::new(move || send.send(number).unwrap()));
+            let sender = sender.clone();
+            other.push(Box::new(move || sender.send(number).unwrap()));
             match number {
-                1 => assert_eq!(relieved(&dispatch, &seen), 1),
+                1 => assert_eq!(recv_while_relieving(&dispatch, &receiver), 1),
                 // No more `relieve`: this arrives only if the second thread has stayed.
-                number => assert_eq!(seen.recv_timeout(LIMIT).unwrap(), number),
+                number => assert_eq!(receiver.recv_timeout(LIMIT).unwrap(), number),
             }
         }
         assert_eq!(locked(&dispatch.state).running, 2);
         release.send(()).unwrap();
-        assert_eq!(seen.recv_timeout(LIMIT).unwrap(), 0);
+        assert_eq!(receiver.recv_timeout(LIMIT).unwrap(), 0);
         let end = std::time::Instant::now() + LIMIT;
         while locked(&dispatch.state).running > 1 {
             assert!(std::time::Instant::now() < end, "both threads stay");
@@ -310,15 +318,16 @@ mod tests {
     fn a_thread_that_has_not_begun_is_waited_for() {
         let lane = Dispatch::new().lane();
         let ready = VecDeque::from([(lane, 0)]);
-        let mut state = State { ready, running: 2, starting: true, ..State::default() };
-        assert!(!state.wants_relief(RELIEF_MS * 100));
+        let mut state =
+            DispatchState { ready, running: 2, starting: true, ..DispatchState::default() };
+        assert!(!state.wants_relief(STALL_MS * 100));
         // It has begun and is blocked too.
         state.starting = false;
-        state.started_ms = RELIEF_MS * 100;
-        assert!(!state.wants_relief(RELIEF_MS * 101 - 1));
-        assert!(state.wants_relief(RELIEF_MS * 101));
+        state.started_ms = STALL_MS * 100;
+        assert!(!state.wants_relief(STALL_MS * 101 - 1));
+        assert!(state.wants_relief(STALL_MS * 101));
         state.idle = 1;
-        assert!(!state.wants_relief(RELIEF_MS * 101));
+        assert!(!state.wants_relief(STALL_MS * 101));
     }
 
     /// The callback of one handle waits for that of another: Apache's client has a thread for each
@@ -326,12 +335,13 @@ mod tests {
     #[test]
     fn lanes_may_wait_for_each_other() {
         let dispatch = Dispatch::new();
-        let (one, other) = (dispatch.lane(), dispatch.lane());
-        let (send, wait) = mpsc::channel();
-        let (done, seen) = mpsc::channel();
-        one.push(Box::new(move || done.send(wait.recv()).unwrap()));
-        other.push(Box::new(move || send.send(7).unwrap()));
-        assert_eq!(relieved(&dispatch, &seen), Ok(7));
+        let first = dispatch.lane();
+        let second = dispatch.lane();
+        let (sender, wait) = mpsc::channel();
+        let (done, receiver) = mpsc::channel();
+        first.push(Box::new(move || done.send(wait.recv()).unwrap()));
+        second.push(Box::new(move || sender.send(7).unwrap()));
+        assert_eq!(recv_while_relieving(&dispatch, &receiver), Ok(7));
         dispatch.stop();
     }
 }

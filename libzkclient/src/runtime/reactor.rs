@@ -89,7 +89,7 @@ pub trait Task: Send + Sync {
 
 /// Messages from other threads to a reactor.
 #[derive(Default)]
-struct Inbox {
+struct ReactorInbox {
     new: Vec<Arc<dyn Task>>,
     dirty: Vec<usize>,
     /// Results of helper threads, for tasks.
@@ -104,11 +104,11 @@ pub struct Shared {
     waker: Waker,
     /// Whether a wake is under way, so that another would be wasted.
     woken: AtomicBool,
-    inbox: Mutex<Inbox>,
+    inbox: Mutex<ReactorInbox>,
 }
 
 impl Shared {
-    fn inbox(&self) -> MutexGuard<'_, Inbox> {
+    fn inbox(&self) -> MutexGuard<'_, ReactorInbox> {
         self.inbox.lock().expect("nothing panics while it holds the inbox")
     }
 
@@ -137,10 +137,10 @@ impl Shared {
 
     /// Passes a helper thread's result to the task at `slot`. If the reactor was dropped, the task
     /// is dropped here: it holds this inbox, so storing it would make a reference cycle.
-    pub fn answer(&self, slot: usize, task: Arc<dyn Task>, found: Why) {
+    pub fn answer(&self, slot: usize, task: Arc<dyn Task>, result: Why) {
         let mut inbox = self.inbox();
         if !inbox.is_over {
-            inbox.answers.push((slot, task, found));
+            inbox.answers.push((slot, task, result));
             drop(inbox);
             self.wake();
         }
@@ -153,7 +153,7 @@ impl Shared {
     }
 }
 
-struct Slot {
+struct TaskSlot {
     task: Arc<dyn Task>,
     due_ms: u64,
 }
@@ -163,7 +163,7 @@ pub struct Reactor {
     poll: Poll,
     events: Events,
     shared: Arc<Shared>,
-    slots: Vec<Option<Slot>>,
+    slots: Vec<Option<TaskSlot>>,
     free: Vec<usize>,
     timers: BinaryHeap<Reverse<(u64, usize)>>,
     buffer: Vec<u8>,
@@ -171,10 +171,10 @@ pub struct Reactor {
 
 impl Drop for Reactor {
     fn drop(&mut self) {
-        let left = Inbox { is_over: true, ..Inbox::default() };
-        let left = std::mem::replace(&mut *self.shared.inbox(), left);
+        let closed = ReactorInbox { is_over: true, ..ReactorInbox::default() };
+        let unread = std::mem::replace(&mut *self.shared.inbox(), closed);
         // Dropping a task may lock the inbox, so this comes after the lock is released.
-        drop(left);
+        drop(unread);
     }
 }
 
@@ -183,11 +183,11 @@ impl Reactor {
     pub fn new() -> io::Result<Reactor> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
-        let (woken, inbox) = (AtomicBool::new(false), Mutex::default());
+        let shared = Shared { waker, woken: AtomicBool::new(false), inbox: Mutex::default() };
         Ok(Reactor {
             poll,
             events: Events::with_capacity(EVENTS_MAX),
-            shared: Arc::new(Shared { waker, woken, inbox }),
+            shared: Arc::new(shared),
             slots: Vec::new(),
             free: Vec::new(),
             timers: BinaryHeap::new(),
@@ -229,29 +229,33 @@ impl Reactor {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             result => result?,
         }
+
         let events = std::mem::replace(&mut self.events, Events::with_capacity(0));
         for event in events.iter().filter(|event| event.token() != WAKER) {
-            let (slot, probe) = ((event.token().0 - 1) / 2, (event.token().0 - 1) % 2 == 1);
+            let slot = (event.token().0 - 1) / 2;
+            let is_probe = (event.token().0 - 1) % 2 == 1;
             let closed = event.is_read_closed() || event.is_error();
             let ready = Why::Ready { readable: event.is_readable() || closed, closed };
-            self.give_turn(slot, if probe { Why::Probe } else { ready });
+            self.give_turn(slot, if is_probe { Why::Probe } else { ready });
         }
         self.events = events;
+
         // Bytes first, timers last: after a pause of this process, bytes that have arrived prevent
         // a timeout.
-        let go_on = self.read_inbox();
+        let keep_running = self.read_inbox();
         let now = now_ms();
         while self.deadline_ms() <= now {
             let Some(Reverse((_, slot))) = self.timers.pop() else { break };
             self.give_turn(slot, Why::Timer);
         }
-        Ok(go_on)
+        Ok(keep_running)
     }
 
     fn read_inbox(&mut self) -> bool {
         if !self.shared.woken.swap(false, Ordering::AcqRel) && !self.has_mail() {
             return true;
         }
+
         let inbox = std::mem::take(&mut *self.shared.inbox());
         for task in inbox.new {
             let slot = self.free.pop().unwrap_or(self.slots.len());
@@ -259,13 +263,14 @@ impl Reactor {
                 self.slots.push(None);
             }
             task.placed(slot);
-            self.slots[slot] = Some(Slot { task, due_ms: u64::MAX });
+            self.slots[slot] = Some(TaskSlot { task, due_ms: u64::MAX });
             self.give_turn(slot, Why::Start);
         }
-        for (slot, task, found) in inbox.answers {
+
+        for (slot, task, result) in inbox.answers {
             // The handle may be gone, and its slot reused.
-            if self.at(slot).is_some_and(|now| Arc::ptr_eq(&now, &task)) {
-                self.give_turn(slot, found);
+            if self.at(slot).is_some_and(|current| Arc::ptr_eq(&current, &task)) {
+                self.give_turn(slot, result);
             }
         }
         for slot in inbox.dirty {
@@ -316,9 +321,9 @@ mod tests {
     use super::*;
 
     /// A task that can reach its reactor, as each handle can.
-    struct Reaches(#[allow(dead_code, reason = "it only has to be held")] Arc<Shared>);
+    struct ReactorHolder(#[allow(dead_code, reason = "it only has to be held")] Arc<Shared>);
 
-    impl Task for Reaches {
+    impl Task for ReactorHolder {
         fn placed(&self, _: usize) {}
 
         fn turn(&self, _: &mut Turn<'_>, _: Why) -> Option<u64> {
@@ -331,7 +336,7 @@ mod tests {
     fn late_answers_are_let_go() {
         let reactor = Reactor::new().unwrap();
         let shared = reactor.shared();
-        let task = || Arc::new(Reaches(shared.clone()));
+        let task = || Arc::new(ReactorHolder(shared.clone()));
         shared.answer(0, task(), Why::Dirty);
         drop(reactor);
         shared.answer(0, task(), Why::Dirty);

@@ -6,7 +6,9 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
 
+use crate::runtime::sync::Mutex;
 use crate::session::hosts::HostPort;
 
 /// A server of the list, with its addresses.
@@ -28,11 +30,11 @@ impl Server {
     /// Looks the name up. A failure is logged, and keeps the known addresses.
     pub(crate) fn look_up(&mut self) -> io::Result<()> {
         let Server { host, addresses } = self;
-        let found = (host.host.as_str(), host.port).to_socket_addrs().inspect_err(|error| {
+        let resolved = (host.host.as_str(), host.port).to_socket_addrs().inspect_err(|error| {
             let count = addresses.len();
             log::warn!("servers: {host} was not found, keeping {count} known addresses: {error}");
         })?;
-        *addresses = found.collect();
+        *addresses = resolved.collect();
         Ok(())
     }
 }
@@ -66,13 +68,12 @@ pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + 
     let unchanged = servers.clone();
     let builder = std::thread::Builder::new().name("zkc-names".to_owned());
     // A failed spawn drops its closure, so `then` is shared with the error path.
-    let then = std::sync::Arc::new(crate::runtime::sync::Mutex::new(Some(then)));
-    let take =
-        |slot: &crate::runtime::sync::Mutex<Option<_>>| slot.lock().ok().and_then(|mut s| s.take());
-    let inside = then.clone();
+    let then = Arc::new(Mutex::new(Some(then)));
+    let shared_then = then.clone();
     let spawned = builder.spawn(move || {
         look_up(&mut servers);
-        if let Some(then) = take(&inside) {
+        let then = shared_then.lock().ok().and_then(|mut slot| slot.take());
+        if let Some(then) = then {
             then(servers);
         }
     });
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     /// No name may hold a space: it fails without a question to a name server.
-    const NO_NAME: &str = "no such name.";
+    const INVALID_NAME: &str = "no such name.";
 
     fn server(host: &str) -> Server {
         Server::new(HostPort { host: host.to_owned(), port: 7 })
@@ -97,21 +98,26 @@ mod tests {
 
     #[test]
     fn addresses_need_no_look_up_and_bad_names_hold_up_nobody() {
-        let found = [server("127.0.0.1"), server("::1")];
-        assert!(!has_names(&found));
-        assert_eq!(addresses(&found), ["127.0.0.1:7".parse().unwrap(), "[::1]:7".parse().unwrap()]);
+        let literals = [server("127.0.0.1"), server("::1")];
+        assert!(!has_names(&literals));
+        assert_eq!(
+            addresses(&literals),
+            ["127.0.0.1:7".parse().unwrap(), "[::1]:7".parse().unwrap()]
+        );
         assert!(has_names(&[server("127.0.0.1"), server("localhost")]));
-        let (send, seen) = std::sync::mpsc::channel();
-        let servers = vec![server(NO_NAME), server("127.0.0.1")];
-        look_up_aside(servers, move |servers| send.send(servers).unwrap());
-        assert_eq!(addresses(&seen.recv().unwrap()), ["127.0.0.1:7".parse().unwrap()]);
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let servers = vec![server(INVALID_NAME), server("127.0.0.1")];
+        look_up_aside(servers, move |servers| sender.send(servers).unwrap());
+        assert_eq!(addresses(&receiver.recv().unwrap()), ["127.0.0.1:7".parse().unwrap()]);
     }
 
     #[test]
     fn a_name_that_fails_keeps_its_addresses() {
         let last: SocketAddr = "127.0.0.9:7".parse().unwrap();
-        let mut servers = [server(NO_NAME), server("localhost")];
-        servers.iter_mut().for_each(|server| server.addresses = vec![last]);
+        let mut servers = [server(INVALID_NAME), server("localhost")];
+        for server in &mut servers {
+            server.addresses = vec![last];
+        }
         look_up(&mut servers);
         assert_eq!(servers[0].addresses, [last]);
         assert!(!servers[1].addresses.is_empty() && !servers[1].addresses.contains(&last));

@@ -29,9 +29,10 @@ impl Source {
     /// The content itself when the text is PEM, else the path of a file: for callers that have one
     /// text for both.
     pub fn of(text: &str) -> Source {
-        match text.contains("-----BEGIN ") {
-            true => Source::Bytes(text.as_bytes().to_vec()),
-            false => Source::File(text.into()),
+        if text.contains("-----BEGIN ") {
+            Source::Bytes(text.as_bytes().to_vec())
+        } else {
+            Source::File(text.into())
         }
     }
 }
@@ -92,17 +93,19 @@ impl Tls {
         if !self.checks_names {
             settings.names = Names::Unchecked;
         }
+
         if self.key.is_some() && self.certificate.is_none() {
-            let why = "a private key without a certificate; give the certificate too";
-            return Err(Error::argument("tls.key", why).into());
+            let reason = "a private key without a certificate; give the certificate too";
+            return Err(Error::argument("tls.key", reason).into());
         }
         if let Some(certificate) = &self.certificate {
             let sources: Vec<&Source> = self.key.iter().chain([certificate]).collect();
             let read = |bytes: &[u8]| store::identity(bytes, &self.password);
             let identity = load("tls.certificate", &sources, read)?;
-            (settings.chain, settings.key) = (identity.chain, Some(identity.key));
+            settings.chain = identity.chain;
+            settings.key = Some(identity.key);
         }
-        tls::Client::new(&settings).map_err(|refusal| Error::argument("tls", refusal).into())
+        tls::Client::new(&settings).map_err(|error| Error::argument("tls", error).into())
     }
 }
 
@@ -142,10 +145,11 @@ fn load<T>(
     }
     // Remove the last line break that was added above: binary stores allow no trailing byte.
     bytes.pop();
-    let place =
+
+    let location =
         sources.iter().map(|source| format!("{source:?}")).collect::<Vec<_>>().join(" and ");
     let loaded = read(&bytes).map_err(|cause| {
-        let error = Error::argument(name, format!("{place}: {cause}"));
+        let error = Error::argument(name, format!("{location}: {cause}"));
         match cause {
             StoreError::WrongPassword
             | StoreError::Key(KeyError::NoPassword | KeyError::PasswordOfItsOwn) => {
@@ -154,7 +158,9 @@ fn load<T>(
             _ => SecurityError::Other(error),
         }
     })?;
-    loaded.warnings.iter().for_each(|warning| log::warn!("{name}: {place}: {warning}"));
+    for warning in &loaded.warnings {
+        log::warn!("{name}: {location}: {warning}");
+    }
     Ok(loaded.value)
 }
 
@@ -194,7 +200,7 @@ impl fmt::Debug for Sasl {
 }
 
 #[derive(Clone)]
-enum Mechanism {
+enum SaslMechanism {
     Digest {
         user: String,
         password: String,
@@ -235,7 +241,7 @@ impl From<Error> for SecurityError {
 #[derive(Clone, Default)]
 pub struct Security {
     tls: Option<tls::Client>,
-    sasl: Option<Mechanism>,
+    sasl: Option<SaslMechanism>,
 }
 
 impl fmt::Debug for Security {
@@ -256,7 +262,7 @@ impl Security {
         sasl: Option<&Sasl>,
     ) -> std::result::Result<Security, SecurityError> {
         let tls = tls.map(Tls::open).transpose()?;
-        let sasl = sasl.map(Mechanism::open).transpose()?;
+        let sasl = sasl.map(SaslMechanism::open).transpose()?;
         Ok(Security { tls, sasl })
     }
 
@@ -272,8 +278,8 @@ impl Security {
 
     /// TLS for a new connection to a server, by its name or address as the user wrote it.
     pub fn seal(&self, host: &str) -> std::io::Result<Option<TlsStream>> {
-        let sealed = self.tls.as_ref().map(|tls| tls.open(host)).transpose();
-        sealed.map_err(std::io::Error::other)
+        let stream = self.tls.as_ref().map(|tls| tls.open(host)).transpose();
+        stream.map_err(std::io::Error::other)
     }
 
     /// SASL for a new connection.
@@ -284,7 +290,7 @@ impl Security {
     /// The message for a server's refusal of the client's tokens.
     pub fn refusal(&self) -> String {
         match &self.sasl {
-            Some(Mechanism::Digest { user, .. }) => {
+            Some(SaslMechanism::Digest { user, .. }) => {
                 format!("the server refuses user {user:?}; check the name and the password")
             }
             _ => "the server refuses the ticket; its log has the reason".to_owned(),
@@ -292,14 +298,14 @@ impl Security {
     }
 }
 
-impl Mechanism {
-    fn open(sasl: &Sasl) -> Result<Mechanism> {
+impl SaslMechanism {
+    fn open(sasl: &Sasl) -> Result<SaslMechanism> {
         match sasl {
             Sasl::Digest { user, .. } if user.is_empty() => {
                 Err(Error::argument("sasl.user", "empty; give the user's name"))
             }
             Sasl::Digest { user, password } => {
-                Ok(Mechanism::Digest { user: user.clone(), password: password.clone() })
+                Ok(SaslMechanism::Digest { user: user.clone(), password: password.clone() })
             }
             Sasl::Kerberos { service, .. } if service.is_empty() => {
                 Err(Error::argument("sasl.service", "empty; it is usually zookeeper"))
@@ -312,8 +318,9 @@ impl Mechanism {
                         "a path that is not UTF-8; rename it",
                     ));
                 }
-                Ok(Mechanism::Kerberos {
-                    library: gssapi::Library::load().map_err(|why| Error::argument("sasl", why))?,
+                Ok(SaslMechanism::Kerberos {
+                    library: gssapi::Library::load()
+                        .map_err(|reason| Error::argument("sasl", reason))?,
                     service: service.clone(),
                     keytab: keytab.flatten(),
                     principal: principal.clone(),
@@ -324,21 +331,23 @@ impl Mechanism {
 
     fn exchange(&self, host: &str) -> Exchange {
         match self {
-            Mechanism::Digest { user, password } => {
-                let mut chance = [0; 32];
-                chance
-                    .chunks_mut(8)
-                    .for_each(|part| part.copy_from_slice(&clock::seed().to_ne_bytes()));
-                let cnonce = std::array::from_fn(|at| chance[at]);
+            SaslMechanism::Digest { user, password } => {
+                let mut random = [0; 32];
+                for chunk in random.chunks_mut(8) {
+                    chunk.copy_from_slice(&clock::seed().to_ne_bytes());
+                }
+                let cnonce = std::array::from_fn(|index| random[index]);
                 let client = digest::Client::new(user, password, cnonce, digest::CLIENTS);
                 Exchange::Digest(Box::new(client))
             }
-            Mechanism::Kerberos { library, service, keytab, principal } => {
-                let service = match service.contains('/') {
-                    true => service.clone(),
-                    false => format!("{service}/{host}"),
+            SaslMechanism::Kerberos { library, service, keytab, principal } => {
+                let service = if service.contains('/') {
+                    service.clone()
+                } else {
+                    format!("{service}/{host}")
                 };
-                let (keytab, principal) = (keytab.as_deref(), principal.as_deref());
+                let keytab = keytab.as_deref();
+                let principal = principal.as_deref();
                 let initiator = gssapi::Initiator::new(*library, &service, keytab, principal);
                 Exchange::Kerberos(Box::new(initiator.open()))
             }

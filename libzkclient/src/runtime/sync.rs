@@ -5,17 +5,17 @@
 //! `races`) takes parking_lot's, compiled with the rest. The library may use only what both have in
 //! common.
 
+#[cfg(all(tsan, feature = "capi"))]
+pub use instrumented::RwLock;
+#[cfg(tsan)]
+pub use instrumented::{Condvar, Mutex, MutexGuard};
 #[cfg(all(not(tsan), feature = "capi"))]
 pub use std::sync::RwLock;
 #[cfg(not(tsan))]
 pub use std::sync::{Condvar, Mutex, MutexGuard};
-#[cfg(all(tsan, feature = "capi"))]
-pub use watched::RwLock;
-#[cfg(tsan)]
-pub use watched::{Condvar, Mutex, MutexGuard};
 
 #[cfg(tsan)]
-mod watched {
+mod instrumented {
     use std::sync::{LockResult, TryLockError, TryLockResult};
     use std::time::Duration;
 
@@ -75,10 +75,10 @@ mod watched {
         pub fn wait_timeout<'a, T>(
             &self,
             mut guard: MutexGuard<'a, T>,
-            at_most: Duration,
+            timeout: Duration,
         ) -> LockResult<(MutexGuard<'a, T>, bool)> {
-            let waited = self.0.wait_for(&mut guard, at_most);
-            Ok((guard, waited.timed_out()))
+            let result = self.0.wait_for(&mut guard, timeout);
+            Ok((guard, result.timed_out()))
         }
 
         pub fn notify_one(&self) {

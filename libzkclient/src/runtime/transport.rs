@@ -22,10 +22,10 @@ pub struct Transport {
 
 impl Transport {
     /// Begins to connect, with TLS if it is given.
-    pub fn connect(address: SocketAddr, sealed: Option<TlsStream>) -> io::Result<Transport> {
+    pub fn connect(address: SocketAddr, tls: Option<TlsStream>) -> io::Result<Transport> {
         Ok(Transport {
             stream: TcpStream::connect(address)?,
-            sealed: sealed.map(Box::new),
+            sealed: tls.map(Box::new),
             is_open: false,
         })
     }
@@ -43,9 +43,9 @@ impl Transport {
 
     /// Closes the connection, and sends TLS's close_notify if the socket accepts it at once.
     pub fn hang_up(mut self, registry: &Registry) {
-        if let Some(sealed) = &mut self.sealed {
-            sealed.end();
-            let _ = sealed.flush(&mut self.stream);
+        if let Some(tls) = &mut self.sealed {
+            tls.end();
+            let _ = tls.flush(&mut self.stream);
         }
         self.deregister(registry);
     }
@@ -59,7 +59,7 @@ impl Transport {
         match self.stream.peer_addr() {
             // If nothing listens on a port in the ephemeral range, the kernel can pick that same
             // port as the source, and TCP connects the socket to itself.
-            Ok(there) if self.stream.local_addr()? == there => {
+            Ok(peer) if self.stream.local_addr()? == peer => {
                 Err(io::ErrorKind::ConnectionRefused.into())
             }
             Ok(_) => {
@@ -67,7 +67,7 @@ impl Transport {
                 self.stream.set_nodelay(true)?;
                 match &mut self.sealed {
                     None => Ok(true),
-                    Some(sealed) => shake_hands(sealed, &mut self.stream),
+                    Some(tls) => shake_hands(tls, &mut self.stream),
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(false),
@@ -76,17 +76,17 @@ impl Transport {
     }
 
     /// Reads the available bytes. Returns `WouldBlock` if there are none, and 0 at end of stream.
-    pub fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        if let Some(sealed) = &mut self.sealed {
-            let read = sealed.read(&mut self.stream, to);
-            if sealed.owed() > 0 {
+    pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if let Some(tls) = &mut self.sealed {
+            let read = tls.read(&mut self.stream, buffer);
+            if tls.owed() > 0 {
                 // The next write sends the rest.
-                let _ = sealed.flush(&mut self.stream);
+                let _ = tls.flush(&mut self.stream);
             }
             return read;
         }
         loop {
-            match self.stream.read(to) {
+            match self.stream.read(buffer) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 result => return result,
             }
@@ -95,25 +95,25 @@ impl Transport {
 
     /// Whether the last read, which gave `count` bytes of `wanted`, has emptied the connection,
     /// except perhaps for the end of stream.
-    pub fn is_drained(&self, count: usize, wanted: usize) -> bool {
+    pub fn is_drained(&self, count: usize, capacity: usize) -> bool {
         match &self.sealed {
-            None => count < wanted,
-            Some(sealed) => sealed.is_drained() && !sealed.has_more(),
+            None => count < capacity,
+            Some(tls) => tls.is_drained() && !tls.has_more(),
         }
     }
 
     /// Whether TLS has buffered input for which the socket raises no event.
     pub fn has_more(&self) -> bool {
-        self.sealed.as_ref().is_some_and(|sealed| sealed.has_more())
+        self.sealed.as_ref().is_some_and(|tls| tls.has_more())
     }
 
     /// Writes as much as the socket accepts; `WouldBlock` if it accepts nothing.
-    pub fn write(&mut self, from: &[u8]) -> io::Result<usize> {
-        if let Some(sealed) = &mut self.sealed {
-            return sealed.write(&mut self.stream, from);
+    pub fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if let Some(tls) = &mut self.sealed {
+            return tls.write(&mut self.stream, bytes);
         }
         loop {
-            match self.stream.write(from) {
+            match self.stream.write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 result => return result,
             }
@@ -122,10 +122,11 @@ impl Transport {
 
     /// Writes the output that TLS has buffered. The next read reports any error.
     pub fn flush(&mut self) {
-        if let Some(sealed) =
-            self.sealed.as_mut().filter(|sealed| self.is_open && sealed.owed() > 0)
+        if let Some(tls) = &mut self.sealed
+            && self.is_open
+            && tls.owed() > 0
         {
-            let _ = sealed.flush(&mut self.stream);
+            let _ = tls.flush(&mut self.stream);
         }
     }
 }
@@ -135,8 +136,8 @@ const NO_HANDSHAKE: &str = "the server closed the connection instead of answerin
                             its port for TLS (secureClientPort), or switch TLS off";
 
 /// As [`TlsStream::shake_hands`], with a cause and a remedy when the server speaks plain text.
-fn shake_hands(sealed: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
-    sealed.shake_hands(socket).map_err(|error| match error.kind() {
+fn shake_hands(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
+    tls.shake_hands(socket).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), NO_HANDSHAKE),
         _ => error,
     })
@@ -153,39 +154,39 @@ pub struct Stream {
 
 impl Stream {
     /// Wraps a connected socket, and completes the TLS handshake before it returns.
-    pub fn new(mut socket: std::net::TcpStream, sealed: Option<TlsStream>) -> io::Result<Stream> {
-        let mut sealed = sealed.map(Box::new);
-        if let Some(sealed) = &mut sealed
-            && !shake_hands(sealed, &mut socket)?
+    pub fn new(mut socket: std::net::TcpStream, tls: Option<TlsStream>) -> io::Result<Stream> {
+        let mut tls = tls.map(Box::new);
+        if let Some(tls) = &mut tls
+            && !shake_hands(tls, &mut socket)?
         {
-            let why = "the TLS handshake timed out; is this the server's port for TLS?";
-            return Err(io::Error::other(why));
+            let reason = "the TLS handshake timed out; is this the server's port for TLS?";
+            return Err(io::Error::other(reason));
         }
-        Ok(Stream { socket, sealed })
+        Ok(Stream { socket, sealed: tls })
     }
 }
 
 impl Read for Stream {
-    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.sealed {
-            None => self.socket.read(to),
-            Some(sealed) => sealed.read(&mut self.socket, to),
+            None => self.socket.read(buffer),
+            Some(tls) => tls.read(&mut self.socket, buffer),
         }
     }
 }
 
 impl Write for Stream {
-    fn write(&mut self, from: &[u8]) -> io::Result<usize> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.sealed {
-            None => self.socket.write(from),
-            Some(sealed) => sealed.write(&mut self.socket, from),
+            None => self.socket.write(bytes),
+            Some(tls) => tls.write(&mut self.socket, bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.sealed {
             None => Ok(()),
-            Some(sealed) => sealed.flush(&mut self.socket),
+            Some(tls) => tls.flush(&mut self.socket),
         }
     }
 }
@@ -206,8 +207,8 @@ mod tests {
     /// In real life the kernel picks this port at random; the test binds it beforehand.
     #[test]
     fn a_connection_to_itself_is_none() {
-        let (family, kind) = (AddressFamily::Inet, SockType::Stream);
-        let own = socket(family, kind, SockFlag::SOCK_CLOEXEC, None).unwrap();
+        let own =
+            socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None).unwrap();
         bind(own.as_raw_fd(), &SockaddrIn::new(127, 0, 0, 1, 0)).unwrap();
         let address: SockaddrIn = getsockname(own.as_raw_fd()).unwrap();
         connect(own.as_raw_fd(), &address).unwrap();

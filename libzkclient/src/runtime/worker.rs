@@ -13,13 +13,13 @@ use crate::runtime::reactor::{Reactor, Shared};
 use crate::runtime::sync::Mutex;
 
 /// How often the reactor checks for blocked callbacks while any is running, in ms.
-const RELIEF_MS: u64 = 2;
+const STALL_CHECK_MS: u64 = 2;
 
 thread_local! {
     static IS_REACTOR: Cell<bool> = const { Cell::new(false) };
 }
 
-struct Running {
+struct WorkerThreads {
     process: u32,
     shared: Arc<Shared>,
     dispatch: Arc<Dispatch>,
@@ -27,7 +27,7 @@ struct Running {
     users: usize,
 }
 
-static RUNNING: Mutex<Option<Running>> = Mutex::new(None);
+static RUNNING: Mutex<Option<WorkerThreads>> = Mutex::new(None);
 
 /// A reference to the threads; they end when the last lease is dropped.
 pub struct Lease {
@@ -47,25 +47,26 @@ impl Lease {
         if running.as_ref().is_some_and(|running| running.process != process) {
             std::mem::forget(running.take());
         }
+
         let running = match &mut *running {
             Some(running) => running,
             none => none.insert(start(process)?),
         };
         running.users += 1;
-        let (shared, dispatch) = (running.shared.clone(), running.dispatch.clone());
-        Ok(Lease { shared, dispatch, process })
+        Ok(Lease { shared: running.shared.clone(), dispatch: running.dispatch.clone(), process })
     }
 }
 
-fn start(process: u32) -> Result<Running> {
+fn start(process: u32) -> Result<WorkerThreads> {
     let mut reactor = Reactor::new().map_err(|error| Error::io("making the reactor", &error))?;
-    let (shared, dispatch) = (reactor.shared(), Dispatch::new());
+    let shared = reactor.shared();
+    let dispatch = Dispatch::new();
     let callbacks = dispatch.clone();
     let builder = std::thread::Builder::new().name("zkc-io".to_owned());
     let spawned = builder.spawn(move || {
         IS_REACTOR.set(true);
         loop {
-            let wait_ms = if callbacks.is_busy() { RELIEF_MS } else { u64::MAX };
+            let wait_ms = if callbacks.is_busy() { STALL_CHECK_MS } else { u64::MAX };
             match reactor.turn(wait_ms) {
                 Ok(true) => {}
                 Ok(false) => break,
@@ -81,7 +82,7 @@ fn start(process: u32) -> Result<Running> {
         }
     });
     let thread = spawned.map_err(|error| Error::io("starting the thread zkc-io", &error))?;
-    Ok(Running { process, shared, dispatch, thread, users: 0 })
+    Ok(WorkerThreads { process, shared, dispatch, thread, users: 0 })
 }
 
 impl Drop for Lease {
@@ -92,13 +93,14 @@ impl Drop for Lease {
         let last = {
             let mut running = RUNNING.lock().expect("nothing panics while it stops the threads");
             match &mut *running {
-                Some(now) if Arc::ptr_eq(&now.shared, &self.shared) => {
-                    now.users -= 1;
-                    if now.users == 0 { running.take() } else { None }
+                Some(current) if Arc::ptr_eq(&current.shared, &self.shared) => {
+                    current.users -= 1;
+                    if current.users == 0 { running.take() } else { None }
                 }
                 _ => None,
             }
         };
+
         let Some(last) = last else { return };
         last.shared.stop();
         if !IS_REACTOR.get() && !in_callback() {

@@ -21,7 +21,10 @@ const RETRY_MS_MAX: u64 = 1000;
 const RETRY_MS_MIN: u64 = 20;
 
 /// First and longest wait between two probes for a writable server, in ms (Apache's).
-const PROBE_MS: (u64, u64) = (200, 60_000);
+const PROBE_MS_MIN: u64 = 200;
+
+/// The maximum interval between probes for a writable server, as in ZooKeeper's client.
+const PROBE_MS_MAX: u64 = 60_000;
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Starts the session by asking for the addresses of the servers. Call it once.
@@ -44,14 +47,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.state.is_final() {
             return;
         }
-        let none = addresses.is_empty();
-        let leave = !none && self.hosts.set(addresses, self.address);
+        let must_switch = !addresses.is_empty() && self.hosts.set(addresses, self.address);
         match self.state {
             State::NotConnected | State::Disconnected if self.planned.is_none() => {
                 self.dial(now_ms);
             }
             State::Connecting | State::Associating | State::Connected | State::ReadOnly
-                if leave =>
+                if must_switch =>
             {
                 self.leave(now_ms, None);
             }
@@ -68,13 +70,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Moves the session to another server without notifying the watchers. Requests that were sent
     /// and have no reply fail.
-    fn leave(&mut self, now_ms: u64, to: Option<SocketAddr>) {
+    fn leave(&mut self, now_ms: u64, target: Option<SocketAddr>) {
         self.failures.on_left();
         self.asks.push_back(Ask::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
         self.clear_connection();
         self.state = State::Disconnected;
-        match to {
+        match target {
             Some(address) => self.go(now_ms, address),
             None => self.dial(now_ms),
         }
@@ -135,7 +137,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.sent_ms = now_ms;
         self.authenticating = None;
         let session_id = if self.has_global_id { self.identity.id } else { 0 };
-        let at = frame::begin(&mut self.out);
+        let frame_start = frame::begin(&mut self.out);
         ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: self.identity.last_zxid.0,
@@ -145,8 +147,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             read_only: Some(self.config.read_only),
         }
         .encode(&mut self.out);
-        frame::end(&mut self.out, at);
-        self.stream_bytes += (self.out.len() - at) as u64;
+        frame::end(&mut self.out, frame_start);
+        self.stream_bytes += (self.out.len() - frame_start) as u64;
     }
 
     /// The session is established on this connection. Sends identities, watches, then the queued
@@ -158,18 +160,20 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.failures.on_established();
         self.state = if read_only { State::ReadOnly } else { State::Connected };
         if read_only {
-            self.probe_wait_ms = PROBE_MS.0;
-            self.probe_ms = now_ms + PROBE_MS.0;
+            self.probe_wait_ms = PROBE_MS_MIN;
+            self.probe_ms = now_ms + PROBE_MS_MIN;
         }
-        for at in 0..self.auths.len() {
-            self.send_auth(now_ms, at);
+
+        for index in 0..self.auths.len() {
+            self.send_auth(now_ms, index);
         }
         let watches = std::mem::take(&mut self.watches);
-        for (request, two) in watches.again(self.identity.last_zxid.0) {
-            let op = if two { Op::SET_WATCHES2 } else { Op::SET_WATCHES };
-            self.send_internal(now_ms, xid::SET_WATCHES, op, |out| request.encode(out, two));
+        for (request, needs_v2) in watches.again(self.identity.last_zxid.0) {
+            let op = if needs_v2 { Op::SET_WATCHES2 } else { Op::SET_WATCHES };
+            self.send_internal(now_ms, xid::SET_WATCHES, op, |out| request.encode(out, needs_v2));
         }
         self.watches = watches;
+
         self.send_waiting(now_ms);
         self.notify(self.state);
     }
@@ -264,8 +268,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     /// Takes the result of a probe for a writable server.
-    pub fn on_probed(&mut self, now_ms: u64, address: SocketAddr, writes: bool) {
-        if self.state == State::ReadOnly && writes {
+    pub fn on_probed(&mut self, now_ms: u64, address: SocketAddr, is_writable: bool) {
+        if self.state == State::ReadOnly && is_writable {
             self.leave(now_ms, Some(address));
         }
     }
@@ -289,7 +293,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// When `on_timer` must be called at the latest, in ms.
     pub fn deadline_ms(&self) -> u64 {
-        let own = match self.state {
+        let connection_deadline_ms = match self.state {
             State::Connecting | State::Associating => self.attempt_ms + self.connect_timeout_ms(),
             State::Connected | State::ReadOnly => (self.sent_ms + self.ping_ms())
                 .min(self.heard_ms + self.silence_ms())
@@ -297,14 +301,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             State::NotConnected | State::Disconnected => self.retry_ms,
             State::Expired | State::AuthFailed | State::Closed => u64::MAX,
         };
-        let call = self.deadlines.first().map_or(u64::MAX, |(at_ms, _)| *at_ms);
-        own.min(call).min(self.close_ms)
+        let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| *due_ms);
+        connection_deadline_ms.min(request_deadline_ms).min(self.close_ms)
     }
 
     /// Handles all timers that are due.
     pub fn on_timer(&mut self, now_ms: u64) {
-        while let Some((at_ms, seq)) = self.deadlines.first().copied() {
-            if at_ms > now_ms {
+        while let Some((due_ms, seq)) = self.deadlines.first().copied() {
+            if due_ms > now_ms {
                 break;
             }
             self.deadlines.pop_first();
@@ -313,10 +317,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 Error::Timeout { waited_ms, maybe_executed }
             });
         }
+
         if now_ms >= self.close_ms {
             self.finish_close();
             return;
         }
+
         match self.state {
             State::NotConnected | State::Disconnected if now_ms >= self.retry_ms => {
                 self.retry_ms = u64::MAX;
@@ -341,9 +347,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_connected_timer(&mut self, now_ms: u64) {
         let silence_ms = self.silence_ms();
         if now_ms >= self.heard_ms + silence_ms {
-            self.hang_up(now_ms, |maybe_executed| match maybe_executed {
-                true => Error::Timeout { waited_ms: silence_ms, maybe_executed },
-                false => Error::ConnectionLoss { maybe_executed },
+            self.hang_up(now_ms, |maybe_executed| {
+                if maybe_executed {
+                    Error::Timeout { waited_ms: silence_ms, maybe_executed }
+                } else {
+                    Error::ConnectionLoss { maybe_executed }
+                }
             });
             return;
         }
@@ -351,10 +360,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.send_internal(now_ms, xid::PING, Op::PING, |_| ());
         }
         if now_ms >= self.probe_ms {
-            self.probe_wait_ms = (self.probe_wait_ms * 2).min(PROBE_MS.1);
+            self.probe_wait_ms = (self.probe_wait_ms * 2).min(PROBE_MS_MAX);
             self.probe_ms = now_ms + self.probe_wait_ms;
             let addresses = self.hosts.addresses();
-            let others: Vec<_> = addresses.iter().filter(|a| Some(**a) != self.address).collect();
+            let others: Vec<_> =
+                addresses.iter().filter(|other| Some(**other) != self.address).collect();
             if let Some(address) = others.get(self.probed % others.len().max(1)) {
                 self.asks.push_back(Ask::Probe(**address));
                 self.probed += 1;

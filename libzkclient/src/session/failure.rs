@@ -10,7 +10,7 @@ use super::Session;
 use crate::state::State;
 
 /// Addresses whose last failure is remembered; a further one replaces the oldest.
-const SETBACKS_MAX: usize = 16;
+const FAILED_ADDRESSES_MAX: usize = 16;
 
 /// A server's answer to the handshake has 37 bytes. One that announces more than this many belongs
 /// to another protocol, whose first four bytes were read as a length.
@@ -95,13 +95,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.failures.lost_bytes = largest.unwrap_or(0);
             return;
         }
+
         let failure = if self.failures.foreign { ConnectFailure::Foreign } else { failure };
-        let list = &mut self.failures.by_address;
-        list.retain(|(other, _)| *other != address);
-        if list.len() >= SETBACKS_MAX {
-            list.remove(0);
+        let failures = &mut self.failures.by_address;
+        failures.retain(|(other, _)| *other != address);
+        if failures.len() >= FAILED_ADDRESSES_MAX {
+            failures.remove(0);
         }
-        list.push((address, failure));
+        failures.push((address, failure));
     }
 
     /// What the current attempt waits for.
@@ -121,9 +122,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Why the session has no connection to this address; `None` if it was not tried.
     pub fn failure(&self, address: SocketAddr) -> Option<ConnectFailure> {
         // A finished attempt comes first: the current one may have begun a moment ago.
-        let known = self.failures.by_address.iter().find(|(other, _)| *other == address);
-        let is_tried = self.address == Some(address) && !self.state.is_connected();
-        known.map(|(_, failure)| *failure).or(is_tried.then(|| self.waits_for()))
+        let recorded = self.failures.by_address.iter().find(|(other, _)| *other == address);
+        if let Some((_, failure)) = recorded {
+            return Some(*failure);
+        }
+        let is_connecting = self.address == Some(address) && !self.state.is_connected();
+        is_connecting.then(|| self.waits_for())
     }
 
     /// Whether the session ended because a login was missing, rather than rejected.
@@ -134,6 +138,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// The size of a request that was unanswered when the last connection ended, if it exceeds
     /// [`REQUEST_BYTES_DEFAULT`].
     pub fn oversized_bytes(&self) -> Option<u32> {
-        Some(self.failures.lost_bytes).filter(|bytes| *bytes > REQUEST_BYTES_DEFAULT)
+        let bytes = self.failures.lost_bytes;
+        (bytes > REQUEST_BYTES_DEFAULT).then_some(bytes)
     }
 }

@@ -31,10 +31,11 @@ impl HostPort {
 
 /// `host:port`, an IPv6 address in brackets.
 impl std::fmt::Display for HostPort {
-    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.host.contains(':') {
-            true => write!(to, "[{}]:{}", self.host, self.port),
-            false => write!(to, "{}:{}", self.host, self.port),
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }
@@ -52,22 +53,26 @@ impl ConnectString {
     /// Parses a connection string. An IPv6 address needs brackets if a port follows. Errors name
     /// the part that is wrong.
     pub fn parse(text: &str) -> Result<ConnectString> {
-        let bad = |why: String| Error::argument("servers", why);
+        let invalid = |reason: String| Error::argument("servers", reason);
         let (list, chroot) = match text.find('/') {
-            Some(at) => (&text[..at], &text[at..]),
+            Some(slash) => (&text[..slash], &text[slash..]),
             None => (text, ""),
         };
         let chroot = if chroot == "/" { "" } else { chroot };
         if !chroot.is_empty() {
-            zk_wire::path::check(chroot).map_err(|e| bad(format!("chroot {chroot:?}: {e}")))?;
+            zk_wire::path::check(chroot)
+                .map_err(|error| invalid(format!("chroot {chroot:?}: {error}")))?;
         }
+
         let mut hosts = Vec::new();
         for part in list.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            hosts.push(host_port(part).map_err(bad)?);
+            hosts.push(parse_host_port(part).map_err(invalid)?);
         }
         match hosts.len() {
-            0 => Err(bad(format!("{text:?} names no server; give host:port"))),
-            count if count > HOSTS_MAX => Err(bad(format!("{count} servers; {HOSTS_MAX} at most"))),
+            0 => Err(invalid(format!("{text:?} names no server; give host:port"))),
+            count if count > HOSTS_MAX => {
+                Err(invalid(format!("{count} servers; {HOSTS_MAX} at most")))
+            }
             _ => Ok(ConnectString { hosts, chroot: chroot.to_owned() }),
         }
     }
@@ -79,7 +84,7 @@ impl ConnectString {
 /// is rarely intended, but it is not an error, because an application's data may already be there.
 pub fn repeated_chroot_warning(chroot: &str) -> Option<String> {
     let (first, rest) = chroot.split_once(',')?;
-    let is_repeat = |part: &str| part.find('/').is_some_and(|at| part[at..] == *first);
+    let is_repeat = |part: &str| part.find('/').is_some_and(|slash| part[slash..] == *first);
     rest.split(',').all(is_repeat).then(|| {
         format!(
             "everything from the first slash of the connection string is the chroot, {chroot}; \
@@ -88,7 +93,7 @@ pub fn repeated_chroot_warning(chroot: &str) -> Option<String> {
     })
 }
 
-fn host_port(part: &str) -> std::result::Result<HostPort, String> {
+fn parse_host_port(part: &str) -> std::result::Result<HostPort, String> {
     let (host, port) = if let Some(rest) = part.strip_prefix('[') {
         let (host, rest) =
             rest.split_once(']').ok_or_else(|| format!("{part:?} has no closing bracket"))?;
@@ -110,13 +115,14 @@ fn host_port(part: &str) -> std::result::Result<HostPort, String> {
             None => (part, None),
         }
     };
+
     if host.is_empty() || host.contains(char::is_whitespace) {
         return Err(format!("{part:?} names no host"));
     }
     let port = match port {
         None => PORT,
         Some(text) => match text.parse::<u16>() {
-            Ok(port) if port > 0 && text.bytes().all(|b| b.is_ascii_digit()) => port,
+            Ok(port) if port > 0 && text.bytes().all(|byte| byte.is_ascii_digit()) => port,
             _ => return Err(format!("{part:?} has a port that is not 1 to 65535")),
         },
     };
@@ -155,7 +161,7 @@ impl Chance {
 
 /// Which half of a changed list is tried, and with what probability.
 #[derive(Clone, Debug)]
-struct Moving {
+struct RebalancePlan {
     /// Servers that were in the list before the change, not tried yet.
     old: Vec<SocketAddr>,
     /// Servers that the change added, not tried yet.
@@ -172,7 +178,7 @@ pub struct HostList {
     next: usize,
     shuffle: bool,
     chance: Chance,
-    moving: Option<Moving>,
+    moving: Option<RebalancePlan>,
 }
 
 impl HostList {
@@ -204,14 +210,16 @@ impl HostList {
         list.retain(|address| seen.insert(*address));
         list.truncate(HOSTS_MAX);
         let before = std::mem::take(&mut self.addresses);
-        let same = before.len() == list.len() && list.iter().all(|a| before.contains(a));
-        if same {
+        let is_unchanged =
+            before.len() == list.len() && list.iter().all(|candidate| before.contains(candidate));
+        if is_unchanged {
             self.addresses = before;
             return false;
         }
+
         if self.shuffle {
-            for at in (1..list.len()).rev() {
-                list.swap(at, self.chance.below(at + 1));
+            for index in (1..list.len()).rev() {
+                list.swap(index, self.chance.below(index + 1));
             }
         }
         self.addresses = list;
@@ -219,24 +227,27 @@ impl HostList {
         let (old, new): (Vec<_>, Vec<_>) =
             self.addresses.iter().partition(|address| before.contains(address));
         self.moving = None;
+
         let Some(current) = current else { return false };
-        let (before, after) = (before.len() as f64, self.addresses.len() as f64);
-        let stays = self.addresses.contains(&current);
+        let before = before.len() as f64;
+        let after = self.addresses.len() as f64;
+        let is_current_listed = self.addresses.contains(&current);
         let new_probability = if after > before {
             // The list grew: just enough clients move to give the new servers their share.
-            if stays && self.chance.fraction() < before / after {
+            if is_current_listed && self.chance.fraction() < before / after {
                 return false;
             }
             1.0
-        } else if stays {
+        } else if is_current_listed {
             return false;
         } else {
-            let (kept, gone) = (old.len() as f64, before - old.len() as f64);
+            let kept = old.len() as f64;
+            let removed = before - kept;
             let old_probability =
-                if gone > 0.0 { kept * (before - after) / (after * gone) } else { 1.0 };
+                if removed > 0.0 { kept * (before - after) / (after * removed) } else { 1.0 };
             1.0 - old_probability
         };
-        self.moving = Some(Moving { old, new, new_probability });
+        self.moving = Some(RebalancePlan { old, new, new_probability });
         true
     }
 
@@ -245,25 +256,27 @@ impl HostList {
     pub fn take_next(&mut self) -> Option<(SocketAddr, bool)> {
         if let Some(moving) = &mut self.moving {
             let to_new = self.chance.fraction() <= moving.new_probability;
-            let pick = match to_new {
-                true => moving.new.pop().or_else(|| moving.old.pop()),
-                false => moving.old.pop().or_else(|| moving.new.pop()),
+            let pick = if to_new {
+                moving.new.pop().or_else(|| moving.old.pop())
+            } else {
+                moving.old.pop().or_else(|| moving.new.pop())
             };
             match pick {
                 Some(address) => return Some((address, false)),
                 None => self.moving = None,
             }
         }
+
         if self.addresses.is_empty() {
             return None;
         }
-        let around = self.next >= self.addresses.len();
-        if around {
+        let is_new_round = self.next >= self.addresses.len();
+        if is_new_round {
             self.next = 0;
         }
         let address = self.addresses[self.next];
         self.next += 1;
-        Some((address, around))
+        Some((address, is_new_round))
     }
 
     /// Skips one address.
@@ -276,9 +289,9 @@ impl HostList {
     /// Records a successful connection: the next round begins after this address.
     pub fn connected(&mut self, address: SocketAddr) {
         self.moving = None;
-        if let Some(at) = self.addresses.iter().position(|a| *a == address) {
+        if let Some(index) = self.addresses.iter().position(|candidate| *candidate == address) {
             // The server that worked goes last, so that a round tries all others first.
-            self.addresses.rotate_left(at + 1);
+            self.addresses.rotate_left(index + 1);
         }
         self.next = 0;
     }
@@ -290,7 +303,7 @@ mod tests {
 
     fn parsed(text: &str) -> Vec<(String, u16)> {
         let parsed = ConnectString::parse(text).unwrap();
-        parsed.hosts.into_iter().map(|h| (h.host, h.port)).collect()
+        parsed.hosts.into_iter().map(|entry| (entry.host, entry.port)).collect()
     }
 
     fn address(port: u16) -> SocketAddr {
@@ -321,7 +334,7 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_named() {
-        for (text, named) in [
+        for (text, expected) in [
             ("", "names no server"),
             (",,", "names no server"),
             ("/x", "names no server"),
@@ -338,7 +351,7 @@ mod tests {
             ("a:1//x", "empty component"),
         ] {
             let error = ConnectString::parse(text).unwrap_err().to_string();
-            assert!(error.contains(named), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
@@ -348,9 +361,9 @@ mod tests {
         assert!(!hosts.set((1..=4).map(address).collect(), None));
         for round in 0..3 {
             let mut seen: Vec<u16> = Vec::new();
-            for at in 0..4 {
-                let (address, around) = hosts.take_next().unwrap();
-                assert_eq!(around, round > 0 && at == 0);
+            for index in 0..4 {
+                let (address, is_new_round) = hosts.take_next().unwrap();
+                assert_eq!(is_new_round, round > 0 && index == 0);
                 seen.push(address.port());
             }
             seen.sort_unstable();

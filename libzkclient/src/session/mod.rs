@@ -36,6 +36,9 @@ use queue::Pending;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::Proof;
 
+/// The output buffer capacity that an idle session keeps.
+const OUT_BYTES_KEPT: usize = 4096;
+
 /// The data needed to resume a session on another connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
@@ -226,7 +229,7 @@ pub struct Counters {
     pub dials: u64,
 }
 
-struct Auth<T> {
+struct AuthEntry<T> {
     scheme: String,
     auth: Vec<u8>,
     done: Option<T>,
@@ -263,8 +266,10 @@ pub struct Session<T, W> {
     /// The frames of `waiting`, concatenated.
     queued: Vec<u8>,
     /// The number and the bytes of those in `waiting` that were given up, and are never sent.
-    given_up: (usize, usize),
-    auths: Vec<Auth<T>>,
+    canceled_count: usize,
+    /// The number of bytes that the canceled requests still occupy in `queued`.
+    canceled_bytes: usize,
+    auths: Vec<AuthEntry<T>>,
     /// Indices into `auths`, in the order of the packets that have no answer.
     auth_pending: VecDeque<usize>,
     watches: Watches<W>,
@@ -310,7 +315,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             pending: VecDeque::new(),
             waiting: VecDeque::new(),
             queued: Vec::new(),
-            given_up: (0, 0),
+            canceled_count: 0,
+            canceled_bytes: 0,
             auths: Vec::new(),
             auth_pending: VecDeque::new(),
             watches: Watches::default(),
@@ -366,7 +372,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Requests without an answer, sent or not.
     pub fn outstanding(&self) -> usize {
-        self.pending.len() + self.waiting.len() - self.given_up.0
+        self.pending.len() + self.waiting.len() - self.canceled_count
     }
 
     /// The next action to carry out.
@@ -381,8 +387,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Appends all outcomes to `to`. Must be called before the next `on_bytes`, because their
     /// ranges refer to the bytes of the last one.
-    pub fn take_outcomes(&mut self, to: &mut Vec<Outcome<T, W>>) {
-        to.append(&mut self.outcomes);
+    pub fn take_outcomes(&mut self, outcomes: &mut Vec<Outcome<T, W>>) {
+        outcomes.append(&mut self.outcomes);
     }
 
     /// Bytes to be sent.
@@ -427,21 +433,21 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             return Err((error, done));
         }
         self.counters.requests += 1;
-        self.auths.push(Auth { scheme: scheme.to_owned(), auth: auth.to_vec(), done });
+        self.auths.push(AuthEntry { scheme: scheme.to_owned(), auth: auth.to_vec(), done });
         if self.state.is_connected() {
             self.send_auth(now_ms, self.auths.len() - 1);
         }
         Ok(())
     }
 
-    fn send_auth(&mut self, now_ms: u64, at: usize) {
-        let (scheme, auth) = (&self.auths[at].scheme, &self.auths[at].auth);
+    fn send_auth(&mut self, now_ms: u64, index: usize) {
+        let AuthEntry { scheme, auth, .. } = &self.auths[index];
         let bytes = queue::append(&mut self.out, zk_wire::header::xid::AUTH, Op::AUTH, |out| {
             zk_wire::request::encode_auth(out, scheme, auth)
         });
         self.stream_bytes += bytes as u64;
         self.sent_ms = now_ms;
-        self.auth_pending.push_back(at);
+        self.auth_pending.push_back(index);
     }
 
     /// Ends the session. Earlier requests are still answered. When the server has confirmed the
@@ -492,6 +498,3 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 }
-
-/// Bytes of an output buffer that an idle session keeps.
-const OUT_BYTES_KEPT: usize = 4096;

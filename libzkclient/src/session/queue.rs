@@ -38,7 +38,7 @@ pub(super) fn forget_deadline<T, W>(deadlines: &mut BTreeSet<(u64, u64)>, pendin
 }
 
 /// Whether this is closeSession, which is always the last request.
-fn last<T, W>(pending: &Pending<T, W>) -> bool {
+fn is_close<T, W>(pending: &Pending<T, W>) -> bool {
     pending.op == Op::CLOSE_SESSION
 }
 
@@ -49,11 +49,11 @@ pub(super) fn append(
     op: Op,
     body: impl FnOnce(&mut Vec<u8>),
 ) -> usize {
-    let at = frame::begin(out);
+    let start = frame::begin(out);
     RequestHeader { xid, op }.encode(out);
     body(out);
-    frame::end(out, at);
-    out.len() - at
+    frame::end(out, start);
+    out.len() - start
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
@@ -70,6 +70,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if let Err(error) = self.usable().and_then(|()| self.check_limits()) {
             return Err((error, done));
         }
+
         let connected = self.state.is_connected();
         let xid = self.take_xid();
         let buffer = if connected { &mut self.out } else { &mut self.queued };
@@ -88,6 +89,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             done: Some(done),
             watch: extra.watch,
         };
+
         if extra.deadline_ms != u64::MAX {
             self.deadlines.insert((extra.deadline_ms, seq));
         }
@@ -112,7 +114,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.outstanding() >= self.config.pending_max {
             return Err(Error::Busy { limit: "pending_max", max: self.config.pending_max });
         }
-        let bytes = self.out.len() - self.out_at + self.queued.len() - self.given_up.1;
+        let bytes = self.out.len() - self.out_at + self.queued.len() - self.canceled_bytes;
         if bytes >= self.config.queued_bytes_max {
             let max = self.config.queued_bytes_max;
             return Err(Error::Busy { limit: "queued_bytes_max", max });
@@ -156,18 +158,20 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn drop_given_up(&mut self) {
-        let (mut from, mut to) = (0, 0);
+        let mut read_offset = 0;
+        let mut write_offset = 0;
         self.waiting.retain(|pending| {
-            let frame = from..from + pending.bytes as usize;
-            from = frame.end;
+            let frame = read_offset..read_offset + pending.bytes as usize;
+            read_offset = frame.end;
             if pending.done.is_some() {
-                self.queued.copy_within(frame, to);
-                to += pending.bytes as usize;
+                self.queued.copy_within(frame, write_offset);
+                write_offset += pending.bytes as usize;
             }
             pending.done.is_some()
         });
-        self.queued.truncate(to);
-        self.given_up = (0, 0);
+        self.queued.truncate(write_offset);
+        self.canceled_count = 0;
+        self.canceled_bytes = 0;
     }
 
     /// Sends the requests that have waited for a connection.
@@ -189,8 +193,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// After a lost connection, fails the requests that were sent, and with `fail_unsent` the
     /// others too.
     pub(super) fn fail_sent(&mut self, error: impl Fn(bool) -> Error) {
-        let left = (self.out.len() - self.out_at) as u64;
-        let written = self.stream_bytes - left;
+        let unwritten = (self.out.len() - self.out_at) as u64;
+        let written = self.stream_bytes - unwritten;
         let mut unsent = Vec::new();
         let mut bytes = Vec::new();
         for mut pending in std::mem::take(&mut self.pending) {
@@ -198,27 +202,32 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             // Internal requests are created again on the next connection.
             let keep = !sent && !self.config.fail_unsent && pending.seq != 0;
             if keep && pending.done.is_some() {
-                let from = self.out_at + (pending.at - written) as usize;
-                bytes.extend_from_slice(&self.out[from..from + pending.bytes as usize]);
+                let start = self.out_at + (pending.at - written) as usize;
+                bytes.extend_from_slice(&self.out[start..start + pending.bytes as usize]);
                 unsent.push(pending);
             } else if let Some(done) = pending.done.take() {
                 forget_deadline(&mut self.deadlines, &pending);
                 self.outcomes.push(Outcome::Failed { done, error: error(sent) });
             }
         }
+
         if self.config.fail_unsent {
             self.fail_waiting(&error);
         } else if !unsent.is_empty() {
             // They were submitted before the requests that are already waiting.
             bytes.extend_from_slice(&self.queued);
             self.queued = bytes;
-            unsent.into_iter().rev().for_each(|pending| self.waiting.push_front(pending));
+            for pending in unsent.into_iter().rev() {
+                self.waiting.push_front(pending);
+            }
         }
         self.fail_auths(&error);
     }
 
     pub(super) fn fail_waiting(&mut self, error: &impl Fn(bool) -> Error) {
-        (self.queued, self.given_up) = (Vec::new(), (0, 0));
+        self.queued = Vec::new();
+        self.canceled_count = 0;
+        self.canceled_bytes = 0;
         for pending in std::mem::take(&mut self.waiting) {
             forget_deadline(&mut self.deadlines, &pending);
             if let Some(done) = pending.done {
@@ -230,8 +239,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Fails the completions of identities that were sent; the identities are kept.
     pub(super) fn fail_auths(&mut self, error: &impl Fn(bool) -> Error) {
         let sent = std::mem::take(&mut self.auth_pending);
-        for at in sent {
-            if let Some(done) = self.auths[at].done.take() {
+        for index in sent {
+            if let Some(done) = self.auths[index].done.take() {
                 self.outcomes.push(Outcome::Failed { done, error: error(true) });
             }
         }
@@ -262,29 +271,28 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     pub(super) fn give_up(&mut self, seq: u64, error: impl Fn(bool, u64) -> Error) -> bool {
-        if let Ok(at) = self.waiting.binary_search_by_key(&seq, |pending| pending.seq) {
-            let pending = &mut self.waiting[at];
+        if let Ok(index) = self.waiting.binary_search_by_key(&seq, |pending| pending.seq) {
+            let pending = &mut self.waiting[index];
             let Some(done) = pending.done.take() else { return false };
             pending.watch = None;
-            self.given_up = (self.given_up.0 + 1, self.given_up.1 + pending.bytes as usize);
+            self.canceled_count += 1;
+            self.canceled_bytes += pending.bytes as usize;
             forget_deadline(&mut self.deadlines, pending);
             let error = error(false, pending.submitted_ms);
             self.outcomes.push(Outcome::Failed { done, error });
             // Only when they are the larger half, so that each costs about its own bytes.
-            if 2 * self.given_up.1 > self.queued.len() {
+            if 2 * self.canceled_bytes > self.queued.len() {
                 self.drop_given_up();
             }
             return true;
         }
+
         // Internal requests have no ticket and come before all others, except for the close, which
         // comes last.
-        let begin = self.pending.partition_point(|pending| pending.seq < seq && !last(pending));
-        let Some(at) =
-            (begin < self.pending.len() && self.pending[begin].seq == seq).then_some(begin)
-        else {
+        let index = self.pending.partition_point(|pending| pending.seq < seq && !is_close(pending));
+        let Some(pending) = self.pending.get_mut(index).filter(|pending| pending.seq == seq) else {
             return false;
         };
-        let pending = &mut self.pending[at];
         let Some(done) = pending.done.take() else { return false };
         forget_deadline(&mut self.deadlines, pending);
         // A failed call registers no watch, even if its late reply is a success.

@@ -24,32 +24,36 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// before the next call: their ranges refer to `bytes`.
     pub fn on_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
         assert!(self.outcomes.is_empty(), "outcomes of earlier bytes were not taken");
-        let mut at = 0;
+        let mut consumed = 0;
         if !bytes.is_empty() {
             self.heard_ms = now_ms;
         }
         if self.state == State::Associating && self.authenticating.is_none() {
-            let is_long = matches!(frame::cut(bytes, RESPONSE_BYTES_MAX), Cut::TooLong { .. });
-            self.failures.foreign |= is_long;
+            let is_oversized = matches!(frame::cut(bytes, RESPONSE_BYTES_MAX), Cut::TooLong { .. });
+            self.failures.foreign |= is_oversized;
         }
+
         // Stop when the connection is closed: the session dials another server at once.
         while self.state == State::Associating || self.state.is_connected() {
-            let length = match frame::cut(&bytes[at..], self.config.reply_bytes_max) {
-                Cut::Wait { .. } => return at,
+            let length = match frame::cut(&bytes[consumed..], self.config.reply_bytes_max) {
+                Cut::Wait { .. } => return consumed,
                 Cut::Frame { length } => length,
                 Cut::TooLong { length } => {
                     self.distrust(now_ms, Error::Protocol(format!("a frame of {length} bytes")));
                     break;
                 }
             };
-            let (begin, end) = (at + 4, at + 4 + length);
-            let verified = match self.state.is_connected() {
-                true => self.on_frame(bytes, begin, end),
-                false if self.authenticating.is_some() => self.on_token(&bytes[begin..end]),
-                false => self.on_response(now_ms, &bytes[begin..end]),
+            let begin = consumed + 4;
+            let end = begin + length;
+            let result = if self.state.is_connected() {
+                self.on_frame(bytes, begin, end)
+            } else if self.authenticating.is_some() {
+                self.on_token(&bytes[begin..end])
+            } else {
+                self.on_response(now_ms, &bytes[begin..end])
             };
-            at = end;
-            if let Err(error) = verified {
+            consumed = end;
+            if let Err(error) = result {
                 self.distrust(now_ms, error);
             }
         }
@@ -60,9 +64,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn distrust(&mut self, now_ms: u64, error: Error) {
         let is_garbled = matches!(error, Error::Decode(_));
         self.record(if is_garbled { ConnectFailure::Foreign } else { ConnectFailure::Closed });
-        self.hang_up(now_ms, |maybe_executed| match maybe_executed {
-            true => error.clone(),
-            false => Error::ConnectionLoss { maybe_executed },
+        self.hang_up(now_ms, |maybe_executed| {
+            if maybe_executed { error.clone() } else { Error::ConnectionLoss { maybe_executed } }
         });
     }
 
@@ -71,8 +74,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if response.protocol_version == KEEPER_REFUSES {
             return Err(Error::Protocol("it has no leader and refuses sessions".to_owned()));
         }
-        let other = self.has_global_id && response.session_id != self.identity.id;
-        if response.timeout_ms <= 0 || response.session_id == 0 || other {
+        let is_other_session = self.has_global_id && response.session_id != self.identity.id;
+        if response.timeout_ms <= 0 || response.session_id == 0 || is_other_session {
             self.expired(now_ms);
             return Ok(());
         }
@@ -80,13 +83,15 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if read_only && !self.config.read_only {
             return Err(Error::Protocol("a read-only server that was not asked for".to_owned()));
         }
+
         self.identity.id = response.session_id;
         self.identity.password = response.password;
         self.timeout_ms = response.timeout_ms;
         self.has_global_id |= !read_only;
-        match self.config.sasl {
-            true => self.authenticate(read_only),
-            false => self.established(now_ms, read_only),
+        if self.config.sasl {
+            self.authenticate(read_only);
+        } else {
+            self.established(now_ms, read_only);
         }
         Ok(())
     }
@@ -94,16 +99,16 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_frame(&mut self, bytes: &[u8], begin: usize, end: usize) -> Result<()> {
         let mut reader = Reader::new(&bytes[begin..end]);
         let header = ReplyHeader::decode(&mut reader)?;
-        let verified = self.on_reply(header, &mut reader, begin..end);
+        let result = self.on_reply(header, &mut reader, begin..end);
         // The server answers every request in this way and closes, so that another connection would
         // not help. Apache's C client, which does not keep what is unsent, connects all the same.
-        let is_required = header.code == Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
-        if is_required && !self.config.fail_unsent && self.state.is_connected() {
+        let requires_login = header.code == Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
+        if requires_login && !self.config.fail_unsent && self.state.is_connected() {
             self.failures.lacks_login = true;
             self.auth_failed();
             return Ok(());
         }
-        verified
+        result
     }
 
     fn on_reply(
@@ -118,13 +123,15 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             xid::AUTH => return self.on_auth(header, frame),
             _ => {}
         }
+
         let Some(pending) = self.pending.front() else {
             return Err(Error::Protocol(format!("xid {} without a request", header.xid)));
         };
         if pending.xid != header.xid {
-            let (got, due) = (header.xid, pending.xid);
-            return Err(Error::Protocol(format!("xid {got} where {due} was due")));
+            let reason = format!("xid {} where {} was due", header.xid, pending.xid);
+            return Err(Error::Protocol(reason));
         }
+
         let pending = self.pending.pop_front().expect("looked at above");
         forget_deadline(&mut self.deadlines, &pending);
         if header.zxid.0 > 0 {
@@ -138,6 +145,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             // The watches could not be restored. Continuing would silently lose events.
             return Err(Error::Server(header.code));
         }
+
         if let Some(watch) = pending.watch {
             let (wish, path, watcher) = *watch;
             if let Some(kind) = Self::kind_of(wish, header.code) {
@@ -147,7 +155,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if let Some(done) = pending.done {
             self.counters.replies += 1;
             let body = frame.start + ReplyHeader::BYTES..frame.end;
-            let (zxid, code) = (header.zxid, header.code);
+            let ReplyHeader { zxid, code, .. } = header;
             self.outcomes.push(Outcome::Reply { done, zxid, code, body });
         }
         Ok(())
@@ -166,18 +174,18 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn on_auth(&mut self, header: ReplyHeader, frame: std::ops::Range<usize>) -> Result<()> {
-        let Some(at) = self.auth_pending.pop_front() else {
+        let Some(index) = self.auth_pending.pop_front() else {
             return Err(Error::Protocol("an answer to an identity that was not sent".to_owned()));
         };
         if header.code != Code::OK {
-            self.auth_pending.push_front(at);
+            self.auth_pending.push_front(index);
             self.auth_failed();
             return Ok(());
         }
-        if let Some(done) = self.auths[at].done.take() {
+        if let Some(done) = self.auths[index].done.take() {
             self.counters.replies += 1;
             let body = frame.start + ReplyHeader::BYTES..frame.end;
-            let (zxid, code) = (header.zxid, header.code);
+            let ReplyHeader { zxid, code, .. } = header;
             self.outcomes.push(Outcome::Reply { done, zxid, code, body });
         }
         Ok(())

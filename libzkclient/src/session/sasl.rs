@@ -33,10 +33,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// The answer to [`Ask::Token`]. Ignored when the connection has ended since.
     pub fn on_proof(&mut self, now_ms: u64, proof: Proof) {
-        let Some(read_only) = self.authenticating.filter(|_| self.state == State::Associating)
-        else {
+        if self.state != State::Associating {
             return;
-        };
+        }
+        let Some(read_only) = self.authenticating else { return };
+
         match proof {
             Proof::Token(token) => {
                 let xid = self.take_xid();
@@ -64,10 +65,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     pub(super) fn on_token(&mut self, frame: &[u8]) -> Result<()> {
         let mut reader = Reader::new(frame);
         let header = ReplyHeader::decode(&mut reader)?;
-        let due = self.pending.pop_front().map(|pending| pending.xid);
-        if due != Some(header.xid) {
-            let got = header.xid;
-            return Err(Error::Protocol(format!("xid {got} where a token was due ({due:?})")));
+        let expected = self.pending.pop_front().map(|pending| pending.xid);
+        if expected != Some(header.xid) {
+            let actual = header.xid;
+            return Err(Error::Protocol(format!(
+                "xid {actual} where a token was due ({expected:?})"
+            )));
         }
         match header.code {
             Code::OK => {

@@ -7,7 +7,7 @@ use zk_wire::request::{encode_path_watch, encode_set_data};
 use zk_wire::watch::{encode_event, event};
 use zk_wire::{Reader, Writer, frame};
 
-type Test = Session<u32, u32>;
+type TestSession = Session<u32, u32>;
 
 fn address(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
@@ -15,9 +15,9 @@ fn address(port: u16) -> SocketAddr {
 
 fn framed(body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut out = Vec::new();
-    let at = frame::begin(&mut out);
+    let offset = frame::begin(&mut out);
     body(&mut out);
-    frame::end(&mut out, at);
+    frame::end(&mut out, offset);
     out
 }
 
@@ -48,30 +48,31 @@ fn notify(kind: i32, path: &str) -> Vec<u8> {
 }
 
 /// Parses the output: xid and operation of each frame.
-fn sent(session: &mut Test) -> Vec<(i32, Op)> {
+fn sent(session: &mut TestSession) -> Vec<(i32, Op)> {
     let bytes = session.output().to_vec();
     session.sent(bytes.len());
-    let (mut at, mut list) = (0, Vec::new());
-    while at < bytes.len() {
-        let length = u32::from_be_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
-        let header = RequestHeader::decode(&mut Reader::new(&bytes[at + 4..])).unwrap();
-        list.push((header.xid, header.op));
-        at += 4 + length;
+    let mut offset = 0;
+    let mut requests = Vec::new();
+    while offset < bytes.len() {
+        let length = u32::from_be_bytes(bytes[offset..offset + 4].try_into().unwrap()) as usize;
+        let header = RequestHeader::decode(&mut Reader::new(&bytes[offset + 4..])).unwrap();
+        requests.push((header.xid, header.op));
+        offset += 4 + length;
     }
-    list
+    requests
 }
 
-fn asks(session: &mut Test) -> Vec<Ask> {
+fn asks(session: &mut TestSession) -> Vec<Ask> {
     std::iter::from_fn(|| session.next_ask()).collect()
 }
 
-fn outcomes(session: &mut Test) -> Vec<Outcome<u32, u32>> {
+fn outcomes(session: &mut TestSession) -> Vec<Outcome<u32, u32>> {
     let mut list = Vec::new();
     session.take_outcomes(&mut list);
     list
 }
 
-fn opened(config: Config, ports: &[u16]) -> Test {
+fn opened(config: Config, ports: &[u16]) -> TestSession {
     let mut session = Session::new(Config { shuffle: false, ..config });
     session.open();
     assert_eq!(asks(&mut session), [Ask::Resolve]);
@@ -80,7 +81,7 @@ fn opened(config: Config, ports: &[u16]) -> Test {
     session
 }
 
-fn handshake(session: &mut Test, now_ms: u64, id: i64) -> ConnectRequest<'static> {
+fn handshake(session: &mut TestSession, now_ms: u64, id: i64) -> ConnectRequest<'static> {
     session.on_connected(now_ms);
     let bytes = session.output().to_vec().leak();
     session.sent(bytes.len());
@@ -91,15 +92,15 @@ fn handshake(session: &mut Test, now_ms: u64, id: i64) -> ConnectRequest<'static
     request
 }
 
-fn connected(config: Config) -> Test {
+fn connected(config: Config) -> TestSession {
     let mut session = opened(config, &[1]);
     handshake(&mut session, 0, 5);
-    let told = Outcome::State { state: State::Connected, watchers: vec![] };
-    assert_eq!(outcomes(&mut session), [told]);
+    let delivered = Outcome::State { state: State::Connected, watchers: vec![] };
+    assert_eq!(outcomes(&mut session), [delivered]);
     session
 }
 
-fn get(session: &mut Test, now_ms: u64, path: &str, done: u32) -> Ticket {
+fn get(session: &mut TestSession, now_ms: u64, path: &str, done: u32) -> Ticket {
     let watch = Some(Box::new((WatchWish::Data, path.to_owned(), done + 100)));
     let extra = Extra { watch, ..Extra::default() };
     let body = |out: &mut Vec<u8>| encode_path_watch(out, path, true);
@@ -138,10 +139,10 @@ fn pings_go_out_after_a_third_and_silence_ends_the_connection_after_two() {
     assert_eq!(sent(&mut session).len(), 1);
     assert_eq!(session.deadline_ms(), 4000);
     session.on_timer(4000);
-    let told = outcomes(&mut session);
-    assert_eq!(told[0], Outcome::State { state: State::Connecting, watchers: vec![] });
+    let delivered = outcomes(&mut session);
+    assert_eq!(delivered[0], Outcome::State { state: State::Connecting, watchers: vec![] });
     let error = Error::Timeout { waited_ms: 4000, maybe_executed: true };
-    assert_eq!(told[1..], [Outcome::Failed { done: 1, error }]);
+    assert_eq!(delivered[1..], [Outcome::Failed { done: 1, error }]);
     assert_eq!(asks(&mut session)[..2], [Ask::HangUp, Ask::Resolve]);
 }
 
@@ -158,10 +159,10 @@ fn a_lost_connection_tells_fails_what_was_sent_and_keeps_the_rest() {
     session.sent(first + 1);
     session.on_disconnected(2);
     let loss = Error::ConnectionLoss { maybe_executed: true };
-    let told = outcomes(&mut session);
-    assert!(matches!(told[0], Outcome::State { state: State::Connecting, .. }));
+    let delivered = outcomes(&mut session);
+    assert!(matches!(delivered[0], Outcome::State { state: State::Connecting, .. }));
     let failed = |done| Outcome::Failed { done, error: loss.clone() };
-    assert_eq!(told[1..], [failed(1), failed(2)]);
+    assert_eq!(delivered[1..], [failed(1), failed(2)]);
     assert_eq!(asks(&mut session), [Ask::Resolve, Ask::Dial(address(1))]);
     get(&mut session, 3, "/d", 4);
     let request = handshake(&mut session, 4, 5);
@@ -195,11 +196,14 @@ fn identities_watches_and_then_calls_on_every_connection() {
     // The reply to an auth request may overtake other replies.
     let bytes = [reply(xid::AUTH, 0, Code::OK), reply(1, 8, Code::OK)].concat();
     session.on_bytes(2, &bytes);
-    let told = outcomes(&mut session);
-    assert!(matches!(told[..], [Outcome::Reply { done: 9, .. }, Outcome::Reply { done: 1, .. }]));
+    let delivered = outcomes(&mut session);
+    assert!(matches!(
+        delivered[..],
+        [Outcome::Reply { done: 9, .. }, Outcome::Reply { done: 1, .. }]
+    ));
     session.on_disconnected(3);
-    let told = outcomes(&mut session);
-    assert_eq!(told, [Outcome::State { state: State::Connecting, watchers: vec![101] }]);
+    let delivered = outcomes(&mut session);
+    assert_eq!(delivered, [Outcome::State { state: State::Connecting, watchers: vec![101] }]);
     get(&mut session, 3, "/b", 2);
     let request = handshake(&mut session, 4, 5);
     assert_eq!(request.last_zxid_seen, 8);
@@ -214,10 +218,12 @@ fn identities_watches_and_then_calls_on_every_connection() {
         notify(event::DELETED, "/nobody"),
     ];
     session.on_bytes(5, &bytes.concat());
-    let told = outcomes(&mut session);
-    let (watchers, kind, path) = (vec![101], event::DATA_CHANGED, "/a".to_owned());
-    assert_eq!(told[0], Outcome::Event { watchers, kind, state: 3, zxid: 77, path });
-    assert!(matches!(told[1..], [Outcome::Reply { done: 2, .. }]));
+    let delivered = outcomes(&mut session);
+    let watchers = vec![101];
+    let kind = event::DATA_CHANGED;
+    let path = "/a".to_owned();
+    assert_eq!(delivered[0], Outcome::Event { watchers, kind, state: 3, zxid: 77, path });
+    assert!(matches!(delivered[1..], [Outcome::Reply { done: 2, .. }]));
 }
 
 #[test]
@@ -227,10 +233,10 @@ fn an_identity_that_is_refused_is_the_end() {
     session.add_auth(1, "digest", b"bad", Some(9)).unwrap();
     session.on_bytes(2, &reply(xid::AUTH, 0, Code::AUTH_FAILED));
     let failed = |done| Outcome::Failed { done, error: Error::AuthFailed };
-    let told = outcomes(&mut session);
-    assert_eq!(told[0], failed(9));
-    assert!(matches!(told[1], Outcome::State { state: State::AuthFailed, .. }));
-    assert_eq!(told[2..], [failed(1)]);
+    let delivered = outcomes(&mut session);
+    assert_eq!(delivered[0], failed(9));
+    assert!(matches!(delivered[1], Outcome::State { state: State::AuthFailed, .. }));
+    assert_eq!(delivered[2..], [failed(1)]);
     assert_eq!(session.usable(), Err(Error::AuthFailed));
     assert_eq!(session.deadline_ms(), u64::MAX);
 }
@@ -250,10 +256,10 @@ fn an_expired_session_fails_everything_and_is_made_anew_when_asked_for() {
         let bytes = session.output().len();
         session.sent(bytes);
         session.on_bytes(5, &response(0, false));
-        let told = outcomes(&mut session);
-        assert_eq!(told[0], Outcome::State { state: State::Expired, watchers: vec![101] });
+        let delivered = outcomes(&mut session);
+        assert_eq!(delivered[0], Outcome::State { state: State::Expired, watchers: vec![101] });
         let error = Error::SessionExpired;
-        assert_eq!(told[1..], [Outcome::Failed { done: 2, error: error.clone() }]);
+        assert_eq!(delivered[1..], [Outcome::Failed { done: 2, error: error.clone() }]);
         if !recreate {
             assert_eq!(asks(&mut session), [Ask::HangUp]);
             let refused = session.submit(6, Op::SYNC, |_| (), Extra::default(), 3);
@@ -290,9 +296,10 @@ fn a_goodbye_without_an_answer_has_an_end() {
         let mut session = connected(Config::default());
         get(&mut session, 1, "/a", 1);
         session.close(2, 1000, None).unwrap();
-        match by_time {
-            true => session.on_timer(session.deadline_ms()),
-            false => session.on_disconnected(3),
+        if by_time {
+            session.on_timer(session.deadline_ms());
+        } else {
+            session.on_disconnected(3);
         }
         let failed = Outcome::Failed { done: 1, error: Error::Closing };
         assert_eq!(outcomes(&mut session), [failed, Outcome::Closed { done: None }]);
@@ -308,9 +315,9 @@ fn calls_that_are_given_up_are_moved_out_in_bulk_and_never_sent() {
     let mut session = opened(Config::default(), &[1]);
     let tickets: Vec<_> = (1..=100).map(|done| get(&mut session, 0, "/a", done)).collect();
     let bytes = session.queued.len();
-    for (at, ticket) in tickets.iter().enumerate().filter(|(at, _)| at % 10 != 9) {
+    for (index, ticket) in tickets.iter().enumerate().filter(|(index, _)| index % 10 != 9) {
         assert!(session.cancel(*ticket) && !session.cancel(*ticket));
-        assert!(at > 50 || session.queued.len() == bytes, "{at}");
+        assert!(index > 50 || session.queued.len() == bytes, "{index}");
     }
     assert!(session.outstanding() == 10 && session.queued.len() <= bytes / 5);
     assert_eq!(outcomes(&mut session).len(), 90);
@@ -350,20 +357,20 @@ fn deadlines_and_cancellations_end_a_call_once() {
 #[test]
 fn a_call_that_is_over_leaves_no_deadline() {
     let mut session = connected(Config::default());
-    let submit = |session: &mut Test, deadline_ms, done| {
+    let submit = |session: &mut TestSession, deadline_ms, done| {
         let extra = Extra { deadline_ms, watch: None };
         session.submit(1, Op::SYNC, |_| (), extra, done).unwrap()
     };
     // The one that waits longest is answered first, so that its deadline is not the next one.
     submit(&mut session, 900, 1);
     submit(&mut session, 100, 2);
-    let given_up = submit(&mut session, 300, 3);
+    let canceled = submit(&mut session, 300, 3);
     submit(&mut session, 400, 4);
     assert_eq!(session.deadlines.len(), 4);
     session.on_bytes(2, &reply(1, 1, Code::OK));
     outcomes(&mut session);
     assert_eq!(session.deadlines, [(100, 2), (300, 3), (400, 4)].into());
-    session.cancel(given_up);
+    session.cancel(canceled);
     session.on_timer(100);
     outcomes(&mut session);
     assert_eq!(session.deadlines, [(400, 4)].into());
@@ -371,9 +378,9 @@ fn a_call_that_is_over_leaves_no_deadline() {
     session.on_disconnected(101);
     assert!(session.deadlines.is_empty(), "{:?}", session.deadlines);
     // Without a connection they wait for one.
-    let given_up = submit(&mut session, 500, 5);
+    let canceled = submit(&mut session, 500, 5);
     submit(&mut session, 600, 6);
-    session.cancel(given_up);
+    session.cancel(canceled);
     assert_eq!(session.deadlines, [(600, 6)].into());
     session.close(102, 0, None).unwrap();
     assert!(session.deadlines.is_empty(), "{:?}", session.deadlines);
@@ -410,10 +417,13 @@ fn bytes_that_make_no_sense_cost_the_connection() {
         // The bytes after them are not taken for a reply on the next connection.
         let bytes = [bytes, response(0, false)].concat();
         assert_eq!(session.on_bytes(2, &bytes), bytes.len());
-        let told = outcomes(&mut session);
-        assert_eq!((session.state(), told.len()), (State::Connecting, 2));
-        assert!(matches!(told[0], Outcome::State { state: State::Connecting, .. }), "{bytes:?}");
-        assert!(matches!(told[1], Outcome::Failed { done: 1, .. }), "{bytes:?}");
+        let delivered = outcomes(&mut session);
+        assert_eq!((session.state(), delivered.len()), (State::Connecting, 2));
+        assert!(
+            matches!(delivered[0], Outcome::State { state: State::Connecting, .. }),
+            "{bytes:?}"
+        );
+        assert!(matches!(delivered[1], Outcome::Failed { done: 1, .. }), "{bytes:?}");
         assert_eq!(asks(&mut session)[0], Ask::HangUp);
     }
 }
@@ -494,7 +504,7 @@ fn token(xid: i32, code: Code, token: Option<&[u8]>) -> Vec<u8> {
 }
 
 /// A session whose handshake is over, with one request that waits.
-fn authenticating() -> Test {
+fn authenticating() -> TestSession {
     let mut session = opened(Config { sasl: true, ..Config::default() }, &[1]);
     get(&mut session, 0, "/a", 1);
     handshake(&mut session, 0, 5);

@@ -40,12 +40,12 @@ const KINDS: [WatchKind; 5] = [
 const SET_WATCHES_BYTES_MAX: usize = 128 << 10;
 
 /// Paths and their watchers, each list in the order of registration.
-type Table<W> = BTreeMap<String, Vec<W>>;
+type WatchTable<W> = BTreeMap<String, Vec<W>>;
 
 /// All watches of a handle.
 #[derive(Debug)]
 pub struct Watches<W> {
-    tables: [Table<W>; 5],
+    tables: [WatchTable<W>; 5],
 }
 
 impl<W> Default for Watches<W> {
@@ -70,25 +70,26 @@ impl<W: Clone + Eq + Hash> Watches<W> {
     /// Returns the watchers of an event, each once, in the order children, exists, data (that of
     /// Apache's C client), persistent, recursive from the root down. One-time watches are removed.
     pub fn fire(&mut self, kind: i32, path: &str) -> Vec<W> {
-        let once: &[WatchKind] = match kind {
+        let one_time_kinds: &[WatchKind] = match kind {
             event::CREATED | event::DATA_CHANGED => &[WatchKind::Exist, WatchKind::Data],
             event::CHILDREN_CHANGED => &[WatchKind::Children],
             event::DELETED => &[WatchKind::Children, WatchKind::Exist, WatchKind::Data],
             _ => return Vec::new(),
         };
-        let mut watchers = Distinct::default();
-        for kind in once {
+        let mut watchers = DistinctList::default();
+        for kind in one_time_kinds {
             for watcher in self.tables[*kind as usize].remove(path).unwrap_or_default() {
                 watchers.add(watcher);
             }
         }
+
         watchers.add_all(self.tables[WatchKind::Persistent as usize].get(path));
         let recursive = &self.tables[WatchKind::Recursive as usize];
         // A recursive watcher gets an event for each child instead.
         if kind != event::CHILDREN_CHANGED && !recursive.is_empty() {
             watchers.add_all(recursive.get("/"));
-            for (at, _) in path.match_indices('/').skip(1) {
-                watchers.add_all(recursive.get(&path[..at]));
+            for (index, _) in path.match_indices('/').skip(1) {
+                watchers.add_all(recursive.get(&path[..index]));
             }
             if path != "/" {
                 watchers.add_all(recursive.get(path));
@@ -110,17 +111,17 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         let Some(list) = table.get_mut(path) else { return false };
         let before = list.len();
         list.retain(|other| watcher.is_some_and(|watcher| watcher != other));
-        let gone = before != list.len();
+        let was_removed = before != list.len();
         if list.is_empty() {
             table.remove(path);
         }
-        gone
+        was_removed
     }
 
     /// Every watcher once, in the order children, exists, data, persistent, recursive: the order in
     /// which Apache's client notifies them of session events.
     pub fn everyone(&self) -> Vec<W> {
-        let mut watchers = Distinct::default();
+        let mut watchers = DistinctList::default();
         for kind in [
             WatchKind::Children,
             WatchKind::Exist,
@@ -153,44 +154,48 @@ impl<W: Clone + Eq + Hash> Watches<W> {
     /// The requests that restore all watches on a new connection, in pieces that any server
     /// accepts, and whether each needs setWatches2: older servers know the first form only.
     pub fn again(&self, relative_zxid: i64) -> Vec<(SetWatchesRequest<'_>, bool)> {
-        let blank = || SetWatchesRequest {
+        let empty_request = || SetWatchesRequest {
             relative_zxid,
             lists: std::array::from_fn(|_| Some(Vec::new())),
         };
-        let mut pieces = Vec::new();
-        let (mut piece, mut bytes, mut two) = (blank(), 0, false);
-        for (at, kind) in KINDS.iter().enumerate() {
+        let mut requests = Vec::new();
+        let mut request = empty_request();
+        let mut bytes = 0;
+        let mut needs_v2 = false;
+        for (index, kind) in KINDS.iter().enumerate() {
             for path in self.tables[*kind as usize].keys() {
                 if bytes > 0 && bytes + path.len() > SET_WATCHES_BYTES_MAX {
-                    pieces.push((std::mem::replace(&mut piece, blank()), two));
-                    (bytes, two) = (0, false);
+                    requests.push((std::mem::replace(&mut request, empty_request()), needs_v2));
+                    bytes = 0;
+                    needs_v2 = false;
                 }
-                let list = piece.lists[at].as_mut().expect("every list of a blank one is there");
+                let list =
+                    request.lists[index].as_mut().expect("every list of a blank one is there");
                 list.push(Some(Cow::Borrowed(path.as_str())));
                 bytes += path.len() + 4;
-                two |= at >= 3;
+                needs_v2 |= matches!(kind, WatchKind::Persistent | WatchKind::Recursive);
             }
         }
         if bytes > 0 {
-            pieces.push((piece, two));
+            requests.push((request, needs_v2));
         }
-        pieces
+        requests
     }
 }
 
 /// A list without repetitions, in the order of the first appearance.
-struct Distinct<W> {
+struct DistinctList<W> {
     list: Vec<W>,
     seen: HashSet<W>,
 }
 
-impl<W> Default for Distinct<W> {
-    fn default() -> Distinct<W> {
-        Distinct { list: Vec::new(), seen: HashSet::new() }
+impl<W> Default for DistinctList<W> {
+    fn default() -> DistinctList<W> {
+        DistinctList { list: Vec::new(), seen: HashSet::new() }
     }
 }
 
-impl<W: Clone + Eq + Hash> Distinct<W> {
+impl<W: Clone + Eq + Hash> DistinctList<W> {
     fn add(&mut self, watcher: W) {
         // Nearly every event has one watcher: the set is for the others.
         if self.list.is_empty() {
@@ -257,15 +262,15 @@ mod tests {
             watches.add(WatchKind::Children, &format!("/a/path/of/some/length/{number}"), 1);
         }
         watches.add(WatchKind::Recursive, "/r", 1);
-        let pieces = watches.again(7);
-        assert!(pieces.len() > 4);
+        let requests = watches.again(7);
+        assert!(requests.len() > 4);
         let mut paths = 0;
-        for (at, (piece, two)) in pieces.iter().enumerate() {
-            assert_eq!((piece.relative_zxid, *two), (7, at + 1 == pieces.len()));
+        for (index, (request, needs_v2)) in requests.iter().enumerate() {
+            assert_eq!((request.relative_zxid, *needs_v2), (7, index + 1 == requests.len()));
             let mut out = Vec::new();
-            piece.encode(&mut out, *two);
+            request.encode(&mut out, *needs_v2);
             assert!(out.len() < SET_WATCHES_BYTES_MAX + 200, "{}", out.len());
-            paths += piece.lists.iter().flatten().map(Vec::len).sum::<usize>();
+            paths += request.lists.iter().flatten().map(Vec::len).sum::<usize>();
         }
         assert_eq!(paths, 20_001);
         assert!(Watches::<u8>::default().again(1).is_empty());

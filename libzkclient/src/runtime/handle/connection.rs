@@ -42,7 +42,7 @@ impl<K: Kind> Inner<K> {
     /// The connection has failed, or could not be made.
     pub(super) fn fail(&mut self, turn: &Turn<'_>, error: &io::Error) {
         match error.get_ref() {
-            Some(why) => self.note(format!("{}: {why}", self.host)),
+            Some(reason) => self.note(format!("{}: {reason}", self.host)),
             None => log::debug!("session: the connection has failed: {error}"),
         }
         self.hang_up(turn);
@@ -51,15 +51,17 @@ impl<K: Kind> Inner<K> {
 
     /// Records why there is no session. Each reason is logged only once, because attempts follow
     /// each other quickly.
-    pub(super) fn note(&mut self, why: String) {
-        match self.failures.iter().position(|known| *known == why) {
-            Some(at) => drop(self.failures.remove(at)),
-            None => self.to_log.push(why.clone()),
+    pub(super) fn note(&mut self, reason: String) {
+        match self.failures.iter().position(|known| *known == reason) {
+            Some(index) => {
+                self.failures.remove(index);
+            }
+            None => self.to_log.push(reason.clone()),
         }
         if self.failures.len() >= FAILURES_MAX {
             self.failures.pop();
         }
-        self.failures.push(why);
+        self.failures.push(reason);
     }
 
     /// Gives the addresses of the servers to the session.
@@ -74,8 +76,10 @@ impl<K: Kind> Inner<K> {
 
     /// The name or address by which the user knows the server at this address.
     fn host_of(&self, address: SocketAddr) -> String {
-        let known = self.known.iter().find(|server| server.addresses.contains(&address));
-        known.map_or_else(|| address.ip().to_string(), |server| server.host.host.clone())
+        match self.known.iter().find(|server| server.addresses.contains(&address)) {
+            Some(server) => server.host.host.clone(),
+            None => address.ip().to_string(),
+        }
     }
 
     fn connect(
@@ -84,8 +88,8 @@ impl<K: Kind> Inner<K> {
         token: Token,
         address: SocketAddr,
     ) -> io::Result<Transport> {
-        let sealed = self.security.seal(&self.host_of(address))?;
-        let mut transport = Transport::connect(address, sealed)?;
+        let tls = self.security.seal(&self.host_of(address))?;
+        let mut transport = Transport::connect(address, tls)?;
         transport.register(registry, token)?;
         Ok(transport)
     }
@@ -111,9 +115,9 @@ impl<K: Kind> Inner<K> {
     pub(super) fn go_on_probing(&mut self, turn: &Turn<'_>) {
         let Some(probe) = &mut self.probe else { return };
         let mut answer = [0u8; 16];
-        let done = match probe.transport.connected() {
+        let is_writable = match probe.transport.connected() {
             Ok(false) => return,
-            Err(_) => Some(false),
+            Err(_) => false,
             Ok(true) => {
                 if !probe.asked {
                     probe.asked = true;
@@ -121,50 +125,50 @@ impl<K: Kind> Inner<K> {
                     let _ = probe.transport.write(b"isro");
                 }
                 match probe.transport.read(&mut answer) {
-                    Ok(count) => Some(answer[..count].starts_with(b"rw")),
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => None,
-                    Err(_) => Some(false),
+                    Ok(count) => answer[..count].starts_with(b"rw"),
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                    Err(_) => false,
                 }
             }
         };
-        if let Some(writes) = done {
-            let probe = self.probe.take().expect("looked at above");
-            probe.transport.hang_up(turn.registry);
-            self.session.on_probed(turn.now_ms, probe.address, writes);
-        }
+
+        let probe = self.probe.take().expect("the probe was checked above");
+        probe.transport.hang_up(turn.registry);
+        self.session.on_probed(turn.now_ms, probe.address, is_writable);
     }
 
     /// Passes received bytes to the session; returns how many it consumed.
     pub(super) fn take_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
-        let taken = self.session.on_bytes(now_ms, bytes);
+        let consumed = self.session.on_bytes(now_ms, bytes);
         if self.session.is_unproven() {
             self.note(format!("{}: {}", self.host, self.security.refusal()));
         } else if self.session.state().is_connected() && !self.failures.is_empty() {
             self.failures = Vec::new();
         }
-        taken
+        consumed
     }
 
     /// Passes the result of a SASL step to the session.
     pub(super) fn on_step(&mut self, now_ms: u64, stepped: Stepped) {
-        let is_late = stepped.connection != self.connection || self.transport.is_none();
-        if is_late || self.session.state() != State::Associating {
+        let is_stale = stepped.connection != self.connection || self.transport.is_none();
+        if is_stale || self.session.state() != State::Associating {
             return;
         }
+
         self.exchange = Some(stepped.exchange);
         let proof = match stepped.step {
             ClientStep::Continue(token) => Proof::Token(token),
             ClientStep::Done => Proof::Done,
             // The server admits the client without authentication, as Apache's server does when it
             // has no SASL. The server decides what the client may do.
-            ClientStep::Refused(why) if stepped.was_null => {
+            ClientStep::Refused(reason) if stepped.was_null => {
                 if !std::mem::replace(&mut self.logged_no_sasl, true) {
-                    self.to_log.push(format!("{}: going on without SASL: {why}", self.host));
+                    self.to_log.push(format!("{}: going on without SASL: {reason}", self.host));
                 }
                 Proof::Done
             }
-            ClientStep::Refused(why) => {
-                self.note(format!("{}: {why}", self.host));
+            ClientStep::Refused(reason) => {
+                self.note(format!("{}: {reason}", self.host));
                 Proof::Failed
             }
         };
@@ -179,16 +183,22 @@ impl<K: Kind> Handle<K> {
         if inner.session.state().is_connected() {
             return None;
         }
-        if let Some(trouble) = inner.failures.last() {
-            return Some(trouble.clone());
+        if let Some(failure) = inner.failures.last() {
+            return Some(failure.clone());
         }
         if let Err(error) = inner.session.usable() {
             return Some(error.to_string());
         }
+
         let reasons = inner.servers.iter().map(|server| {
             let mut reasons: Vec<String> = Vec::new();
-            for failure in server.addresses.iter().filter_map(|at| inner.session.failure(*at)) {
-                reasons.extend(Some(failure.to_string()).filter(|new| !reasons.contains(new)));
+            for failure in
+                server.addresses.iter().filter_map(|address| inner.session.failure(*address))
+            {
+                let reason = failure.to_string();
+                if !reasons.contains(&reason) {
+                    reasons.push(reason);
+                }
             }
             let reason = match (server.addresses.is_empty(), inner.has_answer) {
                 (true, true) => "unknown host (check the name and the DNS)".to_owned(),
@@ -204,12 +214,13 @@ impl<K: Kind> Handle<K> {
     /// Computes the response to a token of the server: at once, or for Kerberos in a short-lived
     /// thread, because it may contact the KDC.
     pub(super) fn step(&self, turn: &Turn<'_>, inner: &mut Inner<K>, token: Option<Vec<u8>>) {
-        let begun = inner.exchange.take().or_else(|| inner.security.exchange(&inner.host));
-        let Some(mut exchange) = begun else { return };
+        let exchange = inner.exchange.take().or_else(|| inner.security.exchange(&inner.host));
+        let Some(mut exchange) = exchange else { return };
         let connection = inner.connection;
         let is_slow = exchange.is_slow();
         let work = move || {
-            let (was_null, token) = (token.is_none(), token.unwrap_or_default());
+            let was_null = token.is_none();
+            let token = token.unwrap_or_default();
             let step = exchange.step(&token);
             Stepped { connection, exchange, was_null, step }
         };
@@ -217,11 +228,13 @@ impl<K: Kind> Handle<K> {
             inner.on_step(turn.now_ms, work());
             return;
         }
-        let (shared, slot) = (self.shared.clone(), self.slot.load(Ordering::Acquire));
-        let Some(itself) = self.itself.upgrade() else { return };
+
+        let shared = self.shared.clone();
+        let slot = self.slot.load(Ordering::Acquire);
+        let Some(handle) = self.itself.upgrade() else { return };
         let builder = std::thread::Builder::new().name("zkc-sasl".to_owned());
         let spawned = builder.spawn(move || {
-            shared.answer(slot, itself, Why::Token(Box::new(work())));
+            shared.answer(slot, handle, Why::Token(Box::new(work())));
         });
         if let Err(error) = spawned {
             // The connection attempt times out, and the session tries again.

@@ -158,8 +158,8 @@ impl<K: Kind> Handle<K> {
     }
 
     /// Reads the session under the lock.
-    pub fn with<R>(&self, look: impl FnOnce(&Session<K::Done, K::Watcher>) -> R) -> R {
-        look(&self.inner().session)
+    pub fn with<R>(&self, read: impl FnOnce(&Session<K::Done, K::Watcher>) -> R) -> R {
+        read(&self.inner().session)
     }
 
     /// Why there is no session, when TLS or SASL is the reason.
@@ -194,15 +194,16 @@ impl<K: Kind> Handle<K> {
         let now_ms = now_ms();
         let deadline_ms = extra.deadline_ms;
         let mut inner = self.inner();
-        let lone = inner.session.outstanding() == 0 && inner.session.output().is_empty();
+        let was_idle = inner.session.outstanding() == 0 && inner.session.output().is_empty();
         let ticket = inner.session.submit(now_ms, op, body, extra, done)?;
+
         let connected = inner.session.state().is_connected();
         if self.kind.holds_back() {
             // The end of the batch flushes. The reactor flushes too, in case a callback blocks.
             if connected {
                 self.ask_for_turn(&mut inner, false);
             }
-        } else if connected && lone {
+        } else if connected && was_idle {
             inner.write_out();
             if !inner.session.output().is_empty() {
                 self.ask_for_turn(&mut inner, true);
@@ -210,6 +211,7 @@ impl<K: Kind> Handle<K> {
         } else if connected {
             self.ask_for_turn(&mut inner, true);
         }
+
         if deadline_ms < inner.due_ms {
             self.ask_for_turn(&mut inner, true);
         }
@@ -235,20 +237,21 @@ impl<K: Kind> Handle<K> {
         let mut inner = self.inner();
         // A name in both lists that does not resolve now keeps its old addresses.
         for server in servers.iter_mut().filter(|server| server.addresses.is_empty()) {
-            if let Some(same) = inner.servers.iter().find(|old| old.host == server.host) {
-                server.addresses.clone_from(&same.addresses);
+            if let Some(previous) = inner.servers.iter().find(|old| old.host == server.host) {
+                server.addresses.clone_from(&previous.addresses);
             }
         }
-        let known = looked_up || !resolver::has_names(&servers);
+
+        let is_resolved = looked_up || !resolver::has_names(&servers);
         inner.servers = servers;
         inner.has_answer = looked_up;
         // A look-up in flight belongs to the old list.
         inner.look_up += 1;
-        if known && inner.session.state() != State::NotConnected {
+        if is_resolved && inner.session.state() != State::NotConnected {
             inner.give_addresses(now_ms());
         } else {
             // Before the first turn, or while a look-up is in flight.
-            inner.looked_up = known;
+            inner.looked_up = is_resolved;
             inner.session.look_up_again();
         }
         self.ask_for_turn(&mut inner, true);
@@ -279,9 +282,10 @@ impl<K: Kind> Handle<K> {
                 self.deliver(&[], &mut outcomes);
                 continue;
             }
+
             let Some(transport) = &mut inner.transport else { return };
             let read = transport.read(turn.buffer);
-            let is_last = match read {
+            let is_drained = match read {
                 Ok(count) => transport.is_drained(count, turn.buffer.len()),
                 Err(_) => true,
             };
@@ -298,31 +302,33 @@ impl<K: Kind> Handle<K> {
                     return;
                 }
             };
+
             let mut tail = std::mem::take(&mut inner.tail);
             let mut outcomes = Vec::new();
             if tail.is_empty() {
                 let bytes = &turn.buffer[..count];
-                let taken = inner.take_bytes(turn.now_ms, bytes);
-                inner.tail = bytes[taken..].to_vec();
+                let consumed = inner.take_bytes(turn.now_ms, bytes);
+                inner.tail = bytes[consumed..].to_vec();
                 inner.session.take_outcomes(&mut outcomes);
                 drop(inner);
                 self.deliver(bytes, &mut outcomes);
             } else {
                 tail.extend_from_slice(&turn.buffer[..count]);
-                let taken = inner.take_bytes(turn.now_ms, &tail);
+                let consumed = inner.take_bytes(turn.now_ms, &tail);
                 inner.session.take_outcomes(&mut outcomes);
-                if taken == 0 {
+                if consumed == 0 {
                     inner.tail = tail;
                     drop(inner);
                     self.deliver(&[], &mut outcomes);
                 } else {
-                    inner.tail = tail[taken..].to_vec();
+                    inner.tail = tail[consumed..].to_vec();
                     drop(inner);
                     self.deliver(&tail, &mut outcomes);
                 }
             }
+
             // Later bytes trigger a new event.
-            if is_last && !closed {
+            if is_drained && !closed {
                 return;
             }
         }
@@ -342,6 +348,7 @@ impl<K: Kind> Handle<K> {
             inner.dirty = false;
             self.carry_out(turn, &mut inner);
             inner.write_out();
+
             let to_log = std::mem::take(&mut inner.to_log);
             let has_hung_up = std::mem::take(&mut inner.has_hung_up);
             let mut outcomes = Vec::new();
@@ -356,8 +363,11 @@ impl<K: Kind> Handle<K> {
                 inner.due_ms = inner.session.deadline_ms();
                 return Some(inner.due_ms);
             }
+
             drop(inner);
-            to_log.iter().for_each(|why| self.kind.note(why));
+            for message in &to_log {
+                self.kind.note(message);
+            }
             self.deliver(&[], &mut outcomes);
             if has_hung_up {
                 self.kind.on_hang_up();
@@ -389,12 +399,14 @@ impl<K: Kind> Handle<K> {
             inner.give_addresses(turn.now_ms);
             return;
         }
-        let (shared, slot) = (self.shared.clone(), self.slot.load(Ordering::Acquire));
-        let Some(itself) = self.itself.upgrade() else { return };
+
+        let shared = self.shared.clone();
+        let slot = self.slot.load(Ordering::Acquire);
+        let Some(handle) = self.itself.upgrade() else { return };
         inner.look_up += 1;
-        let look_up = inner.look_up;
+        let lookup_id = inner.look_up;
         resolver::look_up_aside(inner.servers.clone(), move |servers| {
-            shared.answer(slot, itself, Why::Servers(look_up, servers));
+            shared.answer(slot, handle, Why::Servers(lookup_id, servers));
         });
     }
 }
@@ -410,6 +422,7 @@ impl<K: Kind> Task for Handle<K> {
         if !matches!(why, Why::Start) {
             self.carry_out(turn, &mut self.inner());
         }
+
         match why {
             // A handle may have been closed before its first turn.
             Why::Start => {
@@ -443,9 +456,9 @@ impl<K: Kind> Task for Handle<K> {
                     inner.session.on_timer(turn.now_ms);
                 }
             }
-            Why::Servers(look_up, servers) => {
+            Why::Servers(lookup_id, servers) => {
                 let mut inner = self.inner();
-                if look_up == inner.look_up {
+                if lookup_id == inner.look_up {
                     inner.servers = servers;
                     inner.has_answer = true;
                     inner.give_addresses(turn.now_ms);
