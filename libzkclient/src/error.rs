@@ -1,20 +1,21 @@
-//! What can go wrong between a caller and a server.
+//! Defines the errors that the client library returns.
 //!
-//! Each error has a ZooKeeper error code ([`Error::code`]), as users of Apache's client expect, and
-//! a text that names the value and the remedy.
+//! Each error maps to a ZooKeeper error code ([`Error::code`]), as users of ZooKeeper's clients
+//! expect. Its message names the offending value and suggests a fix where possible.
 
 use zk_wire::{Code, DecodeError};
 
 /// The result type of this library.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Numbers that `zk_wire::Code` does not have, because no server sends them.
+/// Client-side error codes, which `zk_wire::Code` omits because no server sends them.
 pub mod local {
     use zk_wire::Code;
 
-    /// `ZCLOSING`: the handle is closed or being closed.
+    /// `ZCLOSING`, which means that the handle is closed or is being closed.
     pub const CLOSING: Code = Code(-116);
-    /// `ZAPIERROR`: a call that this thread or process may not make; Apache's client never uses it.
+    /// `ZAPIERROR`, which means that the call is not allowed in this thread or process. ZooKeeper's
+    /// C client never returns this code.
     pub const API_ERROR: Code = Code(-100);
 }
 
@@ -25,7 +26,7 @@ pub(crate) const UNREAD_EVENTS: &str = "unread_events";
 pub(crate) const LOGIN_REQUIRED: &str = "the server requires a login; connect with a SASL user and \
     password, with Kerberos, or with another scheme in the server's enforce.auth.schemes";
 
-/// Why a call did not do what was asked.
+/// An error from a client operation.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -40,75 +41,76 @@ pub(crate) const LOGIN_REQUIRED: &str = "the server requires a login; connect wi
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// The server answered with an error number; the connection stays open.
+    /// The server replied with an error code. The connection stays open.
     Server(Code),
-    /// The session has expired: its ephemerals and watches are gone.
+    /// The session has expired, and its ephemeral znodes and watches have been removed.
     SessionExpired,
-    /// The server refused an identity, or requires a login that the client did not provide. The
-    /// session cannot be used any more.
+    /// The server rejected the client's credentials, or requires a login that the client did not
+    /// provide. The session can no longer be used.
     AuthFailed,
     /// No session was established because TLS or SASL failed, or because no server was reached.
     NoSession {
-        /// The error code: a timeout or a refused identity.
+        /// The underlying error code, which indicates a timeout or an authentication failure.
         code: Code,
-        /// The server, the cause and the remedy.
+        /// A message that names the server and the cause, and suggests a fix.
         why: String,
     },
-    /// The connection ended before the answer came; the session may still be alive.
+    /// The connection was lost before the reply arrived. The session may still be alive.
     ConnectionLoss {
-        /// False when the request had not been sent, so that it was certainly not executed.
+        /// Whether the server may have executed the request. This is false if it was never sent.
         maybe_executed: bool,
     },
-    /// No answer came in time.
+    /// No reply arrived before the timeout.
     Timeout {
         /// How long the caller waited, in ms.
         waited_ms: u64,
-        /// False when the request had not been sent, so that it was and will not be executed.
+        /// Whether the server may execute the request. If this is false, the request was not sent
+        /// and never will be.
         maybe_executed: bool,
     },
-    /// The caller cancelled the call.
+    /// The caller canceled the call.
     Cancelled {
-        /// As in [`Error::Timeout`].
+        /// Whether the server may execute the request despite the cancellation.
         maybe_executed: bool,
     },
-    /// The handle is closed, or was closed before the answer came.
+    /// The client is closed, or was closed before the reply arrived.
     Closing,
-    /// Too many requests or bytes are waiting for their answers.
+    /// A limit on outstanding requests, unsent bytes or unread events was reached.
     Busy {
-        /// Which limit: `pending_max` or `queued_bytes_max` of the settings, or `unread_events` of
-        /// an [`Events`](crate::Events).
+        /// The name of the limit. This is `pending_max` or `queued_bytes_max` from the settings, or
+        /// `unread_events` for an [`Events`](crate::Events) stream.
         limit: &'static str,
-        /// Its value.
+        /// The value of the limit.
         max: usize,
     },
-    /// An invalid argument, found without asking the server.
+    /// The client library rejected an argument or setting.
     BadArgument {
-        /// Its name.
+        /// The name of the argument or setting.
         name: &'static str,
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
-    /// A blocking call inside a callback: it would hold up all other callbacks.
+    /// A blocking call was made inside a callback, where it would stall all other callbacks.
     InCallback,
-    /// A call in a process that was forked after the handle was opened.
+    /// The client was used in a child process that was forked after the client was opened.
     Forked,
-    /// A reply that does not match the request; the connection is closed.
+    /// A reply did not match its request. The client closes the connection.
     Protocol(String),
-    /// A record in a reply does not decode; the connection is closed.
+    /// A reply could not be decoded.
     Decode(DecodeError),
-    /// A system call failed: for a socket, a thread or the resolver.
+    /// A system call for a socket, a thread or the resolver failed.
     Io {
-        /// What was being done.
+        /// A description of the operation that failed.
         doing: &'static str,
         /// The operating system's message.
         why: String,
-        /// The errno(3); 0 if there is none.
+        /// The `errno` value, or 0 if there is none.
         errno: i32,
     },
 }
 
 impl Error {
-    /// The ZooKeeper error code; never `Code::OK`.
+    /// Returns the corresponding ZooKeeper error code, which is never `Code::OK`.
     pub fn code(&self) -> Code {
         match self {
             Error::Server(code) => *code,
@@ -127,7 +129,7 @@ impl Error {
         }
     }
 
-    /// The server's error code, if the error is the server's reply.
+    /// Returns the error code if this error came from a server reply.
     pub fn of_server(&self) -> Option<Code> {
         match self {
             Error::Server(code) => Some(*code),
@@ -135,8 +137,10 @@ impl Error {
         }
     }
 
-    /// Whether the request may have been executed although it failed: true for every loss, timeout
-    /// and close after the request was sent.
+    /// Returns whether the server may have executed the request despite this error.
+    ///
+    /// This is true whenever a connection loss, timeout or close occurred after the request was
+    /// sent.
     pub fn maybe_executed(&self) -> bool {
         match self {
             Error::ConnectionLoss { maybe_executed }
@@ -148,12 +152,12 @@ impl Error {
         }
     }
 
-    /// An argument that is wrong.
+    /// Creates an [`Error::BadArgument`] for the named argument.
     pub fn argument(name: &'static str, why: impl ToString) -> Error {
         Error::BadArgument { name, why: why.to_string() }
     }
 
-    /// A failure of the operating system.
+    /// Creates an [`Error::Io`] from an operating system error.
     pub fn io(doing: &'static str, error: &std::io::Error) -> Error {
         Error::Io { doing, why: error.to_string(), errno: error.raw_os_error().unwrap_or(0) }
     }
@@ -165,7 +169,8 @@ impl std::fmt::Display for Error {
             if *maybe_executed { "it may have been executed" } else { "it was not sent" }
         };
         match self {
-            // zk-agent sends this code only for such a request; Apache's server disconnects instead.
+            // zk-agent sends this code only for an oversized request. ZooKeeper disconnects
+            // instead.
             Error::Server(code @ Code::CONNECTION_LOSS) => write!(
                 f,
                 "the server answered {code}: the request is larger than it accepts \

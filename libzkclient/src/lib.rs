@@ -1,4 +1,4 @@
-//! A client for ZooKeeper and compatible servers, blocking or `async`.
+//! A blocking and `async` client for ZooKeeper and compatible servers.
 //!
 //! ```
 //! # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -31,13 +31,14 @@
 //! | handle failures | [`Error`], [`Code`] |
 //! | use callbacks, or an event loop without threads | [`Client::start`], [`calls`], [`Driver`] |
 //!
-//! A client reconnects by itself and keeps its session and its watches. Any thread may use it, and
-//! clones share the session. The library logs through the crate `log`.
+//! A client reconnects automatically and keeps its session and watches. It is thread-safe, and
+//! clones share the session. The library logs through the `log` crate.
 #![deny(missing_docs)]
 #![deny(unsafe_code)]
 
-// `Client` is the Rust API. The C API (`ffi`) is built on it; the drop-in for Apache's C client
-// (`compat`) uses `handle` directly. The path of a call from C to the socket and back:
+// `Client` is the Rust API, and the C API (`ffi`) is built on it. The drop-in replacement for
+// ZooKeeper's C client (`compat`) uses `handle` directly. A call from C takes this path to the
+// socket and back:
 //
 // caller -> ffi -----------> calls, client -> handle -> session -----> transport -> socket
 //           checks, copies,  encoding,        lock      xid, frame     written by the caller if
@@ -47,11 +48,11 @@
 //             one lane    decodes   matches replies      reads     polls
 //             per handle            first in, first out
 //
-// A blocking call skips `dispatch`: the reactor's thread wakes the caller. `session` is the
-// protocol without sockets or clocks. One `reactor` serves many handles, on a thread of the
-// library (`worker`) or in the caller's own loop (`driver`).
+// Blocking calls bypass `dispatch`, because the reactor thread wakes the caller directly. `session`
+// implements the protocol without sockets or clocks. One `reactor` serves many handles, either on a
+// library thread (`worker`) or in the caller's own event loop (`driver`).
 //
-// A module uses only those declared above it.
+// A module may use only the modules that are declared above it.
 
 #[doc(hidden)]
 pub mod error;
@@ -72,7 +73,7 @@ pub mod compat;
 #[doc(inline)]
 pub use api::{calls, multi, recipes};
 
-// These modules are public for tools and tests. The types that a program needs follow below.
+// These modules are public only for tools and tests. Applications should use the re-exports below.
 #[doc(hidden)]
 pub use api::{call, client, driver};
 #[doc(hidden)]

@@ -1,44 +1,44 @@
-//! The states of a session, and the events for watchers.
+//! Defines the session states and the events that watchers receive.
 
 use zk_wire::watch::event;
 
-/// The state of a session. The numbers are those of Apache's C client.
+/// The state of a session. The numeric values match ZooKeeper's C client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(i32)]
 pub enum State {
-    /// Opened, and no server was tried yet.
+    /// The client has been opened, but has not tried to connect yet.
     NotConnected = 999,
-    /// Between two attempts to connect.
+    /// The client is waiting between two connection attempts.
     Disconnected = 0,
-    /// A connection is being made.
+    /// The client is connecting to a server.
     Connecting = 1,
-    /// Connected, but the server has not confirmed the session yet.
+    /// The connection is open, but the server has not confirmed the session yet.
     Associating = 2,
     /// The session is established.
     Connected = 3,
-    /// Connected to a server that has lost its quorum: it answers reads.
+    /// The client is connected to a server that has lost its quorum and only serves reads.
     ReadOnly = 5,
-    /// The server has ended the session: ephemerals and watches are gone. Final, unless `recreate`
-    /// is set.
+    /// The session has expired, and its ephemeral znodes and watches have been removed. This state
+    /// is final unless `recreate` is set.
     Expired = -112,
-    /// The server refused an identity. Final.
+    /// Authentication failed. This state is final.
     AuthFailed = -113,
-    /// Closed by its user. Final.
+    /// The application closed the session. This state is final.
     Closed = -116,
 }
 
 impl State {
-    /// Whether requests are sent in this state.
+    /// Returns whether requests can be sent in this state.
     pub fn is_connected(self) -> bool {
         matches!(self, State::Connected | State::ReadOnly)
     }
 
-    /// Whether no other state can follow.
+    /// Returns whether the session has ended.
     pub fn is_final(self) -> bool {
         matches!(self, State::Expired | State::AuthFailed | State::Closed)
     }
 
-    /// The name for logs.
+    /// Returns the name of the state as it appears in log messages.
     pub fn name(self) -> &'static str {
         match self {
             State::NotConnected => "not connected",
@@ -60,21 +60,21 @@ impl std::fmt::Display for State {
     }
 }
 
-/// What happened to a znode that was watched, or to the session.
+/// A notification about a watched znode or about the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchEvent {
     /// A znode has changed.
     Node {
-        /// What happened, as the protocol's number; [`WatchEvent::kind`] returns an enum.
+        /// The protocol's event type code. Use [`WatchEvent::kind`] to get it as an enum.
         kind: i32,
         /// The path, without the chroot.
         path: String,
-        /// The zxid of the change; -1 if the server sends none, as for events that were missed
-        /// while disconnected.
+        /// The zxid of the change, or -1 if the server did not send one. For example, events that
+        /// were missed while disconnected have no zxid.
         zxid: i64,
     },
-    /// The session's state has changed. No events arrive while it is disconnected; missed ones
-    /// arrive after it reconnects.
+    /// The session state has changed. No znode events arrive while the client is disconnected.
+    /// One-time watches report missed changes after it reconnects.
     Session(State),
 }
 
@@ -88,17 +88,17 @@ pub enum EventKind {
     Deleted,
     /// The znode's data was set.
     DataChanged,
-    /// A child of the znode was created or deleted. A recursive watch gets an event of the child
-    /// instead.
+    /// A child of the znode was created or deleted. A recursive watch receives an event for the
+    /// child instead.
     ChildrenChanged,
-    /// The session has this state now.
+    /// The session has entered this state.
     Session(State),
-    /// A number that the protocol does not define; the library delivers no such event.
+    /// An event type that the protocol does not define. The library never delivers such an event.
     Unknown(i32),
 }
 
 impl WatchEvent {
-    /// What has happened.
+    /// Returns the kind of this event.
     pub fn kind(&self) -> EventKind {
         match self {
             WatchEvent::Node { kind: event::CREATED, .. } => EventKind::Created,
@@ -110,7 +110,7 @@ impl WatchEvent {
         }
     }
 
-    /// The znode, without the chroot; `None` for an event of the session.
+    /// Returns the znode's path without the chroot, or `None` for a session event.
     pub fn path(&self) -> Option<&str> {
         match self {
             WatchEvent::Node { path, .. } => Some(path),

@@ -1,10 +1,12 @@
-//! Threads that run callbacks, so that a callback may call the library without delaying any I/O.
+//! Runs callbacks on dedicated threads, so that they can call the library without delaying I/O.
 //!
-//! Each handle has a lane; the jobs of a lane run one at a time and in order. One thread serves all
-//! lanes. Where callbacks may block (the drop-in allows it, as Apache's client does), another
-//! thread is started when a lane has waited for a while: the callbacks of two handles may then wait
-//! for each other. While callbacks block threads, one more thread stays for all other lanes. A
-//! thread without work ends if another one is already idle.
+//! Each handle has a *lane*, a queue whose jobs run one at a time and in order. Normally, a single
+//! thread serves all lanes.
+//!
+//! The drop-in library allows callbacks to block, as ZooKeeper's C client does. If a lane waits too
+//! long, another thread is started, so the callbacks of two handles can safely wait for each other.
+//! While callbacks are blocked, one spare thread remains for the other lanes. A thread without work
+//! exits if another thread is already idle.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -19,38 +21,38 @@ use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 /// A unit of work on a lane.
 pub type Job = Box<dyn FnOnce() + Send>;
 
-/// Stack of a thread that runs callbacks, in bytes: what a pthread has by default, because C
-/// callbacks put large arrays there. Reserved, not used, until a callback needs it.
+/// The stack size of a callback thread. It matches the pthread default, because C callbacks may put
+/// large arrays on the stack. The memory is only committed when it is used.
 const STACK_BYTES: usize = 8 << 20;
 
-/// How long a lane waits for a thread before another is started, in ms; also the shortest time
-/// between two such starts.
+/// How long a lane waits before an extra thread is started. This is also the minimum interval
+/// between two thread starts.
 const STALL_MS: u64 = 20;
 
-/// Most callback threads.
+/// The maximum number of callback threads.
 const THREADS_MAX: usize = 256;
 
 thread_local! {
     static CURRENT_LANE: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Whether this thread is running a callback.
+/// Returns whether the current thread is running a callback.
 pub fn in_callback() -> bool {
     CURRENT_LANE.get() != 0
 }
 
-/// Runs callbacks in the caller's thread; [`in_callback`] is true meanwhile.
+/// Runs callbacks on the current thread. [`in_callback`] returns true while they run.
 pub fn inline(run: impl FnOnce()) {
     let previous = CURRENT_LANE.replace(usize::MAX);
     run();
     CURRENT_LANE.set(previous);
 }
 
-/// All lanes and their threads.
+/// The thread pool that runs the jobs of all lanes.
 pub struct Dispatch {
     state: Mutex<DispatchState>,
     wake: Condvar,
-    /// Lanes with queued or running jobs.
+    /// The number of lanes with queued or running jobs.
     busy: AtomicUsize,
 }
 
@@ -60,16 +62,16 @@ struct DispatchState {
     threads: Vec<JoinHandle<()>>,
     running: usize,
     idle: usize,
-    /// Whether the newest thread has not begun to run yet. That takes a while on a busy machine,
-    /// and starting another would not help.
+    /// Whether the newest thread has been spawned but is not running yet. This can take a while on
+    /// a busy machine, where spawning another thread would not help.
     starting: bool,
-    /// When the newest thread was started or has begun, in ms.
+    /// The time at which the newest thread was spawned or began to run.
     started_ms: u64,
     stop: bool,
 }
 
 impl DispatchState {
-    /// Whether a lane waits because callbacks block all threads.
+    /// Returns whether a lane is stalled because callbacks are blocking all threads.
     fn wants_relief(&self, now_ms: u64) -> bool {
         let Some((_, since_ms)) = self.ready.front() else { return false };
         let is_overdue = now_ms >= self.started_ms.max(*since_ms) + STALL_MS;
@@ -77,7 +79,7 @@ impl DispatchState {
     }
 }
 
-/// The callbacks of one handle.
+/// The callback queue of one handle.
 pub struct Lane {
     number: usize,
     dispatch: Arc<Dispatch>,
@@ -92,12 +94,12 @@ struct JobQueue {
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code of ours panics while it holds one of these; callbacks run without any.
+    // Callbacks run without these locks, and the dispatcher does not panic while holding them.
     mutex.lock().expect("a lock of the dispatcher is never poisoned")
 }
 
 impl Dispatch {
-    /// A dispatcher without threads: the first job starts one.
+    /// Creates a dispatcher. Its first thread starts when the first job is queued.
     pub fn new() -> Arc<Dispatch> {
         Arc::new(Dispatch {
             state: Mutex::default(),
@@ -106,14 +108,14 @@ impl Dispatch {
         })
     }
 
-    /// A lane for another handle.
+    /// Creates a lane for a new handle.
     pub fn lane(self: &Arc<Dispatch>) -> Arc<Lane> {
         static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(1);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         Arc::new(Lane { number, dispatch: self.clone(), jobs: Mutex::default() })
     }
 
-    /// Whether any callback is running or due.
+    /// Returns whether any callback is running or queued.
     pub fn is_busy(&self) -> bool {
         self.busy.load(Ordering::Relaxed) > 0
     }
@@ -138,7 +140,7 @@ impl Dispatch {
                 state.threads.retain(|thread| !thread.is_finished());
                 state.threads.push(thread);
             }
-            // The next `relieve` tries again; the jobs stay queued.
+            // The jobs stay queued, and the next call to `relieve` tries again.
             Err(error) => log::error!("callbacks: cannot start a thread, trying again: {error}"),
         }
     }
@@ -181,7 +183,7 @@ impl Dispatch {
         }
     }
 
-    /// Ends the threads once no job is left, and waits for that unless the caller is one of them.
+    /// Stops the threads once all jobs have run. Outside a callback, this waits for them to exit.
     pub fn stop(&self) {
         let threads = {
             let mut state = locked(&self.state);
@@ -190,7 +192,7 @@ impl Dispatch {
         };
         self.wake.notify_all();
 
-        // A callback of the last handle may call this; its thread then ends by itself.
+        // A callback of the last handle may call this, and a thread cannot join itself.
         if in_callback() {
             return;
         }
@@ -212,12 +214,12 @@ impl Lane {
         }
     }
 
-    /// Whether no job of this lane is due or running.
+    /// Returns whether this lane has no queued or running jobs.
     pub fn is_idle(&self) -> bool {
         !locked(&self.jobs).scheduled
     }
 
-    /// Whether this thread runs a callback of this lane.
+    /// Returns whether the current thread is running a callback of this lane.
     pub fn is_current(&self) -> bool {
         CURRENT_LANE.get() == self.number
     }
@@ -278,8 +280,7 @@ mod tests {
         }
     }
 
-    /// While one callback blocks, the callbacks of all other handles wait for a new thread only
-    /// once.
+    /// While one callback is blocked, the other handles wait for an extra thread only once.
     #[test]
     fn a_second_thread_stays_while_the_first_is_held_up() {
         let dispatch = Dispatch::new();
@@ -297,7 +298,7 @@ mod tests {
             other.push(Box::new(move || sender.send(number).unwrap()));
             match number {
                 1 => assert_eq!(recv_while_relieving(&dispatch, &receiver), 1),
-                // No more `relieve`: this arrives only if the second thread has stayed.
+                // Without `relieve`, this arrives only if the second thread is still running.
                 number => assert_eq!(receiver.recv_timeout(LIMIT).unwrap(), number),
             }
         }
@@ -312,8 +313,8 @@ mod tests {
         dispatch.stop();
     }
 
-    /// On a busy machine a new thread does not begin at once: the next `relieve` must not start
-    /// another.
+    /// A new thread may be slow to start on a busy machine. `relieve` must not spawn another thread
+    /// in the meantime.
     #[test]
     fn a_thread_that_has_not_begun_is_waited_for() {
         let lane = Dispatch::new().lane();
@@ -321,7 +322,7 @@ mod tests {
         let mut state =
             DispatchState { ready, running: 2, starting: true, ..DispatchState::default() };
         assert!(!state.wants_relief(STALL_MS * 100));
-        // It has begun and is blocked too.
+        // The new thread is now running, and is blocked too.
         state.starting = false;
         state.started_ms = STALL_MS * 100;
         assert!(!state.wants_relief(STALL_MS * 101 - 1));
@@ -330,8 +331,8 @@ mod tests {
         assert!(!state.wants_relief(STALL_MS * 101));
     }
 
-    /// The callback of one handle waits for that of another: Apache's client has a thread for each
-    /// and permits it.
+    /// One handle's callback waits for another handle's callback. ZooKeeper's C client allows this,
+    /// because it has a thread per handle.
     #[test]
     fn lanes_may_wait_for_each_other() {
         let dispatch = Dispatch::new();

@@ -1,4 +1,4 @@
-//! Runs sessions: their sockets, timers and threads.
+//! Provides the sockets, timers and threads that drive sessions.
 
 pub mod clock;
 pub mod sync;

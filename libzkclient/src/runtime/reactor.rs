@@ -1,8 +1,8 @@
-//! The I/O of any number of handles: one poll, one set of timers.
+//! Multiplexes the I/O and timers of any number of handles over a single poller.
 //!
-//! A reactor is driven by a thread of its own ([`crate::runtime::worker`]) or by the caller's event loop
-//! ([`Reactor::turn`] with the pollable descriptor [`Reactor::fd`]). It knows handles only as
-//! [`Task`]s and blocks only in its poll.
+//! A reactor is driven either by a dedicated thread ([`crate::runtime::worker`]) or by the caller's
+//! event loop, which polls [`Reactor::fd`] and calls [`Reactor::turn`]. It sees handles only as
+//! [`Task`]s, and blocks only while polling.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,65 +20,65 @@ use crate::runtime::resolver::Server;
 use crate::runtime::security::Exchange;
 use crate::runtime::sync::{Mutex, MutexGuard};
 
-/// Bytes of the buffer that all handles read into, one after the other.
+/// The size of the read buffer that all handles share.
 const READ_BYTES: usize = 256 << 10;
 
-/// Most events per poll.
+/// The maximum number of events returned by one poll.
 const EVENTS_MAX: usize = 1024;
 
-/// Token of the waker; those of handles begin above it.
+/// The waker's token. Tokens for handles start at 1.
 const WAKER: Token = Token(0);
 
-/// Why a task is run.
+/// The reason for running a task.
 #[derive(Debug)]
 pub enum Why {
-    /// It is new.
+    /// The task was just added to the reactor.
     Start,
-    /// Its connection may be readable or writable.
+    /// The task's connection may be readable or writable.
     Ready {
-        /// Readable, or at end of stream.
+        /// Whether the connection is readable or has reached the end of the stream.
         readable: bool,
-        /// End of stream, or an error.
+        /// Whether the connection has reached the end of the stream or has an error.
         closed: bool,
     },
-    /// Its `isro` probe of another server has an event.
+    /// The connection for the task's `isro` probe is ready.
     Probe,
-    /// Another thread has given it work.
+    /// Another thread has queued work for the task.
     Dirty,
-    /// Its deadline has come.
+    /// The task's deadline has been reached.
     Timer,
-    /// Names were looked up: the number of the look-up, and its result.
+    /// The DNS lookup with this ID has finished and returned these servers.
     Servers(u64, Vec<Server>),
-    /// A slow step of SASL was done.
+    /// A SASL step has finished on a background thread.
     Token(Box<Stepped>),
 }
 
-/// A step of SASL that another thread has done.
+/// The result of one step of a SASL exchange.
 #[derive(Debug)]
 pub struct Stepped {
-    /// The number of the connection that it is for.
+    /// The ID of the connection that the step belongs to.
     pub connection: u64,
-    /// The exchange, for the next step.
+    /// The state of the exchange, which is needed for the next step.
     pub exchange: Exchange,
-    /// Whether the step answered a null token of the server.
+    /// Whether the server's token for this step was null.
     pub was_null: bool,
-    /// What the client does next.
+    /// The client's next action.
     pub step: ClientStep,
 }
 
 /// The resources that a task may use while it runs.
 pub struct Turn<'a> {
-    /// For the connections of the task.
+    /// The registry for the task's sockets.
     pub registry: &'a Registry,
-    /// The token of its connection; the next one is that of its probe.
+    /// The token for the task's connection. Its probe uses the following token.
     pub token: Token,
-    /// Where bytes are read into; nothing in it outlives the turn.
+    /// The shared read buffer, whose contents are only valid during this turn.
     pub buffer: &'a mut [u8],
-    /// The time.
+    /// The current monotonic time in milliseconds.
     pub now_ms: u64,
 }
 
-/// A handle, as the reactor sees it.
+/// The interface through which the reactor drives a handle.
 pub trait Task: Send + Sync {
     /// Records the task's slot in the reactor.
     fn placed(&self, slot: usize);
@@ -92,17 +92,17 @@ pub trait Task: Send + Sync {
 struct ReactorInbox {
     new: Vec<Arc<dyn Task>>,
     dirty: Vec<usize>,
-    /// Results of helper threads, for tasks.
+    /// Results from background threads, each with the slot and task that it belongs to.
     answers: Vec<(usize, Arc<dyn Task>, Why)>,
     stop: bool,
-    /// The reactor was dropped; the inbox is no longer read.
+    /// Whether the reactor was dropped, so that the inbox is no longer read.
     is_over: bool,
 }
 
-/// The interface of a reactor for other threads.
+/// The part of a reactor that other threads use to send it work.
 pub struct Shared {
     waker: Waker,
-    /// Whether a wake is under way, so that another would be wasted.
+    /// Whether a wakeup is already pending, which makes another one unnecessary.
     woken: AtomicBool,
     inbox: Mutex<ReactorInbox>,
 }
@@ -112,22 +112,22 @@ impl Shared {
         self.inbox.lock().expect("nothing panics while it holds the inbox")
     }
 
-    /// Wakes the reactor, unless a wake is already pending.
+    /// Wakes the reactor, unless a wakeup is already pending.
     pub fn wake(&self) {
         if !self.woken.swap(true, Ordering::AcqRel) {
-            // An eventfd refuses a write only when it is full, and then it is awake.
+            // Writing to an eventfd fails only if it is full, and then the reactor wakes anyway.
             let _ = self.waker.wake();
         }
     }
 
-    /// Adds a task.
+    /// Adds a task to the reactor and schedules its first turn.
     pub fn add(&self, task: Arc<dyn Task>) {
         self.inbox().new.push(task);
         self.wake();
     }
 
-    /// Gives the task at `slot` a turn, soon: with `wake` at once, else with the next turn of the
-    /// reactor.
+    /// Schedules a turn for the task at `slot`. If `wake` is false, the turn is deferred until the
+    /// reactor next wakes up.
     pub fn dirty(&self, slot: usize, wake: bool) {
         self.inbox().dirty.push(slot);
         if wake {
@@ -135,8 +135,10 @@ impl Shared {
         }
     }
 
-    /// Passes a helper thread's result to the task at `slot`. If the reactor was dropped, the task
-    /// is dropped here: it holds this inbox, so storing it would make a reference cycle.
+    /// Passes a background thread's result to the task at `slot`.
+    ///
+    /// If the reactor no longer exists, the task is dropped instead. The task holds a reference to
+    /// this inbox, so storing it would create a cycle.
     pub fn answer(&self, slot: usize, task: Arc<dyn Task>, result: Why) {
         let mut inbox = self.inbox();
         if !inbox.is_over {
@@ -146,7 +148,7 @@ impl Shared {
         }
     }
 
-    /// Ends the reactor's thread.
+    /// Asks the reactor's thread to exit.
     pub fn stop(&self) {
         self.inbox().stop = true;
         self.wake();
@@ -158,7 +160,7 @@ struct TaskSlot {
     due_ms: u64,
 }
 
-/// Handles, their connections and their timers.
+/// An event loop that drives the connections and timers of its handles.
 pub struct Reactor {
     poll: Poll,
     events: Events,
@@ -179,7 +181,11 @@ impl Drop for Reactor {
 }
 
 impl Reactor {
-    /// A reactor without handles.
+    /// Creates a reactor with no handles.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the poller or its waker cannot be created.
     pub fn new() -> io::Result<Reactor> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
@@ -195,17 +201,17 @@ impl Reactor {
         })
     }
 
-    /// The interface for other threads.
+    /// Returns the interface that other threads use to send work to this reactor.
     pub fn shared(&self) -> Arc<Shared> {
         self.shared.clone()
     }
 
-    /// A descriptor that is readable when `turn` has something to do; it stays the same.
+    /// Returns a descriptor that is readable whenever `turn` has work to do. It never changes.
     pub fn fd(&self) -> RawFd {
         self.poll.as_raw_fd()
     }
 
-    /// When the next timer is due, in ms; `u64::MAX` for never.
+    /// Returns the time at which the next timer is due, or `u64::MAX` if there is no timer.
     pub fn deadline_ms(&mut self) -> u64 {
         while let Some(Reverse((due_ms, slot))) = self.timers.peek() {
             if self.slots[*slot].as_ref().is_some_and(|entry| entry.due_ms == *due_ms) {
@@ -216,8 +222,13 @@ impl Reactor {
         u64::MAX
     }
 
-    /// Waits for up to `wait_ms` (`u64::MAX`: no limit), and runs every task that has work. Returns
-    /// false after [`Shared::stop`].
+    /// Waits up to `wait_ms` for events, and runs every task that has work.
+    ///
+    /// A wait of `u64::MAX` means no limit. Returns false after [`Shared::stop`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if polling fails.
     pub fn turn(&mut self, wait_ms: u64) -> io::Result<bool> {
         let due_ms = self.deadline_ms();
         let wait_ms = match due_ms {
@@ -240,8 +251,8 @@ impl Reactor {
         }
         self.events = events;
 
-        // Bytes first, timers last: after a pause of this process, bytes that have arrived prevent
-        // a timeout.
+        // Handle timers last. If this process was paused, data that arrived in the meantime then
+        // prevents a false timeout.
         let keep_running = self.read_inbox();
         let now = now_ms();
         while self.deadline_ms() <= now {
@@ -279,7 +290,7 @@ impl Reactor {
         !inbox.stop
     }
 
-    /// Whether work was queued without a wake.
+    /// Returns whether work was queued without waking the reactor.
     fn has_mail(&self) -> bool {
         !self.shared.inbox().dirty.is_empty()
     }
@@ -299,8 +310,8 @@ impl Reactor {
         match task.turn(&mut turn, why) {
             Some(due_ms) => {
                 let entry = self.slots[slot].as_mut().expect("looked at above");
-                // A later deadline is found when the earlier one fires. That costs one idle turn
-                // instead of a timer entry per request.
+                // If the deadline has moved later, keep the earlier timer and reschedule when it
+                // fires. This costs one idle turn instead of a timer entry per request.
                 if due_ms < entry.due_ms || entry.due_ms <= turn.now_ms {
                     entry.due_ms = due_ms;
                     if due_ms != u64::MAX {
@@ -320,7 +331,7 @@ impl Reactor {
 mod tests {
     use super::*;
 
-    /// A task that can reach its reactor, as each handle can.
+    /// A task that holds a reference to its reactor, as every handle does.
     struct ReactorHolder(#[allow(dead_code, reason = "it only has to be held")] Arc<Shared>);
 
     impl Task for ReactorHolder {

@@ -1,8 +1,8 @@
-//! Resolves the names of servers, outside the reactor's thread.
+//! Resolves server host names outside the reactor's thread.
 //!
-//! Addresses need no look-up. Names are resolved by a short-lived thread, because the system's
-//! resolver may block for a long time. A name that fails keeps its previous addresses: a DNS outage
-//! does not mean that the servers are down.
+//! Names are resolved on a short-lived thread, because the system resolver may block for a long
+//! time. If a lookup fails, the host keeps its previous addresses, because a DNS outage does not
+//! mean that the servers are down.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -11,23 +11,23 @@ use std::sync::Arc;
 use crate::runtime::sync::Mutex;
 use crate::session::hosts::HostPort;
 
-/// A server of the list, with its addresses.
+/// A server from the connection string, with its resolved addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
-    /// The server as the user wrote it.
+    /// The host and port as written in the connection string.
     pub host: HostPort,
-    /// The result of the last successful look-up; empty before the first.
+    /// The result of the last successful lookup, or an empty list if there was none.
     pub addresses: Vec<SocketAddr>,
 }
 
 impl Server {
-    /// A server whose name was not looked up yet. A literal address needs no look-up.
+    /// Creates an entry that is unresolved, unless the host is a literal IP address.
     pub fn new(host: HostPort) -> Server {
         let addresses = host.address().into_iter().collect();
         Server { host, addresses }
     }
 
-    /// Looks the name up. A failure is logged, and keeps the known addresses.
+    /// Resolves the host name. On failure, this logs a warning and keeps the known addresses.
     pub(crate) fn look_up(&mut self) -> io::Result<()> {
         let Server { host, addresses } = self;
         let resolved = (host.host.as_str(), host.port).to_socket_addrs().inspect_err(|error| {
@@ -39,23 +39,23 @@ impl Server {
     }
 }
 
-/// The addresses of all servers, in their order.
+/// Returns the addresses of all servers, in list order.
 pub fn addresses(servers: &[Server]) -> Vec<SocketAddr> {
     servers.iter().flat_map(|server| server.addresses.iter().copied()).collect()
 }
 
-/// The addresses of the hosts, unless one of them is a name that needs a look-up.
+/// Returns the hosts' addresses, or `None` if any host is a name that needs a lookup.
 pub fn without_look_up(hosts: &[HostPort]) -> Option<Vec<SocketAddr>> {
     hosts.iter().map(HostPort::address).collect()
 }
 
-/// Whether any server is given by a name.
+/// Returns whether any server is specified by name rather than by IP address.
 pub fn has_names(servers: &[Server]) -> bool {
     servers.iter().any(|server| server.host.address().is_none())
 }
 
-/// Looks all names up, one after the other. A name that fails keeps its addresses, and the error is
-/// logged.
+/// Resolves all host names in turn. If a lookup fails, the error is logged and the host keeps its
+/// addresses.
 pub fn look_up(servers: &mut [Server]) {
     for server in servers {
         // The error has been logged.
@@ -63,7 +63,7 @@ pub fn look_up(servers: &mut [Server]) {
     }
 }
 
-/// Looks names up in a thread of its own and hands the servers to `then`.
+/// Resolves the host names on a new thread and passes the servers to `then`.
 pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + Send + 'static) {
     let unchanged = servers.clone();
     let builder = std::thread::Builder::new().name("zkc-names".to_owned());
@@ -89,7 +89,7 @@ pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + 
 mod tests {
     use super::*;
 
-    /// No name may hold a space: it fails without a question to a name server.
+    /// Host names cannot contain spaces, so this name fails without a DNS query.
     const INVALID_NAME: &str = "no such name.";
 
     fn server(host: &str) -> Server {

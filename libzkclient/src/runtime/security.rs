@@ -1,7 +1,7 @@
-//! TLS and SASL: the user's settings, and the state for each connection.
+//! Defines the TLS and SASL settings, and creates the security state for each connection.
 //!
-//! Files are read once, when a client is opened, so that any problem with them is an error of that
-//! call. Passwords and keys are never printed. The cryptography is in `zk_secure`.
+//! Files are read once when a client is opened, so that problems are reported immediately.
+//! Passwords and keys are never printed. The cryptography is implemented in `zk_secure`.
 
 use std::fmt;
 use std::io::Read;
@@ -16,18 +16,19 @@ pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 use crate::error::{Error, Result};
 use crate::runtime::clock;
 
-/// Where certificates and keys come from: a store of the type PEM, PKCS#12 or JKS. The type is found
-/// from the content.
+/// A source of certificates or keys in PEM, PKCS#12 or JKS format. The format is detected from the
+/// contents.
 #[derive(Clone)]
 pub enum Source {
+    /// The path of a file to read.
     File(PathBuf),
-    /// The content of such a file.
+    /// The contents of a file, already in memory.
     Bytes(Vec<u8>),
 }
 
 impl Source {
-    /// The content itself when the text is PEM, else the path of a file: for callers that have one
-    /// text for both.
+    /// Interprets `text` as inline PEM data if it contains a PEM header, and otherwise as a file
+    /// path.
     pub fn of(text: &str) -> Source {
         if text.contains("-----BEGIN ") {
             Source::Bytes(text.as_bytes().to_vec())
@@ -44,7 +45,7 @@ impl<P: Into<PathBuf>> From<P> for Source {
 }
 
 impl fmt::Debug for Source {
-    /// Shows no content: it may be a private key.
+    /// Omits the contents, which may include a private key.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Source::File(path) => path.fmt(out),
@@ -56,25 +57,25 @@ impl fmt::Debug for Source {
 /// The TLS settings of a client.
 #[derive(Clone)]
 pub struct Tls {
-    /// The certificates of the authorities that the servers' certificates come from, or those of the
-    /// servers themselves. The system's own authorities are not trusted.
+    /// The trusted CA certificates, or the certificates of the servers themselves. The system's
+    /// root certificates are not used.
     pub ca: Source,
-    /// The password of `ca`, for the types that have one.
+    /// The password for `ca`, if its format requires one.
     pub ca_password: String,
-    /// The client's own certificate with those of its issuers, for servers that ask for one.
+    /// The client's certificate chain, for servers that request a client certificate.
     pub certificate: Option<Source>,
     /// The private key in PEM, if it is not in `certificate`.
     pub key: Option<Source>,
     /// The password of the private key or of the store that holds it.
     pub password: String,
-    /// Whether the server's certificate must match the server's name or address in the list of
-    /// servers. Without this check, any holder of a certificate of the same authority can
-    /// impersonate a server.
+    /// Whether the server's certificate must match its host name or address in the connection
+    /// string. Without this check, anyone with a certificate from the same CA can impersonate a
+    /// server.
     pub checks_names: bool,
 }
 
 impl Tls {
-    /// TLS with servers whose certificates come from this authority. The client presents none.
+    /// Returns settings that trust `ca` and present no client certificate.
     pub fn new(ca: impl Into<Source>) -> Tls {
         Tls {
             ca: ca.into(),
@@ -110,7 +111,7 @@ impl Tls {
 }
 
 impl fmt::Debug for Tls {
-    /// Leaves the passwords out.
+    /// Omits the passwords.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.debug_struct("Tls")
             .field("ca", &self.ca)
@@ -121,7 +122,8 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Reads one store, whose parts may be in several PEM files. Its warnings are logged.
+/// Reads a key store or trust store, which may be split across several PEM files, and logs any
+/// warnings.
 fn load<T>(
     name: &'static str,
     sources: &[&Source],
@@ -132,7 +134,7 @@ fn load<T>(
         match source {
             Source::Bytes(content) => bytes.extend_from_slice(content),
             Source::File(path) => {
-                // One byte more than a store may have: the reader refuses it by its size.
+                // Read one byte past the size limit, so that the parser rejects oversized files.
                 let limit = store::BYTES_MAX as u64 + 1;
                 let file = std::fs::File::open(path);
                 let read = file.and_then(|file| file.take(limit).read_to_end(&mut bytes));
@@ -143,7 +145,8 @@ fn load<T>(
         }
         bytes.push(b'\n');
     }
-    // Remove the last line break that was added above: binary stores allow no trailing byte.
+    // Remove the final newline that was added above, because binary formats allow no trailing
+    // bytes.
     bytes.pop();
 
     let location =
@@ -164,31 +167,35 @@ fn load<T>(
     Ok(loaded.value)
 }
 
-/// How a client authenticates by SASL, on each connection before anything else is sent.
+/// The SASL mechanism and credentials. The client authenticates on each connection before it sends
+/// any request.
 #[derive(Clone)]
 pub enum Sasl {
-    /// DIGEST-MD5: a name and a password that the server has in its JAAS file. The password is not
-    /// sent, but an eavesdropper can guess it offline: use TLS as well.
+    /// DIGEST-MD5, with a user name and password from the server's JAAS file.
+    ///
+    /// The password is not sent, but an eavesdropper can guess it offline, so use TLS as well.
     Digest {
         /// The user's name.
         user: String,
         /// The user's password.
         password: String,
     },
-    /// Kerberos, by the system's library and its `krb5.conf`.
+    /// Kerberos, using the system's GSSAPI library and `krb5.conf`.
     Kerberos {
-        /// The service name, usually `zookeeper`; the server's name from the list of servers is
-        /// appended. If it contains a `/`, it is the whole principal of every server.
+        /// The service name, usually `zookeeper`, to which the host from the connection string is
+        /// appended. If the name contains a `/`, it is used as the complete principal for every
+        /// server.
         service: String,
-        /// The file with the client's keys; without one its tickets come from `kinit`.
+        /// The client's keytab file. If this is `None`, the tickets obtained by `kinit` are used.
         keytab: Option<PathBuf>,
-        /// The client's principal; without one the first of the keytab or of the tickets.
+        /// The client's principal. The default is the first principal in the keytab or ticket
+        /// cache.
         principal: Option<String>,
     },
 }
 
 impl fmt::Debug for Sasl {
-    /// Leaves the password out.
+    /// Omits the password.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Sasl::Digest { user, .. } => write!(out, "Digest({user:?})"),
@@ -213,7 +220,7 @@ enum SaslMechanism {
     },
 }
 
-/// Why [`Security::load`] failed.
+/// An error from [`Security::load`].
 #[derive(Debug)]
 pub enum SecurityError {
     /// The password of a key store or trust store is missing or wrong.
@@ -237,7 +244,7 @@ impl From<Error> for SecurityError {
     }
 }
 
-/// TLS and SASL of one handle, ready for its connections. The default is neither.
+/// The loaded TLS and SASL configuration of a handle. By default, both are disabled.
 #[derive(Clone, Default)]
 pub struct Security {
     tls: Option<tls::Client>,
@@ -252,11 +259,21 @@ impl fmt::Debug for Security {
 
 impl Security {
     /// Reads the files and checks everything that can be checked without a server.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if a setting is invalid, or if a file or the Kerberos
+    /// library cannot be loaded.
     pub fn open(tls: Option<&Tls>, sasl: Option<&Sasl>) -> Result<Security> {
         Security::load(tls, sasl).map_err(SecurityError::into_error)
     }
 
-    /// Like [`Security::open`], but the error shows whether a store needs a different password.
+    /// Loads the configuration like [`Security::open`], but with a more specific error.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`SecurityError::StoreLocked`] if a password is missing or wrong, and with
+    /// [`SecurityError::Other`] for any other problem.
     pub fn load(
         tls: Option<&Tls>,
         sasl: Option<&Sasl>,
@@ -266,28 +283,33 @@ impl Security {
         Ok(Security { tls, sasl })
     }
 
-    /// Whether connections are made by TLS.
+    /// Returns whether connections use TLS.
     pub fn has_tls(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Whether connections begin with SASL.
+    /// Returns whether connections authenticate with SASL.
     pub fn has_sasl(&self) -> bool {
         self.sasl.is_some()
     }
 
-    /// TLS for a new connection to a server, by its name or address as the user wrote it.
+    /// Creates the TLS state for a new connection, or returns `None` if TLS is disabled. `host` is
+    /// the name or address from the connection string.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a TLS connection cannot be set up for `host`.
     pub fn seal(&self, host: &str) -> std::io::Result<Option<TlsStream>> {
         let stream = self.tls.as_ref().map(|tls| tls.open(host)).transpose();
         stream.map_err(std::io::Error::other)
     }
 
-    /// SASL for a new connection.
+    /// Starts a SASL exchange for a new connection, or returns `None` if SASL is disabled.
     pub fn exchange(&self, host: &str) -> Option<Exchange> {
         self.sasl.as_ref().map(|sasl| sasl.exchange(host))
     }
 
-    /// The message for a server's refusal of the client's tokens.
+    /// Returns the message to report when a server rejects the client's SASL credentials.
     pub fn refusal(&self) -> String {
         match &self.sasl {
             Some(SaslMechanism::Digest { user, .. }) => {
@@ -355,21 +377,22 @@ impl SaslMechanism {
     }
 }
 
-/// SASL on one connection.
+/// The state of the SASL exchange on one connection.
 pub enum Exchange {
-    /// Costs some hashes.
+    /// A DIGEST-MD5 exchange, whose steps only compute a few hashes.
     Digest(Box<digest::Client>),
-    /// May read files and ask a KDC, so that it belongs on a thread of its own.
+    /// A Kerberos exchange. Its steps may read files and contact a KDC, so they should run on a
+    /// separate thread.
     Kerberos(Box<gssapi::Client>),
 }
 
 impl Exchange {
-    /// Whether a step may take long.
+    /// Returns whether a step may block.
     pub fn is_slow(&self) -> bool {
         matches!(self, Exchange::Kerberos(_))
     }
 
-    /// Takes the server's next token; the first call has an empty one.
+    /// Processes the server's next token. Pass an empty token in the first call.
     pub fn step(&mut self, token: &[u8]) -> ClientStep {
         match self {
             Exchange::Digest(client) => client.step(token),

@@ -1,9 +1,9 @@
-//! The locks of this library: the standard library's.
+//! Selects the lock types for this library, which normally come from the standard library.
 //!
-//! ThreadSanitizer sees only what was compiled with it, and the standard library's locks were not:
-//! every contended lock would be reported as a data race. So a build with `--cfg tsan` (the test
-//! `races`) takes parking_lot's, compiled with the rest. The library may use only what both have in
-//! common.
+//! ThreadSanitizer only understands instrumented code. The standard library is not instrumented, so
+//! every contended lock would be reported as a data race. Builds with `--cfg tsan` (the `races`
+//! test) therefore use `parking_lot` instead. The library may use only the methods that both
+//! implementations provide.
 
 #[cfg(all(tsan, feature = "capi"))]
 pub use instrumented::RwLock;
@@ -22,7 +22,7 @@ mod instrumented {
     pub use parking_lot::MutexGuard;
     use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 
-    /// `std::sync::Mutex`, never poisoned.
+    /// A replacement for `std::sync::Mutex` that is never poisoned.
     #[derive(Debug, Default)]
     pub struct Mutex<T>(parking_lot::Mutex<T>);
 
@@ -40,7 +40,7 @@ mod instrumented {
         }
     }
 
-    /// `std::sync::RwLock`, never poisoned.
+    /// A replacement for `std::sync::RwLock` that is never poisoned.
     #[derive(Debug, Default)]
     pub struct RwLock<T>(parking_lot::RwLock<T>);
 
@@ -58,7 +58,7 @@ mod instrumented {
         }
     }
 
-    /// `std::sync::Condvar`.
+    /// A replacement for `std::sync::Condvar`.
     #[derive(Debug, Default)]
     pub struct Condvar(parking_lot::Condvar);
 

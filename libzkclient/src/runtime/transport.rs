@@ -1,7 +1,7 @@
-//! A non-blocking connection to a server, for the reactor.
+//! Provides TCP connections to a server, with optional TLS.
 //!
-//! The only module that knows whether the bytes go through TLS. An error with a text of this
-//! library ([`std::io::Error::get_ref`]) is a TLS error: it has a cause and a remedy for the user.
+//! This is the only module that handles encryption on the socket. An I/O error with a custom
+//! payload ([`std::io::Error::get_ref`]) is a TLS error, and its message is meant for the user.
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -10,18 +10,23 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use zk_secure::tls::TlsStream;
 
-/// A connection, established or in progress.
+/// A non-blocking connection that is established or still being set up.
 #[derive(Debug)]
 pub struct Transport {
     stream: TcpStream,
-    /// Boxed, because most connections have none.
+    /// The TLS state, which is boxed because most connections do not use TLS.
     sealed: Option<Box<TlsStream>>,
-    /// TCP has connected. An earlier write would consume the error that `connected` waits for.
+    /// Whether the TCP connection is established. Writing any earlier would consume the connection
+    /// error that `connected` checks for.
     is_open: bool,
 }
 
 impl Transport {
-    /// Begins to connect, with TLS if it is given.
+    /// Starts connecting to `address`, using TLS if `tls` is provided.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the socket cannot be created or the connection fails immediately.
     pub fn connect(address: SocketAddr, tls: Option<TlsStream>) -> io::Result<Transport> {
         Ok(Transport {
             stream: TcpStream::connect(address)?,
@@ -30,18 +35,23 @@ impl Transport {
         })
     }
 
-    /// Registers the socket: edge-triggered, both directions.
+    /// Registers the socket for edge-triggered read and write events.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the operating system rejects the registration.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         registry.register(&mut self.stream, token, Interest::READABLE | Interest::WRITABLE)
     }
 
-    /// Takes the socket out of the registry, and leaves it open.
+    /// Removes the socket from the registry without closing it.
     pub fn deregister(&mut self, registry: &Registry) {
         // This fails only if the socket was never registered.
         let _ = registry.deregister(&mut self.stream);
     }
 
-    /// Closes the connection, and sends TLS's close_notify if the socket accepts it at once.
+    /// Closes the connection. With TLS, this first sends `close_notify` if it can do so without
+    /// blocking.
     pub fn hang_up(mut self, registry: &Registry) {
         if let Some(tls) = &mut self.sealed {
             tls.end();
@@ -50,8 +60,11 @@ impl Transport {
         self.deregister(registry);
     }
 
-    /// Whether the connection is established, including the TLS handshake: `Ok(false)` while in
-    /// progress, an error if it failed.
+    /// Returns whether the connection is established, including the TLS handshake.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the TCP connection or the TLS handshake has failed.
     pub fn connected(&mut self) -> io::Result<bool> {
         if let Some(error) = self.stream.take_error()? {
             return Err(error);
@@ -75,7 +88,11 @@ impl Transport {
         }
     }
 
-    /// Reads the available bytes. Returns `WouldBlock` if there are none, and 0 at end of stream.
+    /// Reads the available bytes, and returns 0 at the end of the stream.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `WouldBlock` if no data is available, or with a socket or TLS error.
     pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if let Some(tls) = &mut self.sealed {
             let read = tls.read(&mut self.stream, buffer);
@@ -93,8 +110,8 @@ impl Transport {
         }
     }
 
-    /// Whether the last read, which gave `count` bytes of `wanted`, has emptied the connection,
-    /// except perhaps for the end of stream.
+    /// Returns whether a read of `count` bytes into a buffer of `capacity` bytes has consumed all
+    /// available data. The end of the stream may still be pending.
     pub fn is_drained(&self, count: usize, capacity: usize) -> bool {
         match &self.sealed {
             None => count < capacity,
@@ -102,12 +119,16 @@ impl Transport {
         }
     }
 
-    /// Whether TLS has buffered input for which the socket raises no event.
+    /// Returns whether the TLS layer has buffered input, which does not trigger a socket event.
     pub fn has_more(&self) -> bool {
         self.sealed.as_ref().is_some_and(|tls| tls.has_more())
     }
 
-    /// Writes as much as the socket accepts; `WouldBlock` if it accepts nothing.
+    /// Writes as many bytes as the socket accepts.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `WouldBlock` if the socket accepts nothing, or with a socket or TLS error.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(tls) = &mut self.sealed {
             return tls.write(&mut self.stream, bytes);
@@ -131,11 +152,12 @@ impl Transport {
     }
 }
 
-/// A plain-text server reads the TLS ClientHello as an oversized frame and closes.
+/// The error for a plaintext server, which mistakes the TLS ClientHello for an oversized frame and
+/// closes the connection.
 const NO_HANDSHAKE: &str = "the server closed the connection instead of answering by TLS; connect to \
                             its port for TLS (secureClientPort), or switch TLS off";
 
-/// As [`TlsStream::shake_hands`], with a cause and a remedy when the server speaks plain text.
+/// Advances the TLS handshake, and explains the failure if the server does not use TLS.
 fn shake_hands(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
     tls.shake_hands(socket).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), NO_HANDSHAKE),
@@ -143,17 +165,22 @@ fn shake_hands(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Res
     })
 }
 
-/// A connection that blocks, for tools that ask a server without a session. Its time limits are those
-/// of the socket.
+/// A blocking connection for tools that query a server without a session. It uses the socket's
+/// timeouts.
 #[derive(Debug)]
 pub struct Stream {
+    /// The underlying TCP socket.
     pub socket: std::net::TcpStream,
-    /// TLS on it.
+    /// The TLS state, or `None` for a plaintext connection.
     pub sealed: Option<Box<TlsStream>>,
 }
 
 impl Stream {
     /// Wraps a connected socket, and completes the TLS handshake before it returns.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the TLS handshake fails or times out.
     pub fn new(mut socket: std::net::TcpStream, tls: Option<TlsStream>) -> io::Result<Stream> {
         let mut tls = tls.map(Box::new);
         if let Some(tls) = &mut tls
@@ -204,7 +231,8 @@ mod tests {
         Transport { stream: TcpStream::from_std(stream), sealed: None, is_open: false }
     }
 
-    /// In real life the kernel picks this port at random; the test binds it beforehand.
+    /// In production, the kernel picks the matching source port by chance. The test forces it by
+    /// binding first.
     #[test]
     fn a_connection_to_itself_is_none() {
         let own =

@@ -1,7 +1,7 @@
-//! The threads of the library: one for the I/O of all handles, one for their callbacks.
+//! Manages the I/O thread and the callback threads that all handles share.
 //!
-//! They start with the first handle of a process and end after the last. A process that was forked
-//! has none of its parent's threads and starts its own.
+//! The threads start when a process opens its first handle, and stop after the last handle is
+//! closed. A forked process does not inherit them, so it starts its own.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -29,17 +29,21 @@ struct WorkerThreads {
 
 static RUNNING: Mutex<Option<WorkerThreads>> = Mutex::new(None);
 
-/// A reference to the threads; they end when the last lease is dropped.
+/// A reference that keeps the library's threads running. They stop when the last lease is dropped.
 pub struct Lease {
-    /// The reactor.
+    /// The interface to the reactor on the I/O thread.
     pub shared: Arc<Shared>,
-    /// The callbacks.
+    /// The dispatcher that runs callbacks.
     pub dispatch: Arc<Dispatch>,
     process: u32,
 }
 
 impl Lease {
-    /// Starts the threads unless they run.
+    /// Acquires a lease, starting the threads if they are not already running.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Io`] if the reactor or its thread cannot be created.
     pub fn take() -> Result<Lease> {
         let process = std::process::id();
         let mut running = RUNNING.lock().expect("nothing panics while it starts the threads");
@@ -70,7 +74,7 @@ fn start(process: u32) -> Result<WorkerThreads> {
             match reactor.turn(wait_ms) {
                 Ok(true) => {}
                 Ok(false) => break,
-                // Nothing but a bug of ours or a closed descriptor makes a poll fail.
+                // Polling fails only because of a library bug or a closed descriptor.
                 Err(error) => {
                     log::error!("reactor: the poll has failed, all handles stop: {error}");
                     break;
@@ -104,7 +108,7 @@ impl Drop for Lease {
         let Some(last) = last else { return };
         last.shared.stop();
         if !IS_REACTOR.get() && !in_callback() {
-            // A panic of the thread was already printed.
+            // If the thread panicked, the panic has already been printed.
             let _ = last.thread.join();
         }
         last.dispatch.stop();

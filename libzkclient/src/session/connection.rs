@@ -1,5 +1,4 @@
-//! Connecting, reconnecting, changing servers and timeouts: everything about the connection except
-//! its bytes.
+//! Manages the session's connection lifecycle, including reconnects, server switches and timeouts.
 
 use std::hash::Hash;
 use std::io::ErrorKind;
@@ -13,14 +12,14 @@ use super::{Ask, ConnectFailure, Identity, Outcome, Session};
 use crate::error::Error;
 use crate::state::State;
 
-/// Longest wait after a round over all servers, in ms; the wait is a sixtieth of the timeout, as in
-/// Apache's client.
+/// The maximum delay after all servers have been tried. The normal delay is one sixtieth of the
+/// session timeout, as in ZooKeeper's C client.
 const RETRY_MS_MAX: u64 = 1000;
 
-/// Shortest such wait, in ms: a tiny timeout must not make a busy loop.
+/// The minimum retry delay, which keeps a tiny session timeout from causing a busy loop.
 const RETRY_MS_MIN: u64 = 20;
 
-/// First and longest wait between two probes for a writable server, in ms (Apache's).
+/// The initial interval between probes for a writable server, as in ZooKeeper's client.
 const PROBE_MS_MIN: u64 = 200;
 
 /// The maximum interval between probes for a writable server, as in ZooKeeper's client.
@@ -40,8 +39,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Takes the result of a look-up. Names that failed are missing; an empty list keeps the known
-    /// addresses. The session moves if its server has left the list, or to balance the load.
+    /// Handles the result of a DNS lookup.
+    ///
+    /// Names that failed to resolve are omitted, and an empty list keeps the known addresses. The
+    /// session switches servers if its server was removed, or to balance the load.
     pub fn on_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
         self.resolving = false;
         if self.state.is_final() {
@@ -61,15 +62,15 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Asks for the addresses once more: the user's list has changed.
+    /// Requests a new lookup because the server list has changed.
     pub fn look_up_again(&mut self) {
-        // A look-up in flight belongs to the old list.
+        // Ask even if a lookup is in flight, because that lookup is for the old list.
         self.resolving = true;
         self.asks.push_back(Ask::Resolve);
     }
 
-    /// Moves the session to another server without notifying the watchers. Requests that were sent
-    /// and have no reply fail.
+    /// Moves the session to another server without notifying the watchers. Requests that are in
+    /// flight fail.
     fn leave(&mut self, now_ms: u64, target: Option<SocketAddr>) {
         self.failures.on_left();
         self.asks.push_back(Ask::HangUp);
@@ -96,7 +97,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         match self.hosts.take_next() {
             Some((address, false)) => self.go(now_ms, address),
             other => {
-                // A round is over, or there is no address at all: wait, and look the names up
+                // All addresses have been tried, or there are none. Wait, then resolve the names
                 // again.
                 self.planned = other.map(|(address, _)| address);
                 self.state = State::Disconnected;
@@ -107,7 +108,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn retry_wait_ms(&mut self) -> u64 {
         let base = (self.timeout_ms as u64 / 60).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
-        // Clients that lost the same server should not all come back in the same millisecond.
+        // Add jitter, so that clients that lost the same server do not all reconnect at once.
         base + self.hosts.chance().below(base as usize / 4 + 1) as u64
     }
 
@@ -122,12 +123,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.asks.push_back(Ask::Dial(address));
     }
 
-    /// The next connection goes one server further down the list.
+    /// Makes the next connection attempt skip one server in the list.
     pub fn skip_server(&mut self) {
         self.hosts.skip();
     }
 
-    /// The requested connection is established.
+    /// Starts the session handshake once the requested connection is established.
     pub fn on_connected(&mut self, now_ms: u64) {
         if self.state != State::Connecting {
             return;
@@ -151,8 +152,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.stream_bytes += (self.out.len() - frame_start) as u64;
     }
 
-    /// The session is established on this connection. Sends identities, watches, then the queued
-    /// requests.
+    /// Marks the session as established. Then sends the credentials, the watches and the queued
+    /// requests, in that order.
     pub(super) fn established(&mut self, now_ms: u64, read_only: bool) {
         let address = self.address.expect("a connection has an address");
         self.hosts.connected(address);
@@ -183,13 +184,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.outcomes.push(Outcome::State { state, watchers });
     }
 
-    /// The connection is gone, or could not be made.
+    /// Handles a connection that was closed or could not be established.
     pub fn on_disconnected(&mut self, now_ms: u64) {
         self.record(ConnectFailure::Closed);
         self.drop_connection(now_ms);
     }
 
-    /// As `on_disconnected`, with the operating system's reason.
+    /// Handles a connection failure like `on_disconnected`, and records the kind of I/O error.
     pub fn on_failed(&mut self, now_ms: u64, kind: ErrorKind) {
         match kind {
             ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
@@ -215,7 +216,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn lost(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
         if self.closing.is_some() {
-            // closeSession was sent and the server has hung up, which counts as its reply.
+            // The server disconnected after `closeSession` was sent. Treat that as confirmation.
             self.finish_close();
             return;
         }
@@ -230,15 +231,16 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.dial(now_ms);
     }
 
-    /// The server reports that the session has expired.
+    /// Handles the server's report that the session has expired.
     pub(super) fn expired(&mut self, now_ms: u64) {
         if let Some(address) = self.address.take() {
-            // The server did answer, so the next round begins after it.
+            // The server did respond, so the next round of attempts starts with the following
+            // server.
             self.hosts.connected(address);
         }
         self.end(State::Expired, &Error::SessionExpired);
         if self.config.recreate && self.state == State::Expired {
-            // The watches stay: on the new session they report what was missed since the last zxid.
+            // Keep the watches, so that the new session reports changes since the last zxid.
             let last_zxid = self.identity.last_zxid;
             self.identity = Identity { last_zxid, ..Identity::new() };
             self.has_global_id = false;
@@ -248,13 +250,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// The server refuses an identity.
+    /// Ends the session because authentication failed.
     pub(super) fn auth_failed(&mut self) {
         self.fail_auths(&|_| Error::AuthFailed);
         self.end(State::AuthFailed, &Error::AuthFailed);
     }
 
-    /// Ends the session: notifies all watchers and fails all requests. Completes a pending close.
+    /// Ends the session by notifying all watchers, failing all requests and completing any pending
+    /// close.
     fn end(&mut self, state: State, error: &Error) {
         self.address = None;
         self.asks.push_back(Ask::HangUp);
@@ -267,7 +270,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Takes the result of a probe for a writable server.
+    /// Handles the result of a probe for a writable server.
     pub fn on_probed(&mut self, now_ms: u64, address: SocketAddr, is_writable: bool) {
         if self.state == State::ReadOnly && is_writable {
             self.leave(now_ms, Some(address));
@@ -281,8 +284,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// How long a server may be silent, in ms: two thirds of the timeout, so that a third is left
-    /// to find another one.
+    /// Returns how long a server may stay silent before the client disconnects. This is two thirds
+    /// of the session timeout, which leaves one third to find another server.
     fn silence_ms(&self) -> u64 {
         (self.timeout_ms as u64 * 2 / 3).max(1)
     }
@@ -291,7 +294,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         (self.timeout_ms as u64 / 3).max(1)
     }
 
-    /// When `on_timer` must be called at the latest, in ms.
+    /// Returns the time by which `on_timer` must be called.
     pub fn deadline_ms(&self) -> u64 {
         let connection_deadline_ms = match self.state {
             State::Connecting | State::Associating => self.attempt_ms + self.connect_timeout_ms(),
@@ -329,7 +332,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 self.ask_resolve();
                 match self.planned.take() {
                     Some(address) => self.go(now_ms, address),
-                    // The result of the look-up leads to a dial or to another wait.
+                    // `on_addresses` will either connect or schedule another retry.
                     None => self.state = State::Disconnected,
                 }
             }

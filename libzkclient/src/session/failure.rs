@@ -1,6 +1,7 @@
-//! Why attempts to connect have failed, and whether a large request may have ended a connection.
+//! Records why connection attempts failed, and whether an oversized request may have caused a
+//! disconnect.
 //!
-//! This is only recorded, for messages. It never changes what the session does.
+//! This information is only used in error messages. It never affects the session's behavior.
 
 use std::hash::Hash;
 use std::io::ErrorKind;
@@ -9,18 +10,19 @@ use std::net::SocketAddr;
 use super::Session;
 use crate::state::State;
 
-/// Addresses whose last failure is remembered; a further one replaces the oldest.
+/// The maximum number of addresses whose last failure is remembered. When the limit is reached, the
+/// oldest entry is discarded.
 const FAILED_ADDRESSES_MAX: usize = 16;
 
-/// A server's answer to the handshake has 37 bytes. One that announces more than this many belongs
-/// to another protocol, whose first four bytes were read as a length.
+/// The largest plausible handshake response. A real response is 37 bytes long, so a larger length
+/// prefix means that the peer speaks a different protocol.
 pub(super) const RESPONSE_BYTES_MAX: usize = 1024;
 
-/// The default of `jute.maxbuffer`, in bytes. Apache's server closes the connection on a larger
-/// request; the protocol has no way to ask for the server's actual limit.
+/// The default value of `jute.maxbuffer`, in bytes. ZooKeeper closes the connection after a larger
+/// request. The protocol provides no way to query a server's actual limit.
 pub const REQUEST_BYTES_DEFAULT: u32 = 0xf_ffff;
 
-/// Why an attempt to connect has failed, or what it still waits for.
+/// The reason why a connection attempt failed or has not completed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectFailure {
     /// The operating system reported an error.
@@ -61,14 +63,14 @@ impl std::fmt::Display for ConnectFailure {
     }
 }
 
-/// What a session remembers of its failures.
+/// The recent connection failures of a session.
 #[derive(Default)]
 pub(super) struct ConnectFailures {
     /// The last failure of each address, oldest first. Empty while the session is connected.
     by_address: Vec<(SocketAddr, ConnectFailure)>,
-    /// Whether the current attempt has received bytes of another protocol.
+    /// Whether the current attempt has received data in a different protocol.
     pub(super) foreign: bool,
-    /// Bytes of the largest unanswered request when the last established connection ended.
+    /// The size of the largest unanswered request when the last established connection ended.
     lost_bytes: u32,
     /// Whether the server ended the session because the client had not authenticated.
     pub(super) lacks_login: bool,
@@ -79,7 +81,7 @@ impl ConnectFailures {
         self.by_address = Vec::new();
     }
 
-    /// The client itself ends the connection, so no request is to blame.
+    /// Records that the client closed the connection itself, so no request caused the disconnect.
     pub(super) fn on_left(&mut self) {
         self.lost_bytes = 0;
     }
@@ -90,7 +92,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     pub(super) fn record(&mut self, failure: ConnectFailure) {
         let Some(address) = self.address else { return };
         if self.state.is_connected() {
-            // The limit applies to a frame without its four bytes of length.
+            // The limit does not include the frame's four-byte length prefix.
             let largest = self.pending.iter().map(|pending| pending.bytes - 4).max();
             self.failures.lost_bytes = largest.unwrap_or(0);
             return;
@@ -105,7 +107,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         failures.push((address, failure));
     }
 
-    /// What the current attempt waits for.
+    /// Returns the reason why the current connection attempt has not completed.
     pub(super) fn waits_for(&self) -> ConnectFailure {
         match self.state {
             State::Connecting => ConnectFailure::Unanswered,
@@ -114,14 +116,15 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// The released name of [`Self::failure`].
+    /// An alias for [`Self::failure`], kept for backward compatibility.
     pub fn setback(&self, address: SocketAddr) -> Option<ConnectFailure> {
         self.failure(address)
     }
 
-    /// Why the session has no connection to this address; `None` if it was not tried.
+    /// Returns why the session is not connected to this address, or `None` if it was not tried.
     pub fn failure(&self, address: SocketAddr) -> Option<ConnectFailure> {
-        // A finished attempt comes first: the current one may have begun a moment ago.
+        // Prefer the result of a finished attempt, because the current one may have only just
+        // started.
         let recorded = self.failures.by_address.iter().find(|(other, _)| *other == address);
         if let Some((_, failure)) = recorded {
             return Some(*failure);
@@ -130,13 +133,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         is_connecting.then(|| self.waits_for())
     }
 
-    /// Whether the session ended because a login was missing, rather than rejected.
+    /// Returns whether the session ended because a login was missing, rather than rejected.
     pub(crate) fn lacks_login(&self) -> bool {
         self.failures.lacks_login
     }
 
-    /// The size of a request that was unanswered when the last connection ended, if it exceeds
-    /// [`REQUEST_BYTES_DEFAULT`].
+    /// Returns the size of the largest request that was unanswered when the last connection ended,
+    /// if it exceeds [`REQUEST_BYTES_DEFAULT`].
     pub fn oversized_bytes(&self) -> Option<u32> {
         let bytes = self.failures.lost_bytes;
         (bytes > REQUEST_BYTES_DEFAULT).then_some(bytes)

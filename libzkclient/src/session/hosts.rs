@@ -1,8 +1,8 @@
-//! The list of servers, and which one is tried next.
+//! Parses connection strings and chooses the next server to try.
 //!
-//! Parses the connection string and walks the list of addresses. When the list changes, clients
-//! move with the probabilities of Apache's client, so that each server gets an equal share and few
-//! clients move (ZOOKEEPER-1355). The caller supplies the addresses and the random seed.
+//! When the server list changes, clients switch servers with the same probabilities as ZooKeeper's
+//! client (ZOOKEEPER-1355). This gives each server an equal share of the clients while moving as
+//! few as possible. The caller supplies the addresses and the random seed.
 
 use std::net::SocketAddr;
 
@@ -11,25 +11,26 @@ use crate::error::{Error, Result};
 /// The default port.
 pub const PORT: u16 = 2181;
 
-/// Most servers that a connection string may name, and most addresses that are kept.
+/// The maximum number of servers in a connection string, and of resolved addresses that are kept.
 pub const HOSTS_MAX: usize = 1000;
 
-/// One server as the user wrote it.
+/// One server entry in a connection string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostPort {
-    /// A name or an address, an IPv6 address without its brackets.
+    /// The host name or IP address. IPv6 addresses are stored without brackets.
     pub host: String,
+    /// The server's client port.
     pub port: u16,
 }
 
 impl HostPort {
-    /// The address, or `None` if the host is a name.
+    /// Returns the socket address, or `None` if the host is a name.
     pub fn address(&self) -> Option<SocketAddr> {
         self.host.parse().ok().map(|ip| SocketAddr::new(ip, self.port))
     }
 }
 
-/// `host:port`, an IPv6 address in brackets.
+/// Formats the entry as `host:port`, with brackets around an IPv6 address.
 impl std::fmt::Display for HostPort {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if self.host.contains(':') {
@@ -40,18 +41,21 @@ impl std::fmt::Display for HostPort {
     }
 }
 
-/// `host[:port][,host[:port]...][/chroot]`, parsed.
+/// A parsed connection string of the form `host[:port][,host[:port]...][/chroot]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectString {
-    /// The servers, at least one.
+    /// The servers. This list is never empty.
     pub hosts: Vec<HostPort>,
-    /// The prefix of every path of this client; empty if there is none.
+    /// The prefix for all of the client's paths, or an empty string if there is no chroot.
     pub chroot: String,
 }
 
 impl ConnectString {
-    /// Parses a connection string. An IPv6 address needs brackets if a port follows. Errors name
-    /// the part that is wrong.
+    /// Parses a connection string. An IPv6 address needs brackets if a port follows.
+    ///
+    /// # Errors
+    ///
+    /// Fails with an [`Error::BadArgument`] that names the invalid part.
     pub fn parse(text: &str) -> Result<ConnectString> {
         let invalid = |reason: String| Error::argument("servers", reason);
         let (list, chroot) = match text.find('/') {
@@ -134,12 +138,12 @@ fn parse_host_port(part: &str) -> std::result::Result<HostPort, String> {
 pub struct Chance(u64);
 
 impl Chance {
-    /// A generator with this seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Chance {
         Chance(seed)
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
@@ -148,33 +152,33 @@ impl Chance {
         z ^ (z >> 31)
     }
 
-    /// A number in `0..end`.
+    /// Returns a random number in `0..end`.
     pub fn below(&mut self, end: usize) -> usize {
         (self.draw() % end.max(1) as u64) as usize
     }
 
-    /// A number in `0.0..1.0`.
+    /// Returns a random number in `0.0..1.0`.
     pub fn fraction(&mut self) -> f64 {
         (self.draw() >> 11) as f64 / (1u64 << 53) as f64
     }
 }
 
-/// Which half of a changed list is tried, and with what probability.
+/// The candidates for a client that must switch servers because the server list changed.
 #[derive(Clone, Debug)]
 struct RebalancePlan {
-    /// Servers that were in the list before the change, not tried yet.
+    /// The untried servers that were already in the list before the change.
     old: Vec<SocketAddr>,
-    /// Servers that the change added, not tried yet.
+    /// The untried servers that the change added.
     new: Vec<SocketAddr>,
-    /// Probability to try one of `new`.
+    /// The probability of choosing a server from `new`.
     new_probability: f64,
 }
 
-/// The addresses, and the position of the next one to try.
+/// A list of server addresses that are tried in round-robin order.
 #[derive(Clone, Debug)]
 pub struct HostList {
     addresses: Vec<SocketAddr>,
-    /// Index of the next address; equal to the length at the end of a round.
+    /// The index of the next address. It equals the length of the list at the end of a round.
     next: usize,
     shuffle: bool,
     chance: Chance,
@@ -182,7 +186,7 @@ pub struct HostList {
 }
 
 impl HostList {
-    /// An empty list. With `shuffle` each new list is put in random order.
+    /// Creates an empty list. If `shuffle` is set, the addresses are shuffled whenever they change.
     pub fn new(seed: u64, shuffle: bool) -> HostList {
         HostList {
             addresses: Vec::new(),
@@ -193,18 +197,21 @@ impl HostList {
         }
     }
 
-    /// The addresses, in the order in which they are tried.
+    /// Returns the addresses in the order in which they are tried.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// The random number generator of this list, for jitter.
+    /// Returns the list's random number generator, which is also used for retry jitter.
     pub fn chance(&mut self) -> &mut Chance {
         &mut self.chance
     }
 
-    /// Replaces the list. `current` is the server that is connected or being connected. Returns
-    /// true if the client must leave it, because it is not in the list or to balance the load.
+    /// Replaces the addresses. `current` is the server that the client is connected or connecting
+    /// to.
+    ///
+    /// Returns true if the client must switch servers, either because its server was removed or to
+    /// balance the load.
     pub fn set(&mut self, mut list: Vec<SocketAddr>, current: Option<SocketAddr>) -> bool {
         let mut seen = std::collections::HashSet::new();
         list.retain(|address| seen.insert(*address));
@@ -233,7 +240,7 @@ impl HostList {
         let after = self.addresses.len() as f64;
         let is_current_listed = self.addresses.contains(&current);
         let new_probability = if after > before {
-            // The list grew: just enough clients move to give the new servers their share.
+            // The list grew, so move just enough clients to give the new servers their share.
             if is_current_listed && self.chance.fraction() < before / after {
                 return false;
             }
@@ -251,8 +258,8 @@ impl HostList {
         true
     }
 
-    /// The next address to try, and whether it begins a new round over all of them. `None` when
-    /// there is no address.
+    /// Returns the next address to try and whether it starts a new round, or `None` if the list is
+    /// empty.
     pub fn take_next(&mut self) -> Option<(SocketAddr, bool)> {
         if let Some(moving) = &mut self.moving {
             let to_new = self.chance.fraction() <= moving.new_probability;
@@ -286,7 +293,7 @@ impl HostList {
         }
     }
 
-    /// Records a successful connection: the next round begins after this address.
+    /// Records a successful connection, so that the next round starts after this address.
     pub fn connected(&mut self, address: SocketAddr) {
         self.moving = None;
         if let Some(index) = self.addresses.iter().position(|candidate| *candidate == address) {
@@ -385,8 +392,8 @@ mod tests {
         assert_eq!(hosts.take_next(), Some((address(1), false)));
     }
 
-    /// Of many clients on 3 servers that learn of a fourth, a quarter moves, and to the new one;
-    /// when one of 4 goes, only its clients move.
+    /// When a fourth server is added, a quarter of the clients move to it. When a server is
+    /// removed, only its own clients move.
     #[test]
     fn a_changed_list_moves_no_more_clients_than_it_must() {
         let mut moved = 0;
@@ -403,8 +410,8 @@ mod tests {
         assert!((900..1100).contains(&moved), "{moved} of 4000");
     }
 
-    /// 2 of 5 servers are replaced by one new one (4 left, 3 of them old): the clients of those
-    /// that went spread so that all four end even.
+    /// Two of five servers are replaced by one new server. The displaced clients must spread out so
+    /// that all four servers end up with the same load.
     #[test]
     fn clients_of_lost_servers_spread_evenly() {
         let mut to_new = 0;

@@ -1,12 +1,12 @@
-//! One session as a state machine: bytes, addresses and time in; bytes, actions and outcomes out.
+//! Implements the client side of the session protocol as a state machine without I/O.
 //!
-//! Has no socket, clock, thread or resolver. The caller moves the bytes, carries out each [`Ask`]
-//! and delivers each [`Outcome`]. Replies are matched first in, first out; a reply out of order
-//! closes the connection. Each completion is returned exactly once, in an outcome or in the error
-//! of [`Session::submit`].
+//! The session has no sockets, clocks, threads or resolver. Its caller transfers the bytes,
+//! performs each [`Ask`] and delivers each [`Outcome`]. Replies are matched to requests in order,
+//! and an out-of-order reply closes the connection. Each completion is returned exactly once,
+//! either in an outcome or in the error from [`Session::submit`].
 //!
-//! `T` is the completion of a request, `W` a watcher. Time is monotonic milliseconds. The same
-//! calls give the same bytes and outcomes.
+//! `T` is the type of a request's completion, and `W` is the watcher type. Times are monotonic
+//! milliseconds. The same sequence of calls always produces the same bytes and outcomes.
 
 pub mod hosts;
 pub mod watches;
@@ -42,16 +42,16 @@ const OUT_BYTES_KEPT: usize = 4096;
 /// The data needed to resume a session on another connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The id that the server gave; 0 before there is one.
+    /// The session ID assigned by the server, or 0 if none has been assigned yet.
     pub id: i64,
-    /// The password that the server gave, 16 bytes.
+    /// The 16-byte session password assigned by the server.
     pub password: Vec<u8>,
     /// The newest zxid seen in a reply.
     pub last_zxid: Zxid,
 }
 
 impl Identity {
-    /// The identity of a session that does not exist yet.
+    /// Returns an empty identity, which requests a new session.
     pub fn new() -> Identity {
         Identity { id: 0, password: vec![0; PASSWORD_BYTES], last_zxid: Zxid::ZERO }
     }
@@ -63,35 +63,37 @@ impl Default for Identity {
     }
 }
 
-/// How a session behaves.
+/// The configuration of a session.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The session timeout to ask for, in ms; the server may grant another.
+    /// The requested session timeout in milliseconds. The server may grant a different value.
     pub timeout_ms: i32,
-    /// The session to resume; `Identity::new()` for a new one.
+    /// The session to resume, or `Identity::new()` to create a new session.
     pub identity: Identity,
     /// Whether to accept a read-only server.
     pub read_only: bool,
-    /// Whether an expired session is replaced by a new one, with its watches and identities.
+    /// Whether to replace an expired session with a new one that has the same watches and
+    /// credentials.
     pub recreate: bool,
-    /// Whether requests that were never sent fail with the connection, as in Apache's clients; else
-    /// they wait for the next one.
+    /// Whether unsent requests fail when the connection is lost, as in ZooKeeper's clients.
+    /// Otherwise, they wait for the next connection.
     pub fail_unsent: bool,
     /// Whether the servers are tried in random order.
     pub shuffle: bool,
-    /// The seed for that order.
+    /// The random seed for the server order and retry jitter.
     pub seed: u64,
-    /// Most requests that may wait for a reply.
+    /// The maximum number of requests that can be waiting for a reply.
     pub pending_max: usize,
-    /// Most bytes of requests that are not sent yet.
+    /// The maximum total size of unsent requests, in bytes.
     pub queued_bytes_max: usize,
-    /// Largest reply that is accepted, in bytes. No memory is reserved for a length alone.
+    /// The maximum size of a reply, in bytes. Memory is only allocated as the data arrives.
     pub reply_bytes_max: usize,
-    /// How long one attempt to connect may take, in ms; 0 for two thirds of the timeout.
+    /// The timeout for one connection attempt in milliseconds, or 0 for two thirds of the session
+    /// timeout.
     pub connect_timeout_ms: u64,
-    /// The xid of the first request; it grows by one and never becomes negative.
+    /// The xid of the first request. Later xids count up from it and wrap around to 1.
     pub first_xid: i32,
-    /// Whether each connection authenticates by SASL before anything else is sent on it.
+    /// Whether to authenticate with SASL on each connection before sending any request.
     pub sasl: bool,
 }
 
@@ -118,17 +120,19 @@ impl Default for Config {
 /// An action that the session asks its caller to carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// Connect to this address; the answer is `on_connected` or `on_disconnected`.
+    /// Connect to this address, then call `on_connected` or `on_disconnected`.
     Dial(SocketAddr),
-    /// Close the connection, or give up making it; there is no answer.
+    /// Close the connection or abort the connection attempt. No response is expected.
     HangUp,
-    /// Look the names of the servers up; the answer is `on_addresses`, with none when it failed.
+    /// Resolve the server names, then call `on_addresses`. Pass an empty list if the lookup failed.
     Resolve,
-    /// Ask this server on a separate connection whether it accepts writes (`isro`); the answer is
+    /// Ask this server on a separate connection whether it accepts writes (`isro`), then call
     /// `on_probed`.
     Probe(SocketAddr),
-    /// Compute the client's response to a SASL token; the answer is `on_proof`. The first token of
-    /// a connection is empty, because the client begins; `None` is the server's null token.
+    /// Compute the response to a SASL token, then call `on_proof`.
+    ///
+    /// The first token of a connection is empty, because the client speaks first. `None` means that
+    /// the server sent a null token.
     Token(Option<Vec<u8>>),
 }
 
@@ -143,25 +147,25 @@ pub enum Outcome<T, W> {
         zxid: Zxid,
         /// The result code: `Code::OK` or the server's error.
         code: Code,
-        /// The record's range in the bytes of the last `on_bytes`.
+        /// The position of the reply body in the bytes that were last passed to `on_bytes`.
         body: Range<usize>,
     },
     /// The request has failed without a reply.
     Failed {
         /// The request's completion.
         done: T,
-        /// Why.
+        /// The cause of the failure.
         error: Error,
     },
     /// A watched znode has changed.
     Event {
-        /// Its watchers, each once.
+        /// The watchers to notify, without duplicates.
         watchers: Vec<W>,
-        /// What happened.
+        /// The protocol's event type code.
         kind: i32,
-        /// The state in the event: 3, or 5 from a read-only server.
+        /// The connection state code in the event, which is 3, or 5 if the server is read-only.
         state: i32,
-        /// The zxid in the header; -1 when the server sends none.
+        /// The zxid in the header, or -1 if the server did not send one.
         zxid: i64,
         /// The path, including the chroot.
         path: String,
@@ -183,7 +187,7 @@ pub enum Outcome<T, W> {
 /// The options of a request.
 #[derive(Clone, Debug)]
 pub struct Extra<W> {
-    /// When the caller gives up, in ms; `u64::MAX` for never.
+    /// The time at which the request times out, or `u64::MAX` for no timeout.
     pub deadline_ms: u64,
     /// A watch to register when the request succeeds.
     pub watch: Option<Box<(WatchWish, String, W)>>,
@@ -195,37 +199,38 @@ impl<W> Default for Extra<W> {
     }
 }
 
-/// Which watch a request sets when it succeeds.
+/// The kind of watch that a request sets when it succeeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchWish {
-    /// get.
+    /// A data watch, set by `getData`.
     Data,
-    /// exists: on data when the znode is there, else on its creation.
+    /// A watch set by `exists`. It watches the data if the znode exists, and otherwise its
+    /// creation.
     DataOrExist,
-    /// getChildren.
+    /// A child watch, set by `getChildren`.
     Children,
-    /// addWatch.
+    /// A persistent watch, set by `addWatch`.
     Persistent,
-    /// addWatch, recursive.
+    /// A persistent recursive watch, set by `addWatch`.
     Recursive,
 }
 
-/// A request's number, from 1, for `cancel`.
+/// An identifier that can be used to cancel a request. Tickets are numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What a session has done since it was opened.
+/// Statistics about a session's activity since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Requests that were submitted, pings and handshakes not counted.
+    /// The number of submitted requests, excluding pings and handshakes.
     pub requests: u64,
-    /// Replies that were matched to a request.
+    /// The number of replies that were matched to a request.
     pub replies: u64,
-    /// Watch events.
+    /// The number of watch events received.
     pub events: u64,
-    /// Connections on which the session was established.
+    /// The number of connections on which the session was established.
     pub connects: u64,
-    /// Attempts to connect.
+    /// The number of connection attempts.
     pub dials: u64,
 }
 
@@ -235,19 +240,19 @@ struct AuthEntry<T> {
     done: Option<T>,
 }
 
-/// The state machine.
+/// The protocol state machine for one client session.
 pub struct Session<T, W> {
     config: Config,
     identity: Identity,
-    /// Whether `identity` comes from a writable server. Ids from a read-only server are valid only
-    /// there.
+    /// Whether `identity` comes from a writable server. A session ID from a read-only server is
+    /// valid only on that server.
     has_global_id: bool,
     state: State,
     timeout_ms: i32,
     hosts: HostList,
-    /// The server that is connected or being connected.
+    /// The server that the session is connected or connecting to.
     address: Option<SocketAddr>,
-    /// The server to try when `retry_ms` comes.
+    /// The server to try when the retry timer fires.
     planned: Option<SocketAddr>,
     retry_ms: u64,
     resolving: bool,
@@ -259,28 +264,32 @@ pub struct Session<T, W> {
     probed: usize,
     out: Vec<u8>,
     out_at: usize,
-    /// Bytes that were ever put into `out` on this connection.
+    /// The total number of bytes added to `out` on this connection.
     stream_bytes: u64,
+    /// The unanswered requests on the current connection, oldest first.
     pending: VecDeque<Pending<T, W>>,
+    /// The requests that are waiting for a connection.
     waiting: VecDeque<Pending<T, W>>,
-    /// The frames of `waiting`, concatenated.
+    /// The concatenated frames of the requests in `waiting`.
     queued: Vec<u8>,
-    /// The number and the bytes of those in `waiting` that were given up, and are never sent.
+    /// The number of requests in `waiting` that were canceled or timed out, and will not be sent.
     canceled_count: usize,
     /// The number of bytes that the canceled requests still occupy in `queued`.
     canceled_bytes: usize,
     auths: Vec<AuthEntry<T>>,
-    /// Indices into `auths`, in the order of the packets that have no answer.
+    /// The indices in `auths` of the unanswered auth requests, in the order in which they were
+    /// sent.
     auth_pending: VecDeque<usize>,
     watches: Watches<W>,
-    /// The deadline in ms and the number of each request that still waits for a reply.
+    /// The deadline and ticket of each outstanding request that has a timeout.
     deadlines: BTreeSet<(u64, u64)>,
-    /// While SASL is under way: whether the server is a read-only one.
+    /// Set while a SASL exchange is in progress. The value is true if the server is read-only.
     authenticating: Option<bool>,
     /// Whether SASL has succeeded on an earlier connection.
     was_authenticated: bool,
     next_xid: i32,
     next_seq: u64,
+    /// Set while a close is in progress. It contains the optional completion for the close.
     closing: Option<Option<T>>,
     close_ms: u64,
     asks: VecDeque<Ask>,
@@ -290,7 +299,7 @@ pub struct Session<T, W> {
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
-    /// A session that knows no server yet: give it some with `on_addresses`.
+    /// Creates a session with no server addresses. Supply them with `on_addresses`.
     pub fn new(config: Config) -> Session<T, W> {
         let has_global_id = config.identity.id != 0;
         Session {
@@ -335,63 +344,66 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// The data needed to resume the session.
+    /// Returns the data needed to resume the session.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// The session's state.
+    /// Returns the current session state.
     pub fn state(&self) -> State {
         self.state
     }
 
-    /// The timeout that was asked for, or once connected the one that the server granted, in ms.
+    /// Returns the negotiated session timeout, or the requested timeout before the first
+    /// connection.
     pub fn timeout_ms(&self) -> i32 {
         self.timeout_ms
     }
 
-    /// The server that is connected or being connected.
+    /// Returns the server that the session is connected or connecting to.
     pub fn address(&self) -> Option<SocketAddr> {
         self.address
     }
 
-    /// The registered watches.
+    /// Returns the registered watches.
     pub fn watches(&self) -> &Watches<W> {
         &self.watches
     }
 
-    /// The registered watches, for local changes.
+    /// Returns the registered watches for modification. Changes are not sent to the server.
     pub fn watches_mut(&mut self) -> &mut Watches<W> {
         &mut self.watches
     }
 
-    /// The session's statistics.
+    /// Returns the session's statistics.
     pub fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// Requests without an answer, sent or not.
+    /// Returns the number of unanswered requests, including unsent requests.
     pub fn outstanding(&self) -> usize {
         self.pending.len() + self.waiting.len() - self.canceled_count
     }
 
-    /// The next action to carry out.
+    /// Removes and returns the next action that the caller must perform.
     pub fn next_ask(&mut self) -> Option<Ask> {
         self.asks.pop_front()
     }
 
-    /// Whether there is an outcome to take.
+    /// Returns whether any outcomes are waiting to be taken.
     pub fn has_outcomes(&self) -> bool {
         !self.outcomes.is_empty()
     }
 
-    /// Appends all outcomes to `to`. Must be called before the next `on_bytes`, because their
-    /// ranges refer to the bytes of the last one.
+    /// Moves all outcomes to the end of `outcomes`.
+    ///
+    /// Call this before the next `on_bytes`, because the ranges in the outcomes refer to the
+    /// previous input.
     pub fn take_outcomes(&mut self, outcomes: &mut Vec<Outcome<T, W>>) {
         outcomes.append(&mut self.outcomes);
     }
 
-    /// Bytes to be sent.
+    /// Returns the bytes that are ready to be sent.
     pub fn output(&self) -> &[u8] {
         &self.out[self.out_at..]
     }
@@ -403,12 +415,16 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.out_at == self.out.len() {
             self.out.clear();
             self.out_at = 0;
-            // Release the memory of a burst.
+            // Release any memory that was allocated for a burst of requests.
             self.out.shrink_to(OUT_BYTES_KEPT);
         }
     }
 
-    /// Fails if requests can no longer be submitted.
+    /// Checks that the session still accepts requests.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the session is closing or closed, has expired, or failed to authenticate.
     pub fn usable(&self) -> Result<()> {
         if self.closing.is_some() {
             return Err(Error::Closing);
@@ -421,7 +437,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Adds an identity, now and on every connection to come. `done` gets the server's answer.
+    /// Adds credentials for this connection and all later ones. `done` receives the server's reply.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the session is no longer [usable](Self::usable), and returns `done` with the error.
     pub fn add_auth(
         &mut self,
         now_ms: u64,
@@ -450,9 +470,15 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.auth_pending.push_back(index);
     }
 
-    /// Ends the session. Earlier requests are still answered. When the server has confirmed the
-    /// close, or `wait_ms` has passed, or there is no connection, the remaining requests fail with
-    /// `Error::Closing` and [`Outcome::Closed`] is the last outcome. A second close is an error.
+    /// Closes the session after earlier requests have been answered.
+    ///
+    /// The close completes when the server confirms it, `wait_ms` has passed, or there is no
+    /// connection. Any remaining requests then fail with `Error::Closing`, and [`Outcome::Closed`]
+    /// is the last outcome.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Closing`] if the session is already closing or closed.
     pub fn close(&mut self, now_ms: u64, wait_ms: u64, done: Option<T>) -> Result<()> {
         if self.closing.is_some() || self.state == State::Closed {
             return Err(Error::Closing);
@@ -468,7 +494,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         Ok(())
     }
 
-    /// Fails everything that has no answer yet, as Apache's C client does before it closes.
+    /// Fails all unanswered requests, as ZooKeeper's C client does before it closes.
     pub fn abandon(&mut self, error: &Error) {
         self.fail_all(|_| error.clone());
     }

@@ -1,5 +1,6 @@
-//! Outstanding requests: sent and waiting for a reply, or waiting for a connection. Each completion
-//! is returned exactly once.
+//! Tracks requests that are waiting for a reply or for a connection.
+//!
+//! Each request's completion is returned exactly once.
 
 use std::collections::BTreeSet;
 use std::hash::Hash;
@@ -11,21 +12,21 @@ use zk_wire::header::{RequestHeader, xid};
 use super::{Extra, Outcome, Session, Ticket, WatchWish};
 use crate::error::Error;
 
-/// A request without an answer.
+/// A request that has not been answered yet.
 pub(super) struct Pending<T, W> {
     pub(super) xid: i32,
     pub(super) op: Op,
-    /// The ticket; 0 for the session's internal requests.
+    /// The ticket number, or 0 for the session's internal requests.
     pub(super) seq: u64,
-    /// The offset of its frame in this connection's stream; meaningless while it waits for a
-    /// connection.
+    /// The offset of the frame in the connection's output stream. It is not meaningful while the
+    /// request is waiting for a connection.
     pub(super) at: u64,
-    /// Bytes of its frame.
+    /// The length of the frame, including its length prefix.
     pub(super) bytes: u32,
     pub(super) submitted_ms: u64,
-    /// When the caller gives up, in ms; `u64::MAX` for never.
+    /// The time at which the request times out, or `u64::MAX` for no timeout.
     pub(super) deadline_ms: u64,
-    /// `None` for a request that was given up, and for an internal one.
+    /// The completion, or `None` if the request is internal, was canceled or timed out.
     pub(super) done: Option<T>,
     pub(super) watch: Option<Box<(WatchWish, String, W)>>,
 }
@@ -37,7 +38,7 @@ pub(super) fn forget_deadline<T, W>(deadlines: &mut BTreeSet<(u64, u64)>, pendin
     }
 }
 
-/// Whether this is closeSession, which is always the last request.
+/// Returns whether the request is `closeSession`, which is always the last request.
 fn is_close<T, W>(pending: &Pending<T, W>) -> bool {
     pending.op == Op::CLOSE_SESSION
 }
@@ -57,8 +58,15 @@ pub(super) fn append(
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
-    /// Takes a request; `body` writes its record. It goes out at once when there is a connection,
-    /// else with the next one. On an error nothing was taken, and `done` comes back.
+    /// Queues a request whose body is written by `body`.
+    ///
+    /// The request is sent immediately if the session is connected, and otherwise on the next
+    /// connection.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the session has ended or a queue limit is reached. Nothing is queued in that case,
+    /// and `done` is returned with the error.
     pub fn submit(
         &mut self,
         now_ms: u64,
@@ -103,7 +111,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         Ok(Ticket(seq))
     }
 
-    /// Whether a request without an answer sets such a watch when it succeeds.
+    /// Returns whether an unanswered request will set this kind of watch on `path` if it succeeds.
     pub fn awaits_watch(&self, wish: WatchWish, path: &str) -> bool {
         let requests = self.pending.iter().chain(&self.waiting);
         let mut watches = requests.filter_map(|pending| pending.watch.as_deref());
@@ -128,7 +136,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         xid
     }
 
-    /// Sends an internal request of the session. Requires a connection.
+    /// Sends one of the session's internal requests. This requires a connection.
     pub(super) fn send_internal(
         &mut self,
         now_ms: u64,
@@ -140,7 +148,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let bytes = append(&mut self.out, xid, op, body);
         self.stream_bytes += bytes as u64;
         self.sent_ms = now_ms;
-        // The reply to a ping is recognised by its xid.
+        // Pings are not tracked, because their replies are recognized by a reserved xid.
         if xid != xid::PING {
             let bytes = u32::try_from(bytes).expect("a frame is below 2 GiB");
             self.pending.push_back(Pending {
@@ -157,6 +165,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
+    /// Removes canceled requests from `waiting`, and compacts the remaining frames.
     fn drop_given_up(&mut self) {
         let mut read_offset = 0;
         let mut write_offset = 0;
@@ -174,7 +183,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.canceled_bytes = 0;
     }
 
-    /// Sends the requests that have waited for a connection.
+    /// Sends the requests that were waiting for a connection.
     pub(super) fn send_waiting(&mut self, now_ms: u64) {
         self.drop_given_up();
         if self.waiting.is_empty() {
@@ -190,8 +199,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.sent_ms = now_ms;
     }
 
-    /// After a lost connection, fails the requests that were sent, and with `fail_unsent` the
-    /// others too.
+    /// Fails the requests that were sent on a lost connection. Unsent requests are requeued, unless
+    /// `fail_unsent` is set.
     pub(super) fn fail_sent(&mut self, error: impl Fn(bool) -> Error) {
         let unwritten = (self.out.len() - self.out_at) as u64;
         let written = self.stream_bytes - unwritten;
@@ -214,7 +223,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.config.fail_unsent {
             self.fail_waiting(&error);
         } else if !unsent.is_empty() {
-            // They were submitted before the requests that are already waiting.
+            // Requeue at the front, because these requests are older than any that are already
+            // waiting.
             bytes.extend_from_slice(&self.queued);
             self.queued = bytes;
             for pending in unsent.into_iter().rev() {
@@ -236,7 +246,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Fails the completions of identities that were sent; the identities are kept.
+    /// Fails the auth requests that are in flight. Their credentials are kept for the next
+    /// connection.
     pub(super) fn fail_auths(&mut self, error: &impl Fn(bool) -> Error) {
         let sent = std::mem::take(&mut self.auth_pending);
         for index in sent {
@@ -246,7 +257,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Fails everything. The entries of what was sent stay, because replies are matched to them.
+    /// Fails all requests. Entries for sent requests are kept, so that late replies can still be
+    /// matched.
     pub(super) fn fail_all(&mut self, error: impl Fn(bool) -> Error) {
         let written = self.stream_bytes - (self.out.len() - self.out_at) as u64;
         for pending in &mut self.pending {
@@ -264,8 +276,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Cancels a request: its completion fails with `Error::Cancelled`. An unsent request is never
-    /// sent. Returns false if the request already has its reply.
+    /// Cancels a request, which then fails with `Error::Cancelled`.
+    ///
+    /// A request that is waiting for a connection is never sent. Returns false if the request has
+    /// already completed.
     pub fn cancel(&mut self, ticket: Ticket) -> bool {
         self.give_up(ticket.0, |maybe_executed, _| Error::Cancelled { maybe_executed })
     }
@@ -280,7 +294,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             forget_deadline(&mut self.deadlines, pending);
             let error = error(false, pending.submitted_ms);
             self.outcomes.push(Outcome::Failed { done, error });
-            // Only when they are the larger half, so that each costs about its own bytes.
+            // Compact only when more than half of the buffer is canceled, to amortize the copying.
             if 2 * self.canceled_bytes > self.queued.len() {
                 self.drop_given_up();
             }

@@ -1,4 +1,4 @@
-//! Decodes and handles the bytes of a server.
+//! Decodes and handles the frames that a server sends.
 
 use std::hash::Hash;
 
@@ -14,14 +14,17 @@ use super::{ConnectFailure, Outcome, Session};
 use crate::error::{Error, Result};
 use crate::state::State;
 
-/// ClickHouse Keeper answers a handshake with this protocol version while it has no leader: the
-/// client goes on to another server. No session belongs to such an answer, whatever id is in it.
+/// The protocol version with which ClickHouse Keeper rejects a handshake while it has no leader.
+///
+/// Such a response does not establish a session, whatever ID it contains. The client tries another
+/// server.
 pub const KEEPER_REFUSES: i32 = 42;
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
-    /// Consumes whole frames from the front of `bytes` and returns their total length; pass the
-    /// rest again with the following bytes. Malformed bytes close the connection. Take the outcomes
-    /// before the next call: their ranges refer to `bytes`.
+    /// Consumes the complete frames at the start of `bytes` and returns their total length.
+    ///
+    /// Pass the remainder again when more data has arrived. Malformed input closes the connection.
+    /// Take the outcomes before the next call, because their ranges refer to `bytes`.
     pub fn on_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
         assert!(self.outcomes.is_empty(), "outcomes of earlier bytes were not taken");
         let mut consumed = 0;
@@ -33,7 +36,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.failures.foreign |= is_oversized;
         }
 
-        // Stop when the connection is closed: the session dials another server at once.
+        // Stop if a frame closes the connection, because the session immediately tries another
+        // server.
         while self.state == State::Associating || self.state.is_connected() {
             let length = match frame::cut(&bytes[consumed..], self.config.reply_bytes_max) {
                 Cut::Wait { .. } => return consumed,
@@ -57,7 +61,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 self.distrust(now_ms, error);
             }
         }
-        // The connection is closed: discard the remaining bytes.
+        // The connection is closed, so discard the remaining bytes.
         bytes.len()
     }
 
@@ -100,8 +104,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let mut reader = Reader::new(&bytes[begin..end]);
         let header = ReplyHeader::decode(&mut reader)?;
         let result = self.on_reply(header, &mut reader, begin..end);
-        // The server answers every request in this way and closes, so that another connection would
-        // not help. Apache's C client, which does not keep what is unsent, connects all the same.
+        // A server that requires a login rejects every request and disconnects, so reconnecting
+        // would not help. With `fail_unsent`, the session reconnects anyway to match ZooKeeper's C
+        // client.
         let requires_login = header.code == Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
         if requires_login && !self.config.fail_unsent && self.state.is_connected() {
             self.failures.lacks_login = true;

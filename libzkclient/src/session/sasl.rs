@@ -1,7 +1,8 @@
-//! SASL on a connection: packets with tokens, before anything else is sent.
+//! Exchanges SASL tokens on a new connection before any request is sent.
 //!
-//! As with Apache's clients, the session already exists then, but it is reported as connected only
-//! after authentication. The caller computes the tokens ([`super::Ask::Token`]).
+//! As in ZooKeeper's clients, the session already exists during the exchange. However, it is only
+//! reported as connected after authentication. The caller computes the tokens
+//! ([`super::Ask::Token`]).
 
 use std::hash::Hash;
 
@@ -15,23 +16,24 @@ use crate::state::State;
 /// The result of processing a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proof {
-    /// The server gets this token, which may be empty.
+    /// The next token to send to the server, which may be empty.
     Token(Vec<u8>),
-    /// The exchange is over. The session goes on.
+    /// The exchange is complete, and the session can proceed.
     Done,
-    /// This side cannot continue: it has no ticket, or the server has not proved that it knows the
-    /// password.
+    /// The client cannot continue, because it has no ticket or the server did not prove that it
+    /// knows the password.
     Failed,
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
-    /// Begins with SASL. The state stays `Associating`, and its time limit covers the exchange.
+    /// Starts the SASL exchange. The state remains `Associating`, so the connection timeout also
+    /// covers the exchange.
     pub(super) fn authenticate(&mut self, read_only: bool) {
         self.authenticating = Some(read_only);
         self.asks.push_back(Ask::Token(Some(Vec::new())));
     }
 
-    /// The answer to [`Ask::Token`]. Ignored when the connection has ended since.
+    /// Handles the response to [`Ask::Token`], unless the connection has ended in the meantime.
     pub fn on_proof(&mut self, now_ms: u64, proof: Proof) {
         if self.state != State::Associating {
             return;
@@ -57,7 +59,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Whether the session ended because SASL failed.
+    /// Returns whether the session ended because SASL failed.
     pub fn is_unproven(&self) -> bool {
         self.state == State::AuthFailed && self.authenticating.is_some()
     }
@@ -77,7 +79,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 let token = reader.buffer("SetSASLResponse.token")?.map(<[u8]>::to_vec);
                 self.asks.push_back(Ask::Token(token));
             }
-            // A server that does not know SASL at all.
+            // The server does not support SASL.
             Code::UNIMPLEMENTED => self.asks.push_back(Ask::Token(None)),
             Code::AUTH_FAILED | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => self.auth_failed(),
             code => return Err(Error::Server(code)),

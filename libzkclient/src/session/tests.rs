@@ -1,4 +1,4 @@
-//! The session against a scripted server.
+//! Tests the session state machine against scripted server responses.
 
 use super::*;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
@@ -47,7 +47,7 @@ fn notify(kind: i32, path: &str) -> Vec<u8> {
     })
 }
 
-/// Parses the output: xid and operation of each frame.
+/// Consumes the session's output, and returns the xid and opcode of each frame.
 fn sent(session: &mut TestSession) -> Vec<(i32, Op)> {
     let bytes = session.output().to_vec();
     session.sent(bytes.len());
@@ -154,7 +154,7 @@ fn a_lost_connection_tells_fails_what_was_sent_and_keeps_the_rest() {
     get(&mut session, 1, "/a", 1);
     let first = session.output().len();
     get(&mut session, 1, "/b", 2);
-    // A single byte of the second frame has left: it may arrive.
+    // One byte of the second frame is sent, so that request is treated as possibly executed.
     get(&mut session, 1, "/c", 3);
     session.sent(first + 1);
     session.on_disconnected(2);
@@ -352,8 +352,8 @@ fn deadlines_and_cancellations_end_a_call_once() {
     assert!(!session.cancel(second) && session.watches().is_empty());
 }
 
-/// However a call ends, its deadline is removed: a busy program would otherwise keep half a minute
-/// of calls in memory.
+/// A call's deadline must be removed however the call ends. Otherwise, a busy program would keep 30
+/// seconds' worth of deadlines in memory.
 #[test]
 fn a_call_that_is_over_leaves_no_deadline() {
     let mut session = connected(Config::default());
@@ -361,7 +361,7 @@ fn a_call_that_is_over_leaves_no_deadline() {
         let extra = Extra { deadline_ms, watch: None };
         session.submit(1, Op::SYNC, |_| (), extra, done).unwrap()
     };
-    // The one that waits longest is answered first, so that its deadline is not the next one.
+    // The first call to be answered has the latest deadline, so its entry is not first in the set.
     submit(&mut session, 900, 1);
     submit(&mut session, 100, 2);
     let canceled = submit(&mut session, 300, 3);
@@ -377,7 +377,7 @@ fn a_call_that_is_over_leaves_no_deadline() {
     sent(&mut session);
     session.on_disconnected(101);
     assert!(session.deadlines.is_empty(), "{:?}", session.deadlines);
-    // Without a connection they wait for one.
+    // While the session is disconnected, new calls wait for a connection.
     let canceled = submit(&mut session, 500, 5);
     submit(&mut session, 600, 6);
     session.cancel(canceled);
@@ -386,7 +386,8 @@ fn a_call_that_is_over_leaves_no_deadline() {
     assert!(session.deadlines.is_empty(), "{:?}", session.deadlines);
 }
 
-/// ClickHouse Keeper without a leader: an answer that looks like a session and is a refusal.
+/// Without a leader, ClickHouse Keeper rejects the handshake with a response that resembles a valid
+/// session.
 #[test]
 fn a_refusal_is_no_session_and_leads_to_the_next_server() {
     for identity in [Identity::new(), Identity { id: 5, ..Identity::new() }] {
@@ -414,7 +415,7 @@ fn bytes_that_make_no_sense_cost_the_connection() {
         let mut session = connected(Config::default());
         get(&mut session, 1, "/a", 1);
         sent(&mut session);
-        // The bytes after them are not taken for a reply on the next connection.
+        // Data after the malformed frame must not be mistaken for a reply on the next connection.
         let bytes = [bytes, response(0, false)].concat();
         assert_eq!(session.on_bytes(2, &bytes), bytes.len());
         let delivered = outcomes(&mut session);
@@ -452,7 +453,7 @@ fn a_read_only_server_will_do_until_another_is_found() {
     assert!(matches!(outcomes(&mut session)[..], [Outcome::State { state: State::ReadOnly, .. }]));
     assert_eq!(session.deadline_ms(), 200);
     session.on_timer(200);
-    // The server that is connected has moved to the end of the list.
+    // The connected server has moved to the end of the list.
     assert_eq!(asks(&mut session), [Ask::Probe(address(2))]);
     session.on_probed(201, address(2), false);
     session.on_timer(600);
@@ -460,7 +461,7 @@ fn a_read_only_server_will_do_until_another_is_found() {
     session.on_probed(601, address(3), true);
     assert_eq!(asks(&mut session), [Ask::HangUp, Ask::Dial(address(3))]);
     assert_eq!(outcomes(&mut session), [], "the session goes on: nobody is told");
-    // The id of a read-only server means nothing elsewhere.
+    // A session ID from a read-only server is not valid on other servers.
     assert_eq!(handshake(&mut session, 602, 4).session_id, 0);
 }
 
@@ -476,7 +477,7 @@ fn a_round_without_success_waits_and_looks_names_up_again() {
     session.on_addresses(3, vec![]);
     session.on_timer(due_ms);
     assert_eq!(asks(&mut session), [Ask::Resolve, Ask::Dial(address(1))]);
-    // An attempt that hangs is given up like a connection that is silent.
+    // A hanging connection attempt has the same timeout as a silent connection.
     assert_eq!(session.deadline_ms(), due_ms + 4000);
     session.on_timer(due_ms + 4000);
     assert_eq!(asks(&mut session), [Ask::HangUp, Ask::Dial(address(2))]);
@@ -503,7 +504,7 @@ fn token(xid: i32, code: Code, token: Option<&[u8]>) -> Vec<u8> {
     })
 }
 
-/// A session whose handshake is over, with one request that waits.
+/// Returns a session that has finished its handshake, is starting SASL, and has one queued request.
 fn authenticating() -> TestSession {
     let mut session = opened(Config { sasl: true, ..Config::default() }, &[1]);
     get(&mut session, 0, "/a", 1);
@@ -529,7 +530,7 @@ fn sasl_comes_before_requests_on_each_connection() {
     assert_eq!((session.state(), sent(&mut session)), (State::Connected, vec![(1, Op::GET_DATA)]));
     outcomes(&mut session);
 
-    // A failure of this side after a success costs the connection, not the session.
+    // After an earlier success, a client-side failure ends the connection but not the session.
     session.on_disconnected(6);
     asks(&mut session);
     outcomes(&mut session);

@@ -1,9 +1,8 @@
-//! The watches of one handle.
+//! Stores the watches that a session has registered.
 //!
-//! Five tables as in every client: data, exists on a missing znode, children, persistent and
-//! persistent recursive. Paths are those of the server, with the chroot. A watcher is any type that
-//! can be cloned, compared and hashed. Ordered by path and by registration, so that the same calls
-//! give the same bytes.
+//! There is one table for each [`WatchKind`], as in other ZooKeeper clients. Paths include the
+//! chroot. Entries are ordered by path and then by registration, which keeps the session's output
+//! deterministic.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -12,18 +11,18 @@ use std::hash::Hash;
 use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::event;
 
-/// The table that holds a watch.
+/// The kind of a watch, which determines the table that stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WatchKind {
-    /// Set by get, and by exists if the znode exists.
+    /// A one-time watch set by `get`, or by `exists` on an existing znode.
     Data,
-    /// Set by exists if the znode does not exist.
+    /// A one-time watch set by `exists` on a missing znode.
     Exist,
-    /// Set by children.
+    /// A one-time watch set by `children`.
     Children,
-    /// Persistent; data and children of one znode.
+    /// A persistent watch on the data and children of one znode.
     Persistent,
-    /// Persistent; a znode and all below.
+    /// A persistent watch on a znode and all its descendants.
     Recursive,
 }
 
@@ -35,11 +34,11 @@ const KINDS: [WatchKind; 5] = [
     WatchKind::Recursive,
 ];
 
-/// Bytes of paths in one setWatches, as Apache's Java client splits them: a server may accept only
-/// 1 MiB.
+/// The maximum total size of the paths in one `setWatches` request, as in ZooKeeper's Java client.
+/// Larger sets are split, because a server may reject requests over 1 MiB.
 const SET_WATCHES_BYTES_MAX: usize = 128 << 10;
 
-/// Paths and their watchers, each list in the order of registration.
+/// A map from each path to its watchers, in order of registration.
 type WatchTable<W> = BTreeMap<String, Vec<W>>;
 
 /// All watches of a handle.
@@ -67,8 +66,11 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         }
     }
 
-    /// Returns the watchers of an event, each once, in the order children, exists, data (that of
-    /// Apache's C client), persistent, recursive from the root down. One-time watches are removed.
+    /// Returns the distinct watchers to notify of an event, and removes the one-time watches that
+    /// fired.
+    ///
+    /// Child, exists and data watchers come first, in the same order as in ZooKeeper's C client.
+    /// They are followed by persistent watchers, and then by recursive watchers from the root down.
     pub fn fire(&mut self, kind: i32, path: &str) -> Vec<W> {
         let one_time_kinds: &[WatchKind] = match kind {
             event::CREATED | event::DATA_CHANGED => &[WatchKind::Exist, WatchKind::Data],
@@ -98,14 +100,15 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         watchers.list
     }
 
-    /// Whether a watch of this kind exists: of this watcher, or with `None` of any.
+    /// Returns whether `watcher` has a watch of this kind on `path`. `None` matches any watcher.
     pub fn holds(&self, kind: WatchKind, path: &str, watcher: Option<&W>) -> bool {
         self.tables[kind as usize]
             .get(path)
             .is_some_and(|list| watcher.is_none_or(|watcher| list.contains(watcher)))
     }
 
-    /// Forgets a watcher, or with `None` all of that path and kind. Returns whether one was there.
+    /// Removes `watcher` from a watch, or all its watchers for `None`. Returns whether any were
+    /// removed.
     pub fn forget(&mut self, kind: WatchKind, path: &str, watcher: Option<&W>) -> bool {
         let table = &mut self.tables[kind as usize];
         let Some(list) = table.get_mut(path) else { return false };
@@ -118,8 +121,8 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         was_removed
     }
 
-    /// Every watcher once, in the order children, exists, data, persistent, recursive: the order in
-    /// which Apache's client notifies them of session events.
+    /// Returns all distinct watchers, in the order in which ZooKeeper's client notifies them of
+    /// session events.
     pub fn everyone(&self) -> Vec<W> {
         let mut watchers = DistinctList::default();
         for kind in [
@@ -136,23 +139,25 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         watchers.list
     }
 
-    /// Number of paths that are watched, a path in two tables counted twice.
+    /// Returns the number of watched paths. A path is counted once for each kind of watch on it.
     pub fn len(&self) -> usize {
         self.tables.iter().map(BTreeMap::len).sum()
     }
 
-    /// Whether nothing is watched.
+    /// Returns whether there are no watches.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Forgets everything.
+    /// Removes all watches.
     pub fn clear(&mut self) {
         self.tables = Default::default();
     }
 
-    /// The requests that restore all watches on a new connection, in pieces that any server
-    /// accepts, and whether each needs setWatches2: older servers know the first form only.
+    /// Returns the requests that restore all watches on a new connection, split to fit the server's
+    /// size limit.
+    ///
+    /// The flag is true if a request needs `setWatches2`, which older servers do not support.
     pub fn again(&self, relative_zxid: i64) -> Vec<(SetWatchesRequest<'_>, bool)> {
         let empty_request = || SetWatchesRequest {
             relative_zxid,
@@ -183,7 +188,7 @@ impl<W: Clone + Eq + Hash> Watches<W> {
     }
 }
 
-/// A list without repetitions, in the order of the first appearance.
+/// A list that ignores duplicates and preserves insertion order.
 struct DistinctList<W> {
     list: Vec<W>,
     seen: HashSet<W>,
@@ -197,7 +202,7 @@ impl<W> Default for DistinctList<W> {
 
 impl<W: Clone + Eq + Hash> DistinctList<W> {
     fn add(&mut self, watcher: W) {
-        // Nearly every event has one watcher: the set is for the others.
+        // Most events have a single watcher, so avoid allocating the set until there is a second.
         if self.list.is_empty() {
             self.list.push(watcher);
             return;

@@ -1,4 +1,4 @@
-//! The connection of a handle: connecting, writing, closing and authenticating.
+//! Opens, authenticates, writes to and closes the connection of a handle.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,8 +14,8 @@ use crate::runtime::transport::Transport;
 use crate::session::Proof;
 use crate::state::State;
 
-/// Failure reasons that are remembered, so that each is logged once. Further ones replace the last
-/// and may be logged again.
+/// The maximum number of failure reasons that are remembered to avoid duplicate log messages. Once
+/// the limit is reached, a new reason replaces the most recent one, which may then be logged again.
 const FAILURES_MAX: usize = 16;
 
 impl<K: Kind> Inner<K> {
@@ -39,7 +39,7 @@ impl<K: Kind> Inner<K> {
         self.exchange = None;
     }
 
-    /// The connection has failed, or could not be made.
+    /// Handles a connection that broke or could not be established.
     pub(super) fn fail(&mut self, turn: &Turn<'_>, error: &io::Error) {
         match error.get_ref() {
             Some(reason) => self.note(format!("{}: {reason}", self.host)),
@@ -49,8 +49,8 @@ impl<K: Kind> Inner<K> {
         self.session.on_failed(turn.now_ms, error.kind());
     }
 
-    /// Records why there is no session. Each reason is logged only once, because attempts follow
-    /// each other quickly.
+    /// Records why the session could not be established. Each reason is logged only once, because
+    /// connection attempts are frequent.
     pub(super) fn note(&mut self, reason: String) {
         match self.failures.iter().position(|known| *known == reason) {
             Some(index) => {
@@ -64,7 +64,7 @@ impl<K: Kind> Inner<K> {
         self.failures.push(reason);
     }
 
-    /// Gives the addresses of the servers to the session.
+    /// Passes the resolved server addresses to the session.
     pub(super) fn give_addresses(&mut self, now_ms: u64) {
         let addresses = resolver::addresses(&self.servers);
         let needs_names = self.security.has_tls() || self.security.has_sasl();
@@ -74,7 +74,7 @@ impl<K: Kind> Inner<K> {
         self.session.on_addresses(now_ms, addresses);
     }
 
-    /// The name or address by which the user knows the server at this address.
+    /// Returns the host from the connection string that resolves to this address.
     fn host_of(&self, address: SocketAddr) -> String {
         match self.known.iter().find(|server| server.addresses.contains(&address)) {
             Some(server) => server.host.host.clone(),
@@ -111,7 +111,7 @@ impl<K: Kind> Inner<K> {
         self.probe = connected.ok().map(|transport| Probe { transport, address, asked: false });
     }
 
-    /// Continues the `isro` probe; the answer is `rw`, `ro` or nothing.
+    /// Advances the `isro` probe, to which a server replies with `rw`, `ro` or nothing.
     pub(super) fn go_on_probing(&mut self, turn: &Turn<'_>) {
         let Some(probe) = &mut self.probe else { return };
         let mut answer = [0u8; 16];
@@ -137,7 +137,7 @@ impl<K: Kind> Inner<K> {
         self.session.on_probed(turn.now_ms, probe.address, is_writable);
     }
 
-    /// Passes received bytes to the session; returns how many it consumed.
+    /// Passes received bytes to the session and returns how many were consumed.
     pub(super) fn take_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
         let consumed = self.session.on_bytes(now_ms, bytes);
         if self.session.is_unproven() {
@@ -159,8 +159,8 @@ impl<K: Kind> Inner<K> {
         let proof = match stepped.step {
             ClientStep::Continue(token) => Proof::Token(token),
             ClientStep::Done => Proof::Done,
-            // The server admits the client without authentication, as Apache's server does when it
-            // has no SASL. The server decides what the client may do.
+            // The server accepted the client without authentication, as ZooKeeper does when SASL is
+            // not configured. The server still decides what the client may do.
             ClientStep::Refused(reason) if stepped.was_null => {
                 if !std::mem::replace(&mut self.logged_no_sasl, true) {
                     self.to_log.push(format!("{}: going on without SASL: {reason}", self.host));
@@ -177,7 +177,8 @@ impl<K: Kind> Inner<K> {
 }
 
 impl<K: Kind> Handle<K> {
-    /// Why the session has no connection, for each server; `None` while it has one.
+    /// Explains for each server why the session is not connected, or returns `None` if it is
+    /// connected.
     pub fn why_not_connected(&self) -> Option<String> {
         let inner = self.inner();
         if inner.session.state().is_connected() {
@@ -211,8 +212,9 @@ impl<K: Kind> Handle<K> {
         Some(reasons.collect::<Vec<_>>().join("; "))
     }
 
-    /// Computes the response to a token of the server: at once, or for Kerberos in a short-lived
-    /// thread, because it may contact the KDC.
+    /// Computes the response to a SASL token from the server.
+    ///
+    /// Kerberos may have to contact the KDC, so its steps run on a short-lived thread.
     pub(super) fn step(&self, turn: &Turn<'_>, inner: &mut Inner<K>, token: Option<Vec<u8>>) {
         let exchange = inner.exchange.take().or_else(|| inner.security.exchange(&inner.host));
         let Some(mut exchange) = exchange else { return };

@@ -1,4 +1,4 @@
-//! One handle: a session, its connection, and the path from a caller's thread to the server.
+//! Defines [`Handle`], which ties a session to its connection and makes it usable from any thread.
 //!
 //! If no request is outstanding, the caller writes to the socket itself, which saves waking another
 //! thread. Otherwise the reactor writes the requests of several callers together. Replies are
@@ -24,18 +24,21 @@ use crate::runtime::transport::Transport;
 use crate::session::{Ask, Config, Extra, Outcome, Session, Ticket};
 use crate::state::State;
 
-/// Which API a handle serves.
+/// The API-specific part of a handle, which delivers replies and events to the application.
 pub trait Kind: Send + Sync + Sized + 'static {
     /// The completion of a request.
     type Done: Send;
     /// The receiver of watch events.
     type Watcher: Clone + Eq + Hash + Send;
 
-    /// Delivers outcomes in order; their ranges refer to `bytes`. Called by the thread that runs
-    /// the reactor, one call at a time for each handle, with no lock held.
+    /// Delivers outcomes in order. Their ranges refer to `bytes`.
+    ///
+    /// This is called on the reactor's thread with no lock held, and never concurrently for the
+    /// same handle.
     fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<Self::Done, Self::Watcher>>);
 
-    /// Logs why there is no session yet, once for each reason. Called as `deliver` is.
+    /// Logs why the session could not be established. This is called once per reason, under the
+    /// same conditions as `deliver`.
     fn note(&self, why: &str) {
         log::warn!("session: {why}");
     }
@@ -44,33 +47,35 @@ pub trait Kind: Send + Sync + Sized + 'static {
     /// A move to another server produces no state outcome, so this is the only sign of it.
     fn on_hang_up(&self) {}
 
-    /// Whether this thread is running a callback of this handle. `Handle::flush` follows each batch
-    /// of callbacks, so their requests are sent together.
+    /// Returns whether to defer writes because this thread is running one of the handle's
+    /// callbacks. `Handle::flush` runs after each batch of callbacks and sends their requests
+    /// together.
     fn holds_back(&self) -> bool {
         false
     }
 }
 
-/// The slot of a handle that is not on its reactor yet.
+/// The slot number of a handle that has not been added to its reactor yet.
 const NO_SLOT: usize = usize::MAX;
 
 struct Inner<K: Kind> {
     session: Session<K::Done, K::Watcher>,
     security: Security,
     servers: Vec<Server>,
-    /// The servers whose addresses the session has, while `servers` waits to be looked up. Kept
-    /// only for TLS and SASL, which need the names.
+    /// The servers whose addresses the session is using. This differs from `servers` while a lookup
+    /// is pending. It is only maintained for TLS and SASL, which need the host names.
     known: Vec<Server>,
-    /// Whether the opener has just looked the names up, so that the next look-up is not needed.
+    /// Whether the caller has just resolved the host names, so the next lookup can be skipped.
     looked_up: bool,
-    /// The number of the latest look-up; results of older ones are ignored.
+    /// The ID of the latest DNS lookup. Results of older lookups are ignored.
     look_up: u64,
-    /// Whether a look-up of `servers` has finished, so that a name without addresses is unknown.
+    /// Whether a lookup of `servers` has finished. If so, a name without addresses is an unknown
+    /// host.
     has_answer: bool,
     transport: Option<Transport>,
-    /// The name or address of the server that was dialled last, as the user wrote it.
+    /// The host of the latest connection attempt, as written in the connection string.
     host: String,
-    /// The number of that connection; results for older ones are ignored.
+    /// The ID of the latest connection. Results for older connections are ignored.
     connection: u64,
     exchange: Option<Exchange>,
     /// TLS and SASL failures that have prevented a session, newest last. Cleared when the session
@@ -80,26 +85,27 @@ struct Inner<K: Kind> {
     to_log: Vec<String>,
     /// Whether to call [`Kind::on_hang_up`] once the lock is released.
     has_hung_up: bool,
-    /// Whether it was logged that a server does not use SASL.
+    /// Whether the warning about a server without SASL has been logged.
     logged_no_sasl: bool,
-    /// Bytes of a frame that is not whole yet.
+    /// The bytes received so far of an incomplete frame.
     tail: Vec<u8>,
     probe: Option<Probe>,
-    /// Whether a turn was asked for and has not come yet.
+    /// Whether a reactor turn has been requested and has not run yet.
     dirty: bool,
     /// When the reactor's timer for this handle is due, in ms.
     due_ms: u64,
 }
 
+/// A separate connection that asks another server whether it accepts writes.
 struct Probe {
     transport: Transport,
     address: SocketAddr,
     asked: bool,
 }
 
-/// A session with its connection.
+/// A thread-safe session together with its connection.
 pub struct Handle<K: Kind> {
-    /// The API's own part.
+    /// The API-specific state.
     pub kind: K,
     inner: Mutex<Inner<K>>,
     shared: Arc<Shared>,
@@ -108,8 +114,8 @@ pub struct Handle<K: Kind> {
 }
 
 impl<K: Kind> Handle<K> {
-    /// A handle for a reactor; `begin` adds it to the reactor. With `looked_up` the caller has
-    /// looked the names up already.
+    /// Creates a handle, which stays inactive until `begin` is called. Set `looked_up` if the host
+    /// names have already been resolved.
     pub fn prepare(
         shared: Arc<Shared>,
         config: Config,
@@ -148,7 +154,7 @@ impl<K: Kind> Handle<K> {
         })
     }
 
-    /// Puts the handle on its reactor, whose first turn opens the session.
+    /// Adds the handle to its reactor, which opens the session in its next turn.
     pub fn begin(self: &Arc<Handle<K>>) {
         self.shared.add(self.clone());
     }
@@ -162,7 +168,7 @@ impl<K: Kind> Handle<K> {
         read(&self.inner().session)
     }
 
-    /// Why there is no session, when TLS or SASL is the reason.
+    /// Returns the latest TLS or SASL failure that prevented the session from connecting.
     pub fn trouble(&self) -> Option<String> {
         self.inner().failures.last().cloned()
     }
@@ -183,7 +189,11 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    /// Submits a request, as `Session::submit`.
+    /// Submits a request and arranges for it to be written.
+    ///
+    /// # Errors
+    ///
+    /// See [`Session::submit`].
     pub fn submit(
         &self,
         op: Op,
@@ -199,7 +209,8 @@ impl<K: Kind> Handle<K> {
 
         let connected = inner.session.state().is_connected();
         if self.kind.holds_back() {
-            // The end of the batch flushes. The reactor flushes too, in case a callback blocks.
+            // Output is flushed after the callback batch. Also schedule a flush by the reactor, in
+            // case a callback blocks.
             if connected {
                 self.ask_for_turn(&mut inner, false);
             }
@@ -226,16 +237,16 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    /// Cancels a request; see `Session::cancel`.
+    /// Cancels a request. See [`Session::cancel`].
     pub fn cancel(&self, ticket: Ticket) -> bool {
         self.change(|_, session| session.cancel(ticket))
     }
 
-    /// Replaces the list of servers. If the caller has already looked up the names, no later
-    /// request goes to a server that the client leaves.
+    /// Replaces the server list. If the names are already resolved, any switch to another server
+    /// takes effect before the next request.
     pub fn set_servers(&self, mut servers: Vec<Server>, looked_up: bool) {
         let mut inner = self.inner();
-        // A name in both lists that does not resolve now keeps its old addresses.
+        // A host that is in both lists but is currently unresolved keeps its old addresses.
         for server in servers.iter_mut().filter(|server| server.addresses.is_empty()) {
             if let Some(previous) = inner.servers.iter().find(|old| old.host == server.host) {
                 server.addresses.clone_from(&previous.addresses);
@@ -245,22 +256,25 @@ impl<K: Kind> Handle<K> {
         let is_resolved = looked_up || !resolver::has_names(&servers);
         inner.servers = servers;
         inner.has_answer = looked_up;
-        // A look-up in flight belongs to the old list.
+        // Invalidate any lookup in flight, because it is for the old list.
         inner.look_up += 1;
         if is_resolved && inner.session.state() != State::NotConnected {
             inner.give_addresses(now_ms());
         } else {
-            // Before the first turn, or while a look-up is in flight.
+            // Either the first turn has not run yet, or the names still have to be resolved.
             inner.looked_up = is_resolved;
             inner.session.look_up_again();
         }
         self.ask_for_turn(&mut inner, true);
     }
 
-    /// Drops the socket without notifying the server: for the child of a fork, which must neither
-    /// end the parent's session nor keep its connection alive.
+    /// Drops the socket without notifying the server.
+    ///
+    /// A forked child uses this, because it must neither end its parent's session nor keep the
+    /// connection alive.
     pub fn disown(&self) {
-        // Another thread of the parent may have held the lock at the fork: then the socket stays.
+        // Another thread may have held the lock at the time of the fork. In that case, the socket
+        // stays open.
         if let Ok(mut inner) = self.inner.try_lock() {
             inner.transport = None;
             inner.probe = None;
@@ -269,13 +283,14 @@ impl<K: Kind> Handle<K> {
 }
 
 impl<K: Kind> Handle<K> {
-    /// Reads until the socket is empty and delivers everything to the kind. No lock is held during
-    /// delivery, because a callback may submit.
+    /// Reads until the socket is drained, and delivers the outcomes. No lock is held during
+    /// delivery, because a callback may submit requests.
     fn read(&self, turn: &mut Turn<'_>, closed: bool) {
         loop {
             let mut inner = self.inner();
             if inner.session.has_outcomes() {
-                // Another thread has changed the session since its last turn; this comes first.
+                // Another thread has changed the session since the last turn. Deliver those
+                // outcomes first.
                 let mut outcomes = Vec::new();
                 inner.session.take_outcomes(&mut outcomes);
                 drop(inner);
@@ -327,7 +342,7 @@ impl<K: Kind> Handle<K> {
                 }
             }
 
-            // Later bytes trigger a new event.
+            // Any bytes that arrive later will trigger a new readiness event.
             if is_drained && !closed {
                 return;
             }
@@ -340,8 +355,8 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    /// Carries out the session's requests, writes, and delivers outcomes, until nothing is left to
-    /// do.
+    /// Performs the session's actions, writes its output and delivers its outcomes until no work
+    /// remains. Returns the next deadline, or `None` if the session is closed.
     fn settle(&self, turn: &mut Turn<'_>) -> Option<u64> {
         loop {
             let mut inner = self.inner();
@@ -375,7 +390,7 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    /// Carries out what the session asks for.
+    /// Performs the I/O actions that the session has requested.
     fn carry_out(&self, turn: &mut Turn<'_>, inner: &mut Inner<K>) {
         while let Some(ask) = inner.session.next_ask() {
             match ask {
@@ -417,8 +432,8 @@ impl<K: Kind> Task for Handle<K> {
     }
 
     fn turn(&self, turn: &mut Turn<'_>, why: Why) -> Option<u64> {
-        // Another thread may have made the session change servers: the readiness then refers to the
-        // old connection.
+        // Another thread may have made the session switch servers. Apply that first, because a
+        // readiness event would then refer to the old connection.
         if !matches!(why, Why::Start) {
             self.carry_out(turn, &mut self.inner());
         }
