@@ -180,10 +180,10 @@ impl std::fmt::Display for Error {
             Error::Server(code) => {
                 let meaning = match *code {
                     Code::NO_NODE => "no such znode; ",
-                    Code::NODE_EXISTS => "the znode exists already; ",
+                    Code::NODE_EXISTS => "the znode already exists; ",
                     Code::NOT_EMPTY => "the znode has children; ",
-                    Code::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral cannot have children; ",
-                    Code::BAD_VERSION => "the version differs; ",
+                    Code::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral znode cannot have children; ",
+                    Code::BAD_VERSION => "the version does not match; ",
                     Code::NO_AUTH => "not permitted by the ACL; ",
                     Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
                         return write!(f, "{LOGIN_REQUIRED}; the server answered {code}");
@@ -194,11 +194,18 @@ impl std::fmt::Display for Error {
             }
             Error::SessionExpired => write!(f, "the session has expired; open a new one"),
             Error::AuthFailed => {
-                write!(f, "the server refused an identity or requires a login; check the settings")
+                write!(
+                    f,
+                    "the server rejected the credentials or requires a login; check the settings"
+                )
             }
             Error::NoSession { why, .. } => write!(f, "no session: {why}"),
             Error::ConnectionLoss { maybe_executed } => {
-                write!(f, "the connection was lost before the answer; {}", outcome(maybe_executed))
+                write!(
+                    f,
+                    "the connection was lost before the reply arrived; {}",
+                    outcome(maybe_executed)
+                )
             }
             Error::Timeout { waited_ms, maybe_executed } => {
                 write!(f, "no answer within {waited_ms} ms; {}", outcome(maybe_executed))
@@ -208,14 +215,23 @@ impl std::fmt::Display for Error {
             }
             Error::Closing => write!(f, "the handle is closed"),
             Error::Busy { limit: UNREAD_EVENTS, max } => {
-                write!(f, "more than {max} events were unread and are lost; read the znodes again")
+                write!(
+                    f,
+                    "more than {max} events went unread and were dropped; read the znodes again"
+                )
             }
             Error::Busy { limit, max } => {
-                write!(f, "the limit {limit}={max} is reached; wait for answers or raise it")
+                write!(
+                    f,
+                    "the limit {limit}={max} was reached; wait for replies or raise the limit"
+                )
             }
             Error::BadArgument { name, why } => write!(f, "{name}: {why}"),
             Error::InCallback => {
-                write!(f, "a blocking call inside a callback; use the form with a completion")
+                write!(
+                    f,
+                    "cannot make a blocking call inside a callback; use the asynchronous form"
+                )
             }
             Error::Forked => {
                 write!(f, "the handle was opened before the fork; open one in this process")

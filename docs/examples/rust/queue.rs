@@ -30,7 +30,7 @@ pub fn run(servers: &str) -> Result<()> {
     }
     std::thread::scope(|scope| {
         let workers = ["one", "two"].map(|name| scope.spawn(move || work(servers, name)));
-        workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
+        workers.into_iter().try_for_each(|worker| worker.join().expect("a worker thread panicked"))
     })?;
     client.close()
 }

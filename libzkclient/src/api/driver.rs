@@ -46,7 +46,7 @@ impl Driver {
     /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the reactor
     /// cannot be created.
     pub fn open(settings: Settings) -> Result<Driver> {
-        let reactor = Reactor::new().map_err(|error| Error::io("making the reactor", &error))?;
+        let reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
         let client = Client::on(settings, reactor.shared(), None, None)?;
         Ok(Driver { reactor, client })
     }

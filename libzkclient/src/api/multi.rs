@@ -252,7 +252,11 @@ pub fn outcomes(body: &[u8]) -> Result<Vec<Outcome>> {
                 Outcome::Children(names.into_iter().map(|name| name.into_owned()).collect())
             }
             Op::ERROR => Outcome::Failed(Code(reader.int("ErrorResponse.err")?)),
-            other => return Err(Error::Protocol(format!("{other:?} as a result of a multi"))),
+            other => {
+                return Err(Error::Protocol(format!(
+                    "{other:?} is not a valid result type in a multi"
+                )));
+            }
         });
     }
 }
@@ -277,6 +281,6 @@ mod tests {
             Outcome::Failed(Code::NO_NODE),
         ];
         assert_eq!(outcomes(&body).unwrap(), expected);
-        assert!(outcomes(&body[..body.len() - 1]).is_err(), "no end, no outcomes");
+        assert!(outcomes(&body[..body.len() - 1]).is_err(), "a truncated reply must fail");
     }
 }

@@ -137,7 +137,10 @@ impl Client {
     /// children. The [common errors](Client#errors) also apply.
     pub fn remove_all(&self, path: &str) -> Result<()> {
         if path == "/" {
-            return Err(Error::argument("path", "the root cannot be deleted; name its children"));
+            return Err(Error::argument(
+                "path",
+                "the root cannot be deleted; delete its children instead",
+            ));
         }
         let mut remaining = vec![(path.to_owned(), 0)];
         while let Some((path, rounds)) = remaining.pop() {

@@ -7,7 +7,7 @@ use nix::time::{ClockId, clock_gettime};
 /// This includes time spent in suspend, because the session timeout keeps running on the server
 /// while this machine sleeps.
 pub fn now_ms() -> u64 {
-    let now = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("every Linux since 2.6.39 has it");
+    let now = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux supports CLOCK_BOOTTIME");
     now.tv_sec() as u64 * 1000 + now.tv_nsec() as u64 / 1_000_000
 }
 

@@ -95,7 +95,7 @@ struct JobQueue {
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Callbacks run without these locks, and the dispatcher does not panic while holding them.
-    mutex.lock().expect("a lock of the dispatcher is never poisoned")
+    mutex.lock().expect("the dispatcher lock should not be poisoned")
 }
 
 impl Dispatch {
@@ -167,7 +167,7 @@ impl Dispatch {
                     return;
                 }
                 state.idle += 1;
-                state = self.wake.wait(state).expect("a lock of the dispatcher is never poisoned");
+                state = self.wake.wait(state).expect("the dispatcher lock should not be poisoned");
                 state.idle -= 1;
                 continue;
             };
@@ -257,7 +257,7 @@ mod tests {
             let sender = sender.clone();
             lane.push(Box::new(move || {
                 sender.send((number, in_callback())).unwrap();
-                assert!(number != 50, "a callback's own failure");
+                assert!(number != 50, "intentional panic in a callback");
             }));
         }
         for number in 0..100 {
@@ -307,7 +307,7 @@ mod tests {
         assert_eq!(receiver.recv_timeout(LIMIT).unwrap(), 0);
         let end = std::time::Instant::now() + LIMIT;
         while locked(&dispatch.state).running > 1 {
-            assert!(std::time::Instant::now() < end, "both threads stay");
+            assert!(std::time::Instant::now() < end, "the extra thread did not exit");
             std::thread::yield_now();
         }
         dispatch.stop();

@@ -109,7 +109,7 @@ pub struct Shared {
 
 impl Shared {
     fn inbox(&self) -> MutexGuard<'_, ReactorInbox> {
-        self.inbox.lock().expect("nothing panics while it holds the inbox")
+        self.inbox.lock().expect("the inbox lock should not be poisoned")
     }
 
     /// Wakes the reactor, unless a wakeup is already pending.
@@ -309,7 +309,7 @@ impl Reactor {
         };
         match task.turn(&mut turn, why) {
             Some(due_ms) => {
-                let entry = self.slots[slot].as_mut().expect("looked at above");
+                let entry = self.slots[slot].as_mut().expect("the slot was checked above");
                 // If the deadline has moved later, keep the earlier timer and reschedule when it
                 // fires. This costs one idle turn instead of a timer entry per request.
                 if due_ms < entry.due_ms || entry.due_ms <= turn.now_ms {
@@ -332,7 +332,7 @@ mod tests {
     use super::*;
 
     /// A task that holds a reference to its reactor, as every handle does.
-    struct ReactorHolder(#[allow(dead_code, reason = "it only has to be held")] Arc<Shared>);
+    struct ReactorHolder(#[allow(dead_code, reason = "only keeps the reactor alive")] Arc<Shared>);
 
     impl Task for ReactorHolder {
         fn placed(&self, _: usize) {}

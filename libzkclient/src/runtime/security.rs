@@ -96,7 +96,7 @@ impl Tls {
         }
 
         if self.key.is_some() && self.certificate.is_none() {
-            let reason = "a private key without a certificate; give the certificate too";
+            let reason = "a private key requires a certificate; give the certificate too";
             return Err(Error::argument("tls.key", reason).into());
         }
         if let Some(certificate) = &self.certificate {
@@ -315,7 +315,7 @@ impl Security {
             Some(SaslMechanism::Digest { user, .. }) => {
                 format!("the server refuses user {user:?}; check the name and the password")
             }
-            _ => "the server refuses the ticket; its log has the reason".to_owned(),
+            _ => "the server rejected the Kerberos ticket; see its log for the reason".to_owned(),
         }
     }
 }
@@ -324,20 +324,20 @@ impl SaslMechanism {
     fn open(sasl: &Sasl) -> Result<SaslMechanism> {
         match sasl {
             Sasl::Digest { user, .. } if user.is_empty() => {
-                Err(Error::argument("sasl.user", "empty; give the user's name"))
+                Err(Error::argument("sasl.user", "empty; specify a user name"))
             }
             Sasl::Digest { user, password } => {
                 Ok(SaslMechanism::Digest { user: user.clone(), password: password.clone() })
             }
             Sasl::Kerberos { service, .. } if service.is_empty() => {
-                Err(Error::argument("sasl.service", "empty; it is usually zookeeper"))
+                Err(Error::argument("sasl.service", "empty; the usual service name is zookeeper"))
             }
             Sasl::Kerberos { service, keytab, principal } => {
                 let keytab = keytab.as_ref().map(|path| path.to_str().map(str::to_owned));
                 if keytab == Some(None) {
                     return Err(Error::argument(
                         "sasl.keytab",
-                        "a path that is not UTF-8; rename it",
+                        "the path is not valid UTF-8; rename the file",
                     ));
                 }
                 Ok(SaslMechanism::Kerberos {

@@ -154,8 +154,8 @@ impl Transport {
 
 /// The error for a plaintext server, which mistakes the TLS ClientHello for an oversized frame and
 /// closes the connection.
-const NO_HANDSHAKE: &str = "the server closed the connection instead of answering by TLS; connect to \
-                            its port for TLS (secureClientPort), or switch TLS off";
+const NO_HANDSHAKE: &str = "the server closed the connection during the TLS handshake; connect \
+                            to its port for TLS (secureClientPort), or disable TLS";
 
 /// Advances the TLS handshake, and explains the failure if the server does not use TLS.
 fn shake_hands(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
@@ -186,7 +186,7 @@ impl Stream {
         if let Some(tls) = &mut tls
             && !shake_hands(tls, &mut socket)?
         {
-            let reason = "the TLS handshake timed out; is this the server's port for TLS?";
+            let reason = "the TLS handshake timed out; is this the server's TLS port?";
             return Err(io::Error::other(reason));
         }
         Ok(Stream { socket, sealed: tls })

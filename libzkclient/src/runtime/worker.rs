@@ -46,7 +46,7 @@ impl Lease {
     /// Fails with [`Error::Io`] if the reactor or its thread cannot be created.
     pub fn take() -> Result<Lease> {
         let process = std::process::id();
-        let mut running = RUNNING.lock().expect("nothing panics while it starts the threads");
+        let mut running = RUNNING.lock().expect("the worker lock should not be poisoned");
         // After a fork the parent's threads do not exist here and cannot be joined.
         if running.as_ref().is_some_and(|running| running.process != process) {
             std::mem::forget(running.take());
@@ -62,7 +62,7 @@ impl Lease {
 }
 
 fn start(process: u32) -> Result<WorkerThreads> {
-    let mut reactor = Reactor::new().map_err(|error| Error::io("making the reactor", &error))?;
+    let mut reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
     let shared = reactor.shared();
     let dispatch = Dispatch::new();
     let callbacks = dispatch.clone();
@@ -95,7 +95,7 @@ impl Drop for Lease {
             return;
         }
         let last = {
-            let mut running = RUNNING.lock().expect("nothing panics while it stops the threads");
+            let mut running = RUNNING.lock().expect("the worker lock should not be poisoned");
             match &mut *running {
                 Some(current) if Arc::ptr_eq(&current.shared, &self.shared) => {
                     current.users -= 1;

@@ -28,7 +28,7 @@ const PROBE_MS_MAX: u64 = 60_000;
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Starts the session by asking for the addresses of the servers. Call it once.
     pub fn open(&mut self) {
-        assert_eq!(self.state, State::NotConnected, "a session is opened once");
+        assert_eq!(self.state, State::NotConnected, "a session can only be opened once");
         self.ask_resolve();
     }
 

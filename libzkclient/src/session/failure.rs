@@ -45,10 +45,10 @@ impl std::fmt::Display for ConnectFailure {
             }
             ConnectFailure::Failed(kind) => return write!(f, "cannot connect: {kind}"),
             ConnectFailure::Unanswered => {
-                "no answer to the connection (is the host up, and does a firewall drop packets?)"
+                "no answer to the connection attempt (is the host down, or behind a firewall?)"
             }
             ConnectFailure::Silent => {
-                "the server accepts the connection but does not answer (does it hang, or is this \
+                "the server accepts the connection but does not answer (is it stuck, or is this \
                  the port of another program?)"
             }
             ConnectFailure::Closed => {

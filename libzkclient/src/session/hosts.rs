@@ -75,7 +75,7 @@ impl ConnectString {
         match hosts.len() {
             0 => Err(invalid(format!("{text:?} names no server; give host:port"))),
             count if count > HOSTS_MAX => {
-                Err(invalid(format!("{count} servers; {HOSTS_MAX} at most")))
+                Err(invalid(format!("{count} servers exceed the limit of {HOSTS_MAX}")))
             }
             _ => Ok(ConnectString { hosts, chroot: chroot.to_owned() }),
         }
@@ -102,7 +102,7 @@ fn parse_host_port(part: &str) -> std::result::Result<HostPort, String> {
         let (host, rest) =
             rest.split_once(']').ok_or_else(|| format!("{part:?} has no closing bracket"))?;
         if host.parse::<std::net::Ipv6Addr>().is_err() {
-            return Err(format!("{part:?} holds no IPv6 address in its brackets"));
+            return Err(format!("{part:?} has an invalid IPv6 address in brackets"));
         }
         match rest {
             "" => (host, None),
@@ -127,7 +127,7 @@ fn parse_host_port(part: &str) -> std::result::Result<HostPort, String> {
         None => PORT,
         Some(text) => match text.parse::<u16>() {
             Ok(port) if port > 0 && text.bytes().all(|byte| byte.is_ascii_digit()) => port,
-            _ => return Err(format!("{part:?} has a port that is not 1 to 65535")),
+            _ => return Err(format!("{part:?} has a port outside the range 1 to 65535")),
         },
     };
     Ok(HostPort { host: host.to_owned(), port })

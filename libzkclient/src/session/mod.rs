@@ -411,7 +411,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Marks `count` bytes of the output as sent.
     pub fn sent(&mut self, count: usize) {
         self.out_at += count;
-        assert!(self.out_at <= self.out.len(), "more bytes sent than there were");
+        assert!(self.out_at <= self.out.len(), "sent more bytes than the output contains");
         if self.out_at == self.out.len() {
             self.out.clear();
             self.out_at = 0;

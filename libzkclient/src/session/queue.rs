@@ -91,7 +91,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             op,
             seq,
             at: self.stream_bytes,
-            bytes: u32::try_from(bytes).expect("a frame is below 2 GiB"),
+            bytes: u32::try_from(bytes).expect("a frame is smaller than 2 GiB"),
             submitted_ms: now_ms,
             deadline_ms: extra.deadline_ms,
             done: Some(done),
@@ -150,7 +150,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.sent_ms = now_ms;
         // Pings are not tracked, because their replies are recognized by a reserved xid.
         if xid != xid::PING {
-            let bytes = u32::try_from(bytes).expect("a frame is below 2 GiB");
+            let bytes = u32::try_from(bytes).expect("a frame is smaller than 2 GiB");
             self.pending.push_back(Pending {
                 xid,
                 op,

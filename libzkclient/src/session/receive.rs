@@ -26,7 +26,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Pass the remainder again when more data has arrived. Malformed input closes the connection.
     /// Take the outcomes before the next call, because their ranges refer to `bytes`.
     pub fn on_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
-        assert!(self.outcomes.is_empty(), "outcomes of earlier bytes were not taken");
+        assert!(self.outcomes.is_empty(), "outcomes must be taken before passing more input");
         let mut consumed = 0;
         if !bytes.is_empty() {
             self.heard_ms = now_ms;
@@ -43,7 +43,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 Cut::Wait { .. } => return consumed,
                 Cut::Frame { length } => length,
                 Cut::TooLong { length } => {
-                    self.distrust(now_ms, Error::Protocol(format!("a frame of {length} bytes")));
+                    self.distrust(
+                        now_ms,
+                        Error::Protocol(format!("invalid frame length of {length} bytes")),
+                    );
                     break;
                 }
             };
@@ -76,7 +79,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_response(&mut self, now_ms: u64, body: &[u8]) -> Result<()> {
         let response = ConnectResponse::decode(&mut Reader::new(body))?;
         if response.protocol_version == KEEPER_REFUSES {
-            return Err(Error::Protocol("it has no leader and refuses sessions".to_owned()));
+            return Err(Error::Protocol(
+                "the server has no leader and refuses sessions".to_owned(),
+            ));
         }
         let is_other_session = self.has_global_id && response.session_id != self.identity.id;
         if response.timeout_ms <= 0 || response.session_id == 0 || is_other_session {
@@ -85,7 +90,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         let read_only = response.read_only.unwrap_or(false);
         if read_only && !self.config.read_only {
-            return Err(Error::Protocol("a read-only server that was not asked for".to_owned()));
+            return Err(Error::Protocol(
+                "the server is read-only, but read_only is not set".to_owned(),
+            ));
         }
 
         self.identity.id = response.session_id;
@@ -130,14 +137,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
 
         let Some(pending) = self.pending.front() else {
-            return Err(Error::Protocol(format!("xid {} without a request", header.xid)));
+            return Err(Error::Protocol(format!("xid {} does not match any request", header.xid)));
         };
         if pending.xid != header.xid {
-            let reason = format!("xid {} where {} was due", header.xid, pending.xid);
+            let reason = format!("received xid {} but expected {}", header.xid, pending.xid);
             return Err(Error::Protocol(reason));
         }
 
-        let pending = self.pending.pop_front().expect("looked at above");
+        let pending = self.pending.pop_front().expect("the queue was checked above");
         forget_deadline(&mut self.deadlines, &pending);
         if header.zxid.0 > 0 {
             self.identity.last_zxid = self.identity.last_zxid.max(header.zxid);
@@ -180,7 +187,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn on_auth(&mut self, header: ReplyHeader, frame: std::ops::Range<usize>) -> Result<()> {
         let Some(index) = self.auth_pending.pop_front() else {
-            return Err(Error::Protocol("an answer to an identity that was not sent".to_owned()));
+            return Err(Error::Protocol(
+                "received an auth reply without an auth request".to_owned(),
+            ));
         };
         if header.code != Code::OK {
             self.auth_pending.push_front(index);

@@ -71,7 +71,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if expected != Some(header.xid) {
             let actual = header.xid;
             return Err(Error::Protocol(format!(
-                "xid {actual} where a token was due ({expected:?})"
+                "received xid {actual} during SASL, but expected {expected:?}"
             )));
         }
         match header.code {

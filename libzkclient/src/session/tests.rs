@@ -85,7 +85,7 @@ fn handshake(session: &mut TestSession, now_ms: u64, id: i64) -> ConnectRequest<
     session.on_connected(now_ms);
     let bytes = session.output().to_vec().leak();
     session.sent(bytes.len());
-    assert_eq!(bytes.len(), 49, "the length and 45 bytes, as Apache's client sends them");
+    assert_eq!(bytes.len(), 49, "the handshake must be the same size as ZooKeeper's");
     let request = ConnectRequest::decode(&mut Reader::new(&bytes[4..])).unwrap();
     let answer = response(id, false);
     assert_eq!(session.on_bytes(now_ms, &answer), answer.len());
@@ -120,7 +120,7 @@ fn the_handshake_grants_id_and_timeout_and_calls_wait_for_it() {
         [Outcome::State { state: State::Connected, .. }]
     ));
     let bytes = [reply(1, 9, Code::OK), vec![0, 0]].concat();
-    assert_eq!(session.on_bytes(4, &bytes), bytes.len() - 2, "half a frame waits");
+    assert_eq!(session.on_bytes(4, &bytes), bytes.len() - 2, "a partial frame is not consumed");
     let expected = Outcome::Reply { done: 1, zxid: Zxid(9), code: Code::OK, body: 20..20 };
     assert_eq!(outcomes(&mut session), [expected]);
     assert_eq!((session.outstanding(), session.identity().last_zxid), (0, Zxid(9)));
@@ -337,7 +337,7 @@ fn deadlines_and_cancellations_end_a_call_once() {
     let error = Error::Timeout { waited_ms: 40, maybe_executed: false };
     assert_eq!(outcomes(&mut session), [Outcome::Failed { done: 1, error }]);
     handshake(&mut session, 60, 5);
-    assert_eq!(sent(&mut session), [(2, Op::SET_DATA)], "what was given up is never sent");
+    assert_eq!(sent(&mut session), [(2, Op::SET_DATA)], "a timed-out call must not be sent");
     outcomes(&mut session);
     let third = session.submit(61, Op::SET_DATA, body, Extra::default(), 3).unwrap();
     assert!(session.cancel(third) && !session.cancel(third));
@@ -396,7 +396,7 @@ fn a_refusal_is_no_session_and_leads_to_the_next_server() {
         let bytes = answer(42, -1, false);
         assert_eq!(session.on_bytes(0, &bytes), bytes.len());
         assert_eq!(asks(&mut session), [Ask::HangUp, Ask::Resolve, Ask::Dial(address(2))]);
-        assert_eq!(outcomes(&mut session), [], "no watcher hears of an expired session");
+        assert_eq!(outcomes(&mut session), [], "the session must not be reported as expired");
         handshake(&mut session, 1, 5);
         assert_eq!((session.state(), session.identity().id), (State::Connected, 5));
     }
@@ -460,7 +460,7 @@ fn a_read_only_server_will_do_until_another_is_found() {
     assert_eq!(asks(&mut session), [Ask::Probe(address(3))]);
     session.on_probed(601, address(3), true);
     assert_eq!(asks(&mut session), [Ask::HangUp, Ask::Dial(address(3))]);
-    assert_eq!(outcomes(&mut session), [], "the session goes on: nobody is told");
+    assert_eq!(outcomes(&mut session), [], "switching servers must not notify watchers");
     // A session ID from a read-only server is not valid on other servers.
     assert_eq!(handshake(&mut session, 602, 4).session_id, 0);
 }
@@ -471,9 +471,9 @@ fn a_round_without_success_waits_and_looks_names_up_again() {
     session.on_disconnected(1);
     assert_eq!(asks(&mut session), [Ask::Resolve, Ask::Dial(address(2))]);
     session.on_disconnected(2);
-    assert_eq!(asks(&mut session), [], "a look-up is under way already");
+    assert_eq!(asks(&mut session), [], "a lookup is already in progress");
     let due_ms = session.deadline_ms();
-    assert!((102..=127).contains(&due_ms), "a sixtieth of the timeout: {due_ms}");
+    assert!((102..=127).contains(&due_ms), "expected a sixtieth of the timeout, got {due_ms}");
     session.on_addresses(3, vec![]);
     session.on_timer(due_ms);
     assert_eq!(asks(&mut session), [Ask::Resolve, Ask::Dial(address(1))]);

@@ -174,8 +174,7 @@ impl<W: Clone + Eq + Hash> Watches<W> {
                     bytes = 0;
                     needs_v2 = false;
                 }
-                let list =
-                    request.lists[index].as_mut().expect("every list of a blank one is there");
+                let list = request.lists[index].as_mut().expect("all lists are initialized");
                 list.push(Some(Cow::Borrowed(path.as_str())));
                 bytes += path.len() + 4;
                 needs_v2 |= matches!(kind, WatchKind::Persistent | WatchKind::Recursive);

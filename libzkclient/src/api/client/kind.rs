@@ -82,7 +82,7 @@ pub(super) fn wait<'a, T>(
     guard: MutexGuard<'a, T>,
     deadline: Option<Instant>,
 ) -> Option<MutexGuard<'a, T>> {
-    const NOT_POISONED: &str = "nothing panics while it holds a client's lock";
+    const NOT_POISONED: &str = "the client lock should not be poisoned";
     match deadline {
         None => Some(condition.wait(guard).expect(NOT_POISONED)),
         Some(deadline) => {
@@ -93,7 +93,7 @@ pub(super) fn wait<'a, T>(
 }
 
 pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("nothing panics while it holds a client's lock")
+    mutex.lock().expect("the client lock should not be poisoned")
 }
 
 /// The state of a handle that is specific to the Rust API.

@@ -128,12 +128,14 @@ impl Client {
             log::warn!("servers: {warning}");
         }
         if settings.session_timeout_ms < 1 {
-            let reason = format!("{} ms; give 1 or more", settings.session_timeout_ms);
+            let reason = format!("{} ms; must be at least 1", settings.session_timeout_ms);
             return Err(Error::argument("session_timeout_ms", reason));
         }
         if settings.identity.password.len() != zk_wire::connect::PASSWORD_BYTES {
-            let reason =
-                format!("a password of {} bytes, not 16", settings.identity.password.len());
+            let reason = format!(
+                "the password has {} bytes, but must have 16",
+                settings.identity.password.len()
+            );
             return Err(Error::argument("identity", reason));
         }
 
@@ -444,7 +446,7 @@ impl Client {
 
         self.shared.handle.cancel(ticket);
         // Either the reply or the cancellation arrives, whichever is first.
-        match wait.take(None).expect("without a limit it waits until there is one") {
+        match wait.take(None).expect("a wait without a deadline cannot time out") {
             Err(Error::Cancelled { maybe_executed }) => {
                 Err(Error::Timeout { waited_ms, maybe_executed })
             }
@@ -572,7 +574,7 @@ impl Client {
         let wait = Arc::new(Wait::default());
         let done = Some(Done::Wait(wait.clone()));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))?;
-        let answer = wait.take(None).expect("without a limit it waits until there is one");
+        let answer = wait.take(None).expect("a wait without a deadline cannot time out");
         self.shared.handle.kind.give_back();
         answer.map(|_| ())
     }

@@ -68,7 +68,7 @@ impl EventInbox {
 }
 
 fn locked(inbox: &Mutex<EventInbox>) -> MutexGuard<'_, EventInbox> {
-    inbox.lock().expect("nothing panics while it holds an inbox")
+    inbox.lock().expect("the inbox lock should not be poisoned")
 }
 
 fn update_and_wake(inbox: &Mutex<EventInbox>, update: impl FnOnce(&mut EventInbox)) {

@@ -343,7 +343,7 @@ impl AsyncClient {
             let thread = std::thread::Builder::new().name("zkc-unblock".to_owned());
             let spawned = thread.spawn(move || {
                 let result = catch_unwind(AssertUnwindSafe(|| work(&client)));
-                let why = "it has panicked".to_owned();
+                let why = "the closure panicked".to_owned();
                 let panicked = Error::Io { doing: "running blocking code", why, errno: 0 };
                 promise.keep(result.unwrap_or(Err(panicked)));
             });

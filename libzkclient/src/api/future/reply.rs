@@ -23,7 +23,7 @@ struct ReplySlot<T> {
 }
 
 fn locked<T>(slot: &Mutex<T>) -> MutexGuard<'_, T> {
-    slot.lock().expect("nothing panics while it holds a reply")
+    slot.lock().expect("the reply lock should not be poisoned")
 }
 
 /// The sending side of a [`Reply`].

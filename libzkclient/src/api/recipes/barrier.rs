@@ -133,7 +133,7 @@ impl DoubleBarrier {
     /// Fails with [`Error::BadArgument`] if `count` is zero.
     pub fn new(client: &Client, path: &str, count: usize) -> Result<DoubleBarrier> {
         if count == 0 {
-            return Err(Error::argument("count", "0; give 1 or more"));
+            return Err(Error::argument("count", "0; must be at least 1"));
         }
         let own = format!("{path}/{}", super::contender::id());
         Ok(DoubleBarrier { client: client.clone(), dir: path.to_owned(), count, own })

@@ -88,7 +88,7 @@ struct CacheState {
 
 impl CacheShared {
     fn copy(&self) -> MutexGuard<'_, CacheState> {
-        self.state.lock().expect("nothing panics while it holds a cache")
+        self.state.lock().expect("the cache lock should not be poisoned")
     }
 
     /// Reads the whole subtree again, and removes the znodes that are not found.
@@ -338,7 +338,7 @@ impl Cache {
                 return Ok(false);
             }
             let waited = self.shared.ready.wait_timeout(state, remaining);
-            state = waited.expect("nothing panics while it holds a cache").0;
+            state = waited.expect("the cache lock should not be poisoned").0;
         }
     }
 

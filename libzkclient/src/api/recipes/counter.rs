@@ -45,7 +45,7 @@ impl Counter {
             return Ok((0, stat.version));
         }
         let value = text.trim().parse().map_err(|_| {
-            Error::argument("path", format!("{:?} holds something other than a number", self.path))
+            Error::argument("path", format!("{:?} does not contain a number", self.path))
         })?;
         Ok((value, stat.version))
     }

@@ -83,7 +83,7 @@ impl Queue {
     /// [`Queue::put`] also apply.
     pub fn put_with(&self, data: &[u8], priority: u16) -> Result<()> {
         if priority > PRIORITY_MAX {
-            let reason = format!("{priority}; give 0 to {PRIORITY_MAX}");
+            let reason = format!("{priority}; must be between 0 and {PRIORITY_MAX}");
             return Err(Error::argument("priority", reason));
         }
         let path = format!("{}/entry-{priority:03}-", self.dir);
@@ -316,7 +316,7 @@ impl Claimed {
             match outcome {
                 Outcome::Failed(Code::OK | Code::RUNTIME_INCONSISTENCY) | Outcome::Deleted => {}
                 Outcome::Failed(code) => return Err(Error::Server(code)),
-                other => return Err(Error::Protocol(format!("{other:?} for a delete"))),
+                other => return Err(Error::Protocol(format!("{other:?} in reply to a delete"))),
             }
         }
         Ok(())

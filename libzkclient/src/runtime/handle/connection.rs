@@ -203,7 +203,7 @@ impl<K: Kind> Handle<K> {
             }
             let reason = match (server.addresses.is_empty(), inner.has_answer) {
                 (true, true) => "unknown host (check the name and the DNS)".to_owned(),
-                (true, false) => "the look-up of the name has not finished".to_owned(),
+                (true, false) => "the DNS lookup has not finished".to_owned(),
                 _ if reasons.is_empty() => "not tried yet".to_owned(),
                 _ => reasons.join(", or "),
             };

@@ -160,7 +160,7 @@ impl<K: Kind> Handle<K> {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner<K>> {
-        self.inner.lock().expect("nothing panics while it holds a handle")
+        self.inner.lock().expect("the handle lock should not be poisoned")
     }
 
     /// Reads the session under the lock.
