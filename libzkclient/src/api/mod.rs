@@ -3,6 +3,7 @@
 pub mod call;
 pub mod client;
 pub mod calls;
+mod blocking;
 pub mod multi;
 pub mod driver;
 pub mod plain;

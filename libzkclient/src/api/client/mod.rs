@@ -7,6 +7,7 @@
 mod settings;
 mod kind;
 mod explain;
+mod auth;
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -29,7 +30,7 @@ use crate::session::hosts::{ConnectString, repeated_chroot_warning};
 use crate::session::{Config, Counters, Extra, Identity, Ticket};
 use crate::state::State;
 pub use kind::{Answer, ClientKind, Done, Wait};
-use kind::{Then, Waited, locked, wait};
+use kind::{Waited, locked, wait};
 pub use settings::{Settings, Watcher};
 
 /// The maximum time to wait for the server to confirm a close, in milliseconds.
@@ -46,19 +47,12 @@ pub const CLOSE_WAIT_MS: u64 = 3000;
 /// requests:
 ///
 /// - [`Error::BadArgument`] if a path is invalid.
-///
 /// - [`Error::Server`] if the server rejects the request, for example with `NO_AUTH`.
-///
 /// - [`Error::ConnectionLoss`] or [`Error::Timeout`] if no reply arrives.
-///
 /// - [`Error::SessionExpired`], [`Error::AuthFailed`] or [`Error::Closing`] if the session ended.
-///
 /// - [`Error::Busy`] if too many requests are outstanding.
-///
 /// - [`Error::InCallback`] for a blocking call in a callback or on a [`Driver`](crate::Driver).
-///
 /// - [`Error::Forked`] if the client was inherited from a parent process.
-///
 /// - [`Error::Protocol`] or [`Error::Decode`] if the reply is malformed.
 ///
 /// Check [`Error::maybe_executed`] before you retry a write.
@@ -478,50 +472,6 @@ impl Client {
             submitted.map_err(|(error, _)| error)
         });
         answer.map(|(zxid, code, body)| (ReplyHeader { xid: 0, zxid, code }, body))
-    }
-
-    /// Adds credentials to the session and waits for the server to accept them.
-    ///
-    /// For the `digest` scheme, `auth` is `user:password`. The credentials are sent again on every
-    /// new connection.
-    ///
-    /// # Errors
-    ///
-    /// Fails with [`Error::AuthFailed`] if the server rejects the credentials, which also ends the
-    /// session. The [common errors](Client#errors) also apply.
-    pub fn auth(&self, scheme: &str, auth: &[u8]) -> Result<()> {
-        self.may_block()?;
-        let wait = Arc::new(Wait::default());
-        self.add_auth(scheme, auth, Some(Done::Wait(wait.clone())))?;
-        match wait.take(deadline(self.shared.call_timeout_ms)) {
-            Some(answer) => answer.map(|_| ()),
-            None => {
-                let waited_ms = self.shared.call_timeout_ms;
-                Err(Error::Timeout { waited_ms, maybe_executed: true })
-            }
-        }
-    }
-
-    /// Adds credentials like [`Client::auth`], but passes the result to `then` instead of blocking.
-    ///
-    /// # Errors
-    ///
-    /// Fails without calling `then` if the session has ended or the process has forked.
-    pub fn start_auth(
-        &self,
-        scheme: &str,
-        auth: &[u8],
-        then: impl FnOnce(Result<()>) + Send + 'static,
-    ) -> Result<()> {
-        let then: Then = Box::new(move |answer| then(answer.and_then(Answer::ok).map(|_| ())));
-        self.add_auth(scheme, auth, Some(Done::Then(then)))
-    }
-
-    fn add_auth(&self, scheme: &str, auth: &[u8], done: Option<Done>) -> Result<()> {
-        self.same_process()?;
-        let added =
-            self.shared.handle.change(|now, session| session.add_auth(now, scheme, auth, done));
-        added.map_err(|(error, _)| error)
     }
 
     /// Adds a watcher that receives every later session state, including `Closed`.
