@@ -385,11 +385,11 @@ class Client {
   /* Opens a cache of a subtree, which need not exist yet. Cache::wait_ready waits for it. */
   [[nodiscard]]
   Cache cache(const std::string &path, Cache::Listener listener = {}) {
-    const zkc_cache_fn told = [](std::int32_t kind, const char *of, void *data) {
-      if (auto &callback = *static_cast<Cache::Listener *>(data)) callback(kind, of);
+    const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path, void *data) {
+      if (auto &callback = *static_cast<Cache::Listener *>(data)) callback(kind, changed_path);
     };
     zkc_cache_t *raw = nullptr;
-    detail::must(zkc_cache_open(get(), path.c_str(), told, new Cache::Listener(std::move(listener)),
+    detail::must(zkc_cache_open(get(), path.c_str(), forward, new Cache::Listener(std::move(listener)),
                                 detail::drop<Cache::Listener>, &raw));
     return Cache(raw);
   }
@@ -433,8 +433,8 @@ class Client {
   static Options options_for(std::initializer_list<std::string> servers) {
     Options options;
     if (servers.size() > 0) options.servers.clear();
-    for (const std::string &one : servers) {
-      options.servers += (options.servers.empty() ? "" : ",") + one;
+    for (const std::string &server : servers) {
+      options.servers += (options.servers.empty() ? "" : ",") + server;
     }
     return options;
   }
@@ -453,22 +453,22 @@ class Client {
 
   /* The library owns the watcher once it gets this struct, even if it refuses the call. */
   zkc_call_t prepare(Watcher watcher) const {
-    zkc_call_t how;
-    detail::must(zkc_call_init(&how, sizeof how));
-    how.timeout_ms = limit_ms(call_.timeout);
+    zkc_call_t call;
+    detail::must(zkc_call_init(&call, sizeof call));
+    call.timeout_ms = limit_ms(call_.timeout);
     if (watcher) {
-      how.watcher = detail::told;
-      how.watcher_data = new Watcher(std::move(watcher));
-      how.watcher_drop = detail::drop<Watcher>;
+      call.watcher = detail::told;
+      call.watcher_data = new Watcher(std::move(watcher));
+      call.watcher_drop = detail::drop<Watcher>;
     }
-    return how;
+    return call;
   }
 
   template <bool reads = false, typename Function, typename... Arguments>
   Result run(Watcher watcher, Function function, Arguments... arguments) {
-    const zkc_call_t how = prepare(std::move(watcher));
+    const zkc_call_t call = prepare(std::move(watcher));
     zkc_result_t *raw = nullptr;
-    const std::int32_t code = function(get(), arguments..., &how, &raw);
+    const std::int32_t code = function(get(), arguments..., &call, &raw);
     return detail::checked(detail::take(code, raw), reads);
   }
 
@@ -476,14 +476,14 @@ class Client {
   Future start(Watcher watcher, Function function, Arguments... arguments) {
     std::unique_ptr<detail::Pending> pending(new detail::Pending{{}, call_.completion, reads});
     Future future = pending->promise.get_future();
-    zkc_call_t how = prepare(std::move(watcher));
-    how.completion = detail::fulfil;
-    how.drop = detail::drop<detail::Pending>;
-    how.ticket = call_.ticket;
+    zkc_call_t call = prepare(std::move(watcher));
+    call.completion = detail::fulfil;
+    call.drop = detail::drop<detail::Pending>;
+    call.ticket = call_.ticket;
     /* The library owns it from here on, and drops it even if it refuses the call. */
-    how.user_data = pending.release();
+    call.user_data = pending.release();
     zkc_result_t *raw = nullptr;
-    const std::int32_t code = function(get(), arguments..., &how, &raw);
+    const std::int32_t code = function(get(), arguments..., &call, &raw);
     return code == ZKC_OK ? std::move(future) : refused(code, raw);
   }
 

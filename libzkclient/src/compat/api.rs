@@ -126,7 +126,7 @@ export! {
     /// The address of the server, once connected.
     fn zookeeper_get_connected_host(
         zh: *const Zoo,
-        to: *mut libc::sockaddr,
+        out: *mut libc::sockaddr,
         length: *mut libc::socklen_t,
     ) -> *mut libc::sockaddr [null_mut()] {
         let Ok(zoo) = alive(zh) else { return null_mut() };
@@ -135,7 +135,7 @@ export! {
         }
         let address = zoo.core().with(|session| session.address());
         match (address, memory::get(length)) {
-            (Some(address), Some(capacity)) if put_address(address, to, capacity, length) => to,
+            (Some(address), Some(capacity)) if write_address(address, out, capacity, length) => out,
             _ => null_mut(),
         }
     }
@@ -170,19 +170,19 @@ export! {
     /// The server in use.
     fn zoo_get_current_server(zh: *const Zoo) -> *const c_char [std::ptr::null()] {
         thread_local! {
-            static TEXT: RefCell<CString> = RefCell::default();
+            static ADDRESS_BUFFER: RefCell<CString> = RefCell::default();
         }
         let address = alive(zh).ok().and_then(|zoo| zoo.core().with(|session| session.address()));
         let text = address.map_or(":0".to_owned(), |address| address.to_string());
-        TEXT.with(|kept| {
-            *kept.borrow_mut() = CString::new(text).unwrap_or_default();
-            kept.borrow().as_ptr()
+        ADDRESS_BUFFER.with(|buffer| {
+            *buffer.borrow_mut() = CString::new(text).unwrap_or_default();
+            buffer.borrow().as_ptr()
         })
     }
 
     /// Whether handles try their servers in the order of the list.
-    fn zoo_deterministic_conn_order(yes: c_int) -> () [()] {
-        IN_ORDER.store(yes != 0, Ordering::Relaxed);
+    fn zoo_deterministic_conn_order(enabled: c_int) -> () [()] {
+        IN_ORDER.store(enabled != 0, Ordering::Relaxed);
     }
 
     /// Adds an identity.
@@ -202,6 +202,7 @@ export! {
             unwatch: None,
         });
         let scheme = String::from_utf8_lossy(scheme);
+
         let added = zoo.core().change(|now_ms, session| {
             session.add_auth(now_ms, &scheme, auth, done)
         });
@@ -218,6 +219,7 @@ export! {
         memory::put(fd, -1);
         memory::put(interest, 0);
         memory::put(wait, libc::timeval { tv_sec: 0, tv_usec: 0 });
+
         let zoo = match alive(zh) {
             Ok(zoo) => zoo,
             Err(rc) => return rc,
@@ -227,8 +229,10 @@ export! {
             memory::put(fd, descriptor);
             memory::put(interest, INTEREST_READ);
         }
+
         let wait_ms = wait_ms.min(3_600_000) as libc::time_t;
-        let (tv_sec, tv_usec) = (wait_ms / 1000, wait_ms % 1000 * 1000);
+        let tv_sec = wait_ms / 1000;
+        let tv_usec = wait_ms % 1000 * 1000;
         memory::put(wait, libc::timeval { tv_sec, tv_usec });
         if result == rc::NOTHING { rc::OK } else { result }
     }
@@ -284,15 +288,16 @@ export! {
         text: *const c_char,
     ) -> () [()] {
         log::set_threaded(threaded != 0);
-        let (function, text) = (memory::text(function), memory::text(text));
-        log::write(callback, level, line, function.unwrap_or(b""), text.unwrap_or(b""));
+        let function = memory::text(function).unwrap_or(b"");
+        let text = memory::text(text).unwrap_or(b"");
+        log::write(callback, level, line, function, text);
     }
 }
 
 /// Writes an address as the system's functions do. Returns false if the buffer is too small.
-fn put_address(
+fn write_address(
     address: SocketAddr,
-    to: *mut libc::sockaddr,
+    out: *mut libc::sockaddr,
     capacity: libc::socklen_t,
     length: *mut libc::socklen_t,
 ) -> bool {
@@ -305,7 +310,7 @@ fn put_address(
                 sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes(v4.ip().octets()) },
                 sin_zero: [0; 8],
             };
-            put_sized(value, to, capacity, length)
+            write_if_fits(value, out, capacity, length)
         }
         SocketAddr::V6(v6) => {
             let value = libc::sockaddr_in6 {
@@ -315,22 +320,22 @@ fn put_address(
                 sin6_addr: libc::in6_addr { s6_addr: v6.ip().octets() },
                 sin6_scope_id: v6.scope_id(),
             };
-            put_sized(value, to, capacity, length)
+            write_if_fits(value, out, capacity, length)
         }
     }
 }
 
-fn put_sized<T>(
+fn write_if_fits<T>(
     value: T,
-    to: *mut libc::sockaddr,
+    out: *mut libc::sockaddr,
     capacity: libc::socklen_t,
     length: *mut libc::socklen_t,
 ) -> bool {
     let size = size_of::<T>() as libc::socklen_t;
-    if to.is_null() || capacity < size {
+    if out.is_null() || capacity < size {
         return false;
     }
-    memory::put(to.cast::<T>(), value);
+    memory::put(out.cast::<T>(), value);
     memory::put(length, size);
     true
 }

@@ -20,13 +20,12 @@ fn call<F>(
     completion: Option<F>,
     data: *const c_void,
     shape: impl FnOnce(F) -> Shape,
-    make: impl FnOnce(&Zoo) -> Made,
+    build_request: impl FnOnce(&Zoo) -> Made,
 ) -> c_int {
-    code((|| {
-        let zoo = alive(zh)?;
+    code(alive(zh).and_then(|zoo| {
         let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
-        Ok(make(&zoo)?.call(&zoo, shape(completion), data))
-    })())
+        Ok(build_request(&zoo)?.call(&zoo, shape(completion), data))
+    }))
 }
 
 export! {
@@ -319,12 +318,11 @@ export! {
         completion: Option<VoidFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        code((|| {
-            let zoo = alive(zh)?;
+        code(alive(zh).and_then(|zoo| {
             let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
             let (request, multi) = request::multi(&zoo, count, ops, results)?;
             Ok(request.call(&zoo, Shape::Multi(completion, multi), data))
-        })())
+        }))
     }
 
     /// Removes a watch. The header's `void_completion_t *` is the function itself.
@@ -364,8 +362,7 @@ fn remove(
     completion: Option<VoidFn>,
     data: *const c_void,
 ) -> c_int {
-    code((|| {
-        let zoo = alive(zh)?;
+    code(alive(zh).and_then(|zoo| {
         let completion = completion.ok_or(rc::BAD_ARGUMENTS)?;
         match request::remove(&zoo, removal)? {
             Some(request) => Ok(request.call(&zoo, Shape::Void(completion), data)),
@@ -374,5 +371,5 @@ fn remove(
                 Ok(rc::OK)
             }
         }
-    })())
+    }))
 }

@@ -17,17 +17,16 @@ use crate::session::WatchWish;
 /// Sends the request that `make` builds, waits, and passes the reply's record to `take`.
 fn wait(
     zh: *const Zoo,
-    make: impl FnOnce(&Zoo) -> Made,
-    take: impl FnOnce(&Zoo, &mut Reader<'_>) -> Option<()>,
+    build_request: impl FnOnce(&Zoo) -> Made,
+    read_reply: impl FnOnce(&Zoo, &mut Reader<'_>) -> Option<()>,
 ) -> c_int {
-    code((|| {
-        let zoo = alive(zh)?;
-        let (rc, body) = make(&zoo)?.wait(&zoo);
-        parsed(rc, || take(&zoo, &mut Reader::new(&body))).map(|()| rc::OK)
-    })())
+    code(alive(zh).and_then(|zoo| {
+        let (rc, body) = build_request(&zoo)?.wait(&zoo);
+        parsed(rc, || read_reply(&zoo, &mut Reader::new(&body))).map(|()| rc::OK)
+    }))
 }
 
-fn nothing(_: &Zoo, _: &mut Reader<'_>) -> Option<()> {
+fn ignore_reply(_: &Zoo, _: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
@@ -47,7 +46,7 @@ fn create(zh: *const Zoo, create: &Create, buffer: (*mut c_char, c_int), stat: *
 }
 
 /// Copies data and stat to the caller's buffers.
-fn take_data(
+fn copy_data(
     reader: &mut Reader<'_>,
     buffer: *mut c_char,
     length: *mut c_int,
@@ -66,45 +65,43 @@ fn get(
     buffer: *mut c_char,
     length: *mut c_int,
     stat: *mut Stat,
-    make: impl FnOnce(&Zoo) -> Made,
+    build_request: impl FnOnce(&Zoo) -> Made,
 ) -> c_int {
     if length.is_null() {
         return rc::BAD_ARGUMENTS;
     }
-    wait(zh, make, |_, reader| take_data(reader, buffer, length, stat))
+    wait(zh, build_request, |_, reader| copy_data(reader, buffer, length, stat))
 }
 
 fn children(
     zh: *const Zoo,
     strings: *mut StringVector,
     stat: Option<*mut Stat>,
-    make: impl FnOnce(&Zoo) -> Made,
+    build_request: impl FnOnce(&Zoo) -> Made,
 ) -> c_int {
-    wait(zh, make, |_, reader| {
-        let mut found = memory::string_vector(reader)?;
-        if let Some(to) = stat {
+    wait(zh, build_request, |_, reader| {
+        let mut names = memory::string_vector(reader)?;
+        if let Some(stat_out) = stat {
             let Some(stat) = memory::stat(reader) else {
-                memory::free_strings(&mut found);
+                memory::free_strings(&mut names);
                 return None;
             };
-            memory::put(to, stat);
+            memory::put(stat_out, stat);
         }
-        match strings.is_null() {
-            true => memory::free_strings(&mut found),
-            false => memory::put(strings, found),
+        if strings.is_null() {
+            memory::free_strings(&mut names);
+        } else {
+            memory::put(strings, names);
         }
         Some(())
     })
 }
 
 fn remove(zh: *const Zoo, removal: &Removal) -> c_int {
-    code((|| {
-        let zoo = alive(zh)?;
-        match request::remove(&zoo, removal)? {
-            Some(request) => Ok(request.wait(&zoo).0),
-            None => Ok(rc::OK),
-        }
-    })())
+    code(alive(zh).and_then(|zoo| match request::remove(&zoo, removal)? {
+        Some(request) => Ok(request.wait(&zoo).0),
+        None => Ok(rc::OK),
+    }))
 }
 
 export! {
@@ -120,8 +117,8 @@ export! {
         size: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let wanted = Create { path, value, acl, mode, ttl: -1, stat: false };
-        create(zh, &wanted, (buffer, size), std::ptr::null_mut())
+        let args = Create { path, value, acl, mode, ttl: -1, stat: false };
+        create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
     /// Creates a znode, with a time to live.
@@ -137,8 +134,8 @@ export! {
         size: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let wanted = Create { path, value, acl, mode, ttl, stat: false };
-        create(zh, &wanted, (buffer, size), std::ptr::null_mut())
+        let args = Create { path, value, acl, mode, ttl, stat: false };
+        create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
     /// Creates a znode; returns its stat.
@@ -154,8 +151,8 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let wanted = Create { path, value, acl, mode, ttl: -1, stat: true };
-        create(zh, &wanted, (buffer, size), stat)
+        let args = Create { path, value, acl, mode, ttl: -1, stat: true };
+        create(zh, &args, (buffer, size), stat)
     }
 
     /// Creates a znode, with a time to live; returns its stat.
@@ -172,8 +169,8 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         let value = (value, length);
-        let wanted = Create { path, value, acl, mode, ttl, stat: true };
-        create(zh, &wanted, (buffer, size), stat)
+        let args = Create { path, value, acl, mode, ttl, stat: true };
+        create(zh, &args, (buffer, size), stat)
     }
 
     /// Deletes a znode.
@@ -182,7 +179,7 @@ export! {
         path: *const c_char,
         version: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(zh, |zoo| request::of_path_int(zoo, Op::DELETE, path, version), nothing)
+        wait(zh, |zoo| request::of_path_int(zoo, Op::DELETE, path, version), ignore_reply)
     }
 
     /// Checks whether a znode exists.
@@ -360,7 +357,7 @@ export! {
         length: c_int,
         version: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(zh, |zoo| request::set(zoo, path, (value, length), version), nothing)
+        wait(zh, |zoo| request::set(zoo, path, (value, length), version), ignore_reply)
     }
 
     /// Writes data; returns the stat.
@@ -393,15 +390,16 @@ export! {
             zh,
             |zoo| request::of_path(zoo, Op::GET_ACL, path),
             |_, reader| {
-                let mut found = memory::acl_vector(reader)?;
-                let Some(found_stat) = memory::stat(reader) else {
-                    memory::free_acl(&mut found);
+                let mut entries = memory::acl_vector(reader)?;
+                let Some(node_stat) = memory::stat(reader) else {
+                    memory::free_acl(&mut entries);
                     return None;
                 };
-                memory::put(stat, found_stat);
-                match acl.is_null() {
-                    true => memory::free_acl(&mut found),
-                    false => memory::put(acl, found),
+                memory::put(stat, node_stat);
+                if acl.is_null() {
+                    memory::free_acl(&mut entries);
+                } else {
+                    memory::put(acl, entries);
                 }
                 Some(())
             },
@@ -415,7 +413,7 @@ export! {
         version: c_int,
         acl: *const AclVector,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(zh, |zoo| request::set_acl(zoo, path, version, acl), nothing)
+        wait(zh, |zoo| request::set_acl(zoo, path, version, acl), ignore_reply)
     }
 
     /// Runs all operations or none.
@@ -425,12 +423,11 @@ export! {
         ops: *const ZooOp,
         results: *mut ZooOpResult,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        code((|| {
-            let zoo = alive(zh)?;
+        code(alive(zh).and_then(|zoo| {
             let (request, targets) = request::multi(&zoo, count, ops, results)?;
             let (rc, body) = request.wait(&zoo);
             Ok(multi::finish(&targets, zoo.chroot(), rc, &body))
-        })())
+        }))
     }
 
     /// Removes a watch.

@@ -20,28 +20,26 @@ use crate::runtime::sync::{Condvar, Mutex};
 /// Where a waiting caller finds its answer.
 #[derive(Debug, Default)]
 pub struct Slot {
-    answer: Mutex<Option<(c_int, Vec<u8>)>>,
+    reply: Mutex<Option<(c_int, Vec<u8>)>>,
     ready: Condvar,
 }
 
 impl Slot {
     /// Stores the answer: the result code and the record.
     pub fn set(&self, rc: c_int, body: &[u8]) {
-        let mut answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner);
-        *answer = Some((rc, body.to_vec()));
+        let mut reply = self.reply.lock().unwrap_or_else(PoisonError::into_inner);
+        *reply = Some((rc, body.to_vec()));
         self.ready.notify_one();
     }
 
     /// Waits for the answer and takes it.
     pub fn wait(&self) -> (c_int, Vec<u8>) {
-        let mut answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reply = self.reply.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            match answer.take() {
-                Some(answer) => return answer,
-                None => {
-                    answer = self.ready.wait(answer).unwrap_or_else(PoisonError::into_inner);
-                }
+            if let Some(reply) = reply.take() {
+                return reply;
             }
+            reply = self.ready.wait(reply).unwrap_or_else(PoisonError::into_inner);
         }
     }
 }
@@ -188,8 +186,8 @@ fn complete(chroot: &[u8], call: Call, rc: c_int, body: &[u8]) {
         },
         Shape::Data(function) => match parsed(rc, || data_stat(&mut reader)) {
             Ok((Some(value), stat)) => {
-                let at = value.as_ptr().cast::<c_char>();
-                function(rc, at, value.len() as c_int, &stat, data);
+                let pointer = value.as_ptr().cast::<c_char>();
+                function(rc, pointer, value.len() as c_int, &stat, data);
             }
             Ok((None, stat)) => function(rc, null(), -1, &stat, data),
             Err(rc) => function(rc, null(), 0, null(), data),
@@ -199,10 +197,10 @@ fn complete(chroot: &[u8], call: Call, rc: c_int, body: &[u8]) {
             Err(rc) => function(rc, null(), data),
         },
         Shape::StringStat(function) => {
-            let both = parsed(rc, || {
+            let decoded = parsed(rc, || {
                 Some((paths::decode(chroot, &mut reader)?, memory::stat(&mut reader)?))
             });
-            match both {
+            match decoded {
                 Ok((path, stat)) => function(rc, path.as_ptr(), &stat, data),
                 Err(rc) => function(rc, null(), null(), data),
             }

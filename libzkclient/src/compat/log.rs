@@ -20,7 +20,7 @@ pub const INFO: c_int = 3;
 pub const DEBUG: c_int = 4;
 
 /// Longest text of a line, in bytes.
-const TEXT_MAX: usize = 4096;
+const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// The log level. Programs read it in their macros, and may hold it in their own memory (a COPY
 /// relocation), so it is reached by its name only.
@@ -93,14 +93,16 @@ pub fn write_all(callback: Option<LogFn>, lines: Vec<Line>) {
 
 /// Writes a line, regardless of the log level.
 pub fn write(callback: Option<LogFn>, level: c_int, line: c_int, function: &[u8], text: &[u8]) {
-    let text = &text[..text.len().min(TEXT_MAX)];
+    let text = &text[..text.len().min(MESSAGE_BYTES_MAX)];
     let mut out = Vec::with_capacity(96 + function.len() + text.len());
-    prefix(&mut out, level, line, function);
+    write_prefix(&mut out, level, line, function);
     out.extend_from_slice(text);
     out.retain(|byte| *byte != 0);
+
     let Some(callback) = callback else {
         out.push(b'\n');
-        return write_stream(out);
+        write_stream(out);
+        return;
     };
     if let Ok(message) = CString::new(out) {
         callback(message.as_ptr());
@@ -118,15 +120,17 @@ fn write_stream(line: Vec<u8>) {
     unsafe { libc::fflush(stream) };
 }
 
-fn prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
+fn write_prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
     use std::io::Write as _;
+
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let now = now.unwrap_or_default();
     let seconds = now.as_secs() as libc::time_t;
     // SAFETY: a tm of zeros is a valid one.
-    let mut t: libc::tm = unsafe { std::mem::zeroed() };
+    let mut time: libc::tm = unsafe { std::mem::zeroed() };
     // SAFETY: both point to values of this frame.
-    unsafe { libc::localtime_r(&seconds, &mut t) };
+    unsafe { libc::localtime_r(&seconds, &mut time) };
+
     let name = match level {
         ERROR => "ZOO_ERROR",
         WARN => "ZOO_WARN",
@@ -134,13 +138,15 @@ fn prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
         DEBUG => "ZOO_DEBUG",
         _ => "ZOO_INVALID",
     };
-    let (year, month) = (t.tm_year + 1900, t.tm_mon + 1);
+    let year = time.tm_year + 1900;
+    let month = time.tm_mon + 1;
     let ms = now.subsec_millis();
     let pid = std::process::id();
+
     let _ = write!(
         out,
         "{year:04}-{month:02}-{:02} {:02}:{:02}:{:02},{ms:03}:{pid}",
-        t.tm_mday, t.tm_hour, t.tm_min, t.tm_sec
+        time.tm_mday, time.tm_hour, time.tm_min, time.tm_sec
     );
     if THREADED.load(Ordering::Relaxed) {
         // SAFETY: pthread_self has no conditions.
@@ -156,11 +162,15 @@ fn prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
 pub fn environment() -> &'static [String] {
     static LINES: OnceLock<Vec<String>> = OnceLock::new();
     LINES.get_or_init(|| {
-        let (mut names, known) = (uts(), "unknown");
-        names.resize(5, known.to_owned());
-        let variable = |name| std::env::var(name).unwrap_or_else(|_| known.to_owned());
-        let folder = std::env::current_dir();
-        let folder = folder.map_or(known.to_owned(), |path| path.display().to_string());
+        const UNKNOWN: &str = "unknown";
+        let mut names = uname_fields();
+        names.resize(5, UNKNOWN.to_owned());
+        let variable = |name| std::env::var(name).unwrap_or_else(|_| UNKNOWN.to_owned());
+        let directory = match std::env::current_dir() {
+            Ok(path) => path.display().to_string(),
+            Err(_) => UNKNOWN.to_owned(),
+        };
+
         [
             format!("zookeeper.version=zookeeper C client 3.10.0 (zk-agent {VERSION})"),
             format!("host.name={}", names[1]),
@@ -169,7 +179,7 @@ pub fn environment() -> &'static [String] {
             format!("os.version={}", names[3]),
             format!("user.name={}", variable("LOGNAME")),
             format!("user.home={}", variable("HOME")),
-            format!("user.dir={folder}"),
+            format!("user.dir={directory}"),
         ]
         .map(|line| format!("Client environment:{line}"))
         .to_vec()
@@ -179,13 +189,14 @@ pub fn environment() -> &'static [String] {
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// System, node, release and version of the kernel.
-fn uts() -> Vec<String> {
+fn uname_fields() -> Vec<String> {
     // SAFETY: a utsname of zeros is a valid one.
     let mut names: libc::utsname = unsafe { std::mem::zeroed() };
     // SAFETY: it points to a value of this frame.
     if unsafe { libc::uname(&mut names) } != 0 {
         return Vec::new();
     }
+
     let fields = [&names.sysname, &names.nodename, &names.release, &names.version];
     let text = |field: &[c_char]| {
         let text = memory::text(field.as_ptr()).unwrap_or(b"");

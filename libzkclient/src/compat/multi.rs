@@ -15,11 +15,12 @@ const CREATE: c_int = 1;
 const DELETE: c_int = 2;
 const SET_DATA: c_int = 5;
 const CHECK: c_int = 13;
+const CREATE2: c_int = 15;
 const CREATE_CONTAINER: c_int = 19;
 
 /// Where the result of one operation goes.
 #[derive(Clone, Copy, Debug)]
-enum Target {
+enum OpOutput {
     /// A created path: the caller's buffer and its size.
     Path(*mut c_char, c_int),
     /// A stat.
@@ -31,7 +32,7 @@ enum Target {
 /// Where the results of a multi go.
 #[derive(Debug)]
 pub struct Multi {
-    targets: Vec<Target>,
+    targets: Vec<OpOutput>,
     results: *mut ZooOpResult,
 }
 
@@ -45,20 +46,22 @@ pub fn encode(
     if !ops.is_empty() && results.is_null() {
         return Err(rc::BAD_ARGUMENTS);
     }
+
     let mut targets = Vec::with_capacity(ops.len());
     for op in ops {
         out.put_int(op.kind);
         out.put_boolean(false);
         out.put_int(-1);
-        targets.push(operation(chroot, op, out)?);
+        targets.push(encode_operation(chroot, op, out)?);
     }
+
     out.put_int(-1);
     out.put_boolean(true);
     out.put_int(-1);
     Ok(Multi { targets, results })
 }
 
-fn operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<Target, c_int> {
+fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOutput, c_int> {
     match op.kind {
         CREATE | CREATE_CONTAINER => {
             // SAFETY: the type names the branch; each bit pattern of it is valid.
@@ -68,14 +71,14 @@ fn operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<Target, c_i
             out.put_buffer(memory::bytes(op.data, op.datalen));
             memory::encode_acl(op.acl, out);
             out.put_int(op.flags);
-            Ok(Target::Path(op.buf, op.buflen))
+            Ok(OpOutput::Path(op.buf, op.buflen))
         }
         DELETE | CHECK => {
             // SAFETY: as above.
             let op = unsafe { op.branch.version };
             out.put_buffer(Some(&paths::full(chroot, memory::text(op.path), false)?));
             out.put_int(op.version);
-            Ok(Target::Nothing)
+            Ok(OpOutput::Nothing)
         }
         SET_DATA => {
             // SAFETY: as above.
@@ -83,7 +86,7 @@ fn operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<Target, c_i
             out.put_buffer(Some(&paths::full(chroot, memory::text(op.path), false)?));
             out.put_buffer(memory::bytes(op.data, op.datalen));
             out.put_int(op.version);
-            Ok(Target::Stat(op.stat))
+            Ok(OpOutput::Stat(op.stat))
         }
         _ => Err(rc::UNIMPLEMENTED),
     }
@@ -96,64 +99,66 @@ pub fn is_sequential(mode: c_int) -> bool {
 
 /// Writes the results; returns the code of the whole multi.
 pub fn finish(multi: &Multi, chroot: &[u8], rc: c_int, body: &[u8]) -> c_int {
-    let filled = match rc {
-        rc::OK => fill(multi, chroot, body),
-        rc => Some(rc),
+    let code = match rc {
+        rc::OK => write_results(multi, chroot, body).unwrap_or(rc::MARSHALLING_ERROR),
+        rc => rc,
     };
-    let filled = filled.unwrap_or(rc::MARSHALLING_ERROR);
     // Without a valid reply, every operation gets the error of the whole multi.
-    if rc != rc::OK || filled == rc::MARSHALLING_ERROR {
-        for at in 0..multi.targets.len() {
-            refuse(multi, at, filled);
+    if rc != rc::OK || code == rc::MARSHALLING_ERROR {
+        for index in 0..multi.targets.len() {
+            write_error(multi, index, code);
         }
     }
-    filled
+    code
 }
 
-fn refuse(multi: &Multi, at: usize, err: c_int) {
+fn write_error(multi: &Multi, index: usize, err: c_int) {
     let result = ZooOpResult { err, value: null_mut(), valuelen: 0, stat: null_mut() };
-    memory::put(multi.results.wrapping_add(at), result);
+    memory::put(multi.results.wrapping_add(index), result);
 }
 
 /// The error of the operation that failed, or `ZOK`; `None` when the answer does not decode.
-fn fill(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
+fn write_results(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
     let mut reader = Reader::new(body);
-    let mut first = rc::OK;
-    for (at, target) in multi.targets.iter().enumerate() {
+    let mut first_error = rc::OK;
+    for (index, target) in multi.targets.iter().enumerate() {
         let kind = reader.int("type").ok()?;
         let _done = reader.boolean("done").ok()?;
         let _err = reader.int("err").ok()?;
         if kind == -1 {
             let err = reader.int("error").ok()?;
-            refuse(multi, at, err);
-            if first == rc::OK && err != rc::OK && err != rc::RUNTIME_INCONSISTENCY {
-                first = err;
+            write_error(multi, index, err);
+            if first_error == rc::OK && err != rc::OK && err != rc::RUNTIME_INCONSISTENCY {
+                first_error = err;
             }
             continue;
         }
+
         let mut result =
             ZooOpResult { err: rc::OK, value: null_mut(), valuelen: 0, stat: null_mut() };
         match (kind, target) {
-            (CREATE | CREATE_CONTAINER, Target::Path(buffer, size)) => {
+            (CREATE | CREATE_CONTAINER, OpOutput::Path(buffer, size)) => {
                 let path = paths::decode(chroot, &mut reader)?;
                 memory::put_text(*buffer, *size, path.as_bytes());
-                (result.value, result.valuelen) = (*buffer, *size);
+                result.value = *buffer;
+                result.valuelen = *size;
             }
             // Servers answer a container as a create2.
-            (15, Target::Path(buffer, size)) => {
+            (CREATE2, OpOutput::Path(buffer, size)) => {
                 let path = paths::decode(chroot, &mut reader)?;
                 memory::stat(&mut reader)?;
                 memory::put_text(*buffer, *size, path.as_bytes());
-                (result.value, result.valuelen) = (*buffer, *size);
+                result.value = *buffer;
+                result.valuelen = *size;
             }
-            (SET_DATA, Target::Stat(stat)) => {
+            (SET_DATA, OpOutput::Stat(stat)) => {
                 memory::put(*stat, memory::stat(&mut reader)?);
                 result.stat = *stat;
             }
-            (DELETE | CHECK, Target::Nothing) => {}
+            (DELETE | CHECK, OpOutput::Nothing) => {}
             _ => return None,
         }
-        memory::put(multi.results.wrapping_add(at), result);
+        memory::put(multi.results.wrapping_add(index), result);
     }
-    Some(first)
+    Some(first_error)
 }

@@ -96,23 +96,23 @@ pub fn look_up(servers: Vec<(String, u16)>) -> Result<Vec<Server>, c_int> {
         failure = server.look_up().err();
     }
     match failure {
-        Some(error) if resolver::addresses(&servers).is_empty() => Err(errno_of(&error)),
+        Some(error) if resolver::addresses(&servers).is_empty() => Err(resolver_errno(&error)),
         _ => Ok(servers),
     }
 }
 
 /// The errno that Apache's library sets for an error of `getaddrinfo`.
-fn errno_of(error: &io::Error) -> c_int {
+fn resolver_errno(error: &io::Error) -> c_int {
     // The standard library keeps only the text of the error's code.
     let message = error.to_string();
-    let is = |code| {
+    let has_code = |code| {
         // SAFETY: `gai_strerror` takes any code, and returns a static string that ends with NUL.
         let text = unsafe { CStr::from_ptr(libc::gai_strerror(code)) };
         message.ends_with(&*text.to_string_lossy())
     };
-    if is(libc::EAI_NONAME) {
+    if has_code(libc::EAI_NONAME) {
         libc::ENOENT
-    } else if is(libc::EAI_MEMORY) {
+    } else if has_code(libc::EAI_MEMORY) {
         libc::ENOMEM
     } else {
         libc::EINVAL
@@ -124,18 +124,22 @@ pub fn say_hello(settings: &Settings<'_>, host: &[u8]) {
     if !log::enabled(log::INFO) {
         return;
     }
+
     let mut lines = Vec::new();
-    let mut say = |function, text| {
+    let mut add_line = |function, text| {
         lines.push(Line { level: log::INFO, line: line!(), function, text });
     };
     if settings.flags & abi::FLAG_NO_LOG_CLIENTENV == 0 {
-        log::environment().iter().for_each(|text| say("log_env", text.clone()));
+        for text in log::environment() {
+            add_line("log_env", text.clone());
+        }
     }
+
     let id = settings.id.map_or(0, |id| id.client_id);
     let password = if settings.id.is_some() { "<hidden>" } else { "<null>" };
     let watcher = settings.watcher.map_or(0, |watcher| watcher as usize);
     let host = String::from_utf8_lossy(host);
-    say(
+    add_line(
         "zookeeper_init_internal",
         format!(
             "Initiating client connection, host={host} sessionTimeout={} watcher={watcher:#x} \

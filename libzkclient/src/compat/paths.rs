@@ -18,6 +18,7 @@ pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<
         (_, [b'/', ..]) => full.extend_from_slice(path),
         _ => return Err(rc::BAD_ARGUMENTS),
     }
+
     let valid = if sequential {
         full.push(b'1');
         let valid = is_valid(&full);
@@ -32,9 +33,10 @@ pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<
 /// Whether the C client accepts a path.
 pub fn is_valid(path: &[u8]) -> bool {
     let Some(rest) = path.strip_prefix(b"/") else { return false };
-    let named = |part: &[u8]| !matches!(part, b"" | b"." | b"..");
-    let clean = |byte: &u8| !(0x01..=0x1e).contains(byte);
-    rest.is_empty() || (rest.split(|byte| *byte == b'/').all(named) && rest.iter().all(clean))
+    let is_valid_name = |part: &[u8]| !matches!(part, b"" | b"." | b"..");
+    let is_allowed_byte = |byte: &u8| !(0x01..=0x1e).contains(byte);
+    rest.is_empty()
+        || (rest.split(|byte| *byte == b'/').all(is_valid_name) && rest.iter().all(is_allowed_byte))
 }
 
 /// Removes the chroot from a path of the server.
@@ -62,13 +64,15 @@ pub fn servers(text: &[u8]) -> Option<Servers> {
     if text.is_empty() {
         return None;
     }
+
     let slash = text.iter().position(|byte| *byte == b'/').unwrap_or(text.len());
     let (list, chroot) = text.split_at(slash);
     let chroot = if chroot == b"/" { b"" } else { chroot };
     if !chroot.is_empty() && !is_valid(chroot) {
         return None;
     }
-    let mut found = Vec::new();
+
+    let mut hosts = Vec::new();
     for element in list.split(|byte| *byte == b',') {
         let element = std::str::from_utf8(element).ok()?.trim_start();
         if element.is_empty() {
@@ -78,13 +82,13 @@ pub fn servers(text: &[u8]) -> Option<Servers> {
         if host.is_empty() || host.ends_with(char::is_whitespace) {
             return None;
         }
-        found.push((host.to_owned(), port_of(port)?));
+        hosts.push((host.to_owned(), parse_port(port)?));
     }
-    Some((found, chroot.to_owned()))
+    Some((hosts, chroot.to_owned()))
 }
 
 /// A port: decimal, or octal when it begins with 0, as strtol reads it with base 0.
-fn port_of(text: &str) -> Option<u16> {
+fn parse_port(text: &str) -> Option<u16> {
     if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
@@ -102,10 +106,10 @@ mod tests {
     #[test]
     fn connection_strings_are_taken_apart_as_by_apache() {
         let hosts = |text: &str| servers(text.as_bytes()).map(|(hosts, _)| hosts);
-        let one = |host: &str, port| (host.to_owned(), port);
-        assert_eq!(hosts("a:1,b:2"), Some(vec![one("a", 1), one("b", 2)]));
-        assert_eq!(hosts(" a:1,, b:2,"), Some(vec![one("a", 1), one("b", 2)]));
-        assert_eq!(hosts("::1:2181"), Some(vec![one("::1", 2181)]));
+        let server = |host: &str, port| (host.to_owned(), port);
+        assert_eq!(hosts("a:1,b:2"), Some(vec![server("a", 1), server("b", 2)]));
+        assert_eq!(hosts(" a:1,, b:2,"), Some(vec![server("a", 1), server("b", 2)]));
+        assert_eq!(hosts("::1:2181"), Some(vec![server("::1", 2181)]));
         assert_eq!(hosts("/x"), Some(vec![]));
         for bad in ["", "a", "a:", "a:0", "a:x", "a:1x", "a :1", "a:1 ", "a:1/a/", "a:1//a"] {
             assert_eq!(hosts(bad), None, "{bad:?}");

@@ -18,10 +18,10 @@ use crate::error::Error;
 use crate::session::{Extra, WatchWish};
 
 /// Largest time to live, in ms: 40 bits of the znode's owner hold it.
-const TTL_MAX: i64 = 0xff_ffff_ffff;
+const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 
 /// Where the ensemble keeps its configuration; the chroot does not apply.
-const CONFIG: &[u8] = b"/zookeeper/config";
+const CONFIG_PATH: &[u8] = b"/zookeeper/config";
 
 /// A request, ready to be sent.
 pub struct Request {
@@ -47,8 +47,10 @@ impl Request {
 
     /// Sends it; a completion is called with the answer.
     pub fn call(self, zoo: &Zoo, shape: Shape, data: *const c_void) -> c_int {
-        let sent = self.send(zoo, Completion::Call(Call { shape, data }));
-        sent.err().unwrap_or(rc::OK)
+        match self.send(zoo, Completion::Call(Call { shape, data })) {
+            Ok(()) => rc::OK,
+            Err(code) => code,
+        }
     }
 
     /// Sends it and waits for the answer: the result and the record.
@@ -73,13 +75,15 @@ impl Request {
         if zoo.is_foreign() {
             return Err(rc::INVALID_STATE);
         }
+
         let done = Done { completion, unwatch: self.unwatch };
         let extra = Extra { watch: self.watch, ..Extra::default() };
         let body = self.body;
         if log::enabled(log::DEBUG) {
             let text = format!("Sending a request of {} bytes", body.len());
-            zoo.say(log::DEBUG, line!(), function(self.op), text);
+            zoo.say(log::DEBUG, line!(), c_function_name(self.op), text);
         }
+
         match zoo.core().submit(self.op, |out| out.extend_from_slice(&body), extra, done) {
             Ok(_) => Ok(()),
             Err((Error::SessionExpired | Error::AuthFailed, _)) => Err(rc::INVALID_STATE),
@@ -89,7 +93,7 @@ impl Request {
 }
 
 /// The function of Apache's client that sends such a request; programs look for it in the log.
-fn function(op: Op) -> &'static str {
+fn c_function_name(op: Op) -> &'static str {
     match op {
         Op::CREATE | Op::CREATE_CONTAINER => "zoo_acreate",
         Op::CREATE2 => "zoo_acreate2",
@@ -116,7 +120,7 @@ pub fn watcher(function: Option<WatcherFn>, context: *mut c_void) -> Option<Watc
 
 /// The default watcher, when a call asks for it.
 pub fn default_watcher(zoo: &Zoo, watch: c_int) -> Option<Watcher> {
-    (watch != 0).then(|| zoo.default_watcher())
+    if watch == 0 { None } else { Some(zoo.default_watcher()) }
 }
 
 /// The arguments of a create.
@@ -137,14 +141,13 @@ pub struct Create {
 
 /// create, create2, createContainer, createTTL.
 pub fn create(zoo: &Zoo, create: &Create) -> Made {
-    let with_ttl = matches!(create.mode, 5 | 6);
-    let ttl_fits = match with_ttl {
-        true => (1..=TTL_MAX).contains(&create.ttl),
-        false => create.ttl == -1,
-    };
-    if !ttl_fits {
+    let has_ttl = matches!(create.mode, 5 | 6);
+    let is_ttl_valid =
+        if has_ttl { (1..=TTL_MS_MAX).contains(&create.ttl) } else { create.ttl == -1 };
+    if !is_ttl_valid {
         return Err(rc::BAD_ARGUMENTS);
     }
+
     let path = memory::text(create.path);
     let path = paths::full(zoo.chroot(), path, is_sequential(create.mode))?;
     let op = match create.mode {
@@ -153,11 +156,12 @@ pub fn create(zoo: &Zoo, create: &Create) -> Made {
         _ if create.stat => Op::CREATE2,
         _ => Op::CREATE,
     };
+
     let mut request = Request::of_path(op, &path);
     request.body.put_buffer(memory::bytes(create.value.0, create.value.1));
     memory::encode_acl(create.acl, &mut request.body);
     request.body.put_int(create.mode);
-    if with_ttl {
+    if has_ttl {
         request.body.put_long(create.ttl);
     }
     Ok(request)
@@ -179,24 +183,24 @@ pub fn of_path_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) -> Mad
 pub fn read(
     zoo: &Zoo,
     op: Op,
-    wish: WatchWish,
+    watch_kind: WatchWish,
     path: *const c_char,
     watcher: Option<Watcher>,
 ) -> Made {
     let path = paths::full(zoo.chroot(), memory::text(path), false)?;
-    Ok(watched(op, wish, &path, watcher))
+    Ok(read_request(op, watch_kind, &path, watcher))
 }
 
 /// getData of the ensemble's configuration.
 pub fn config(watcher: Option<Watcher>) -> Made {
-    Ok(watched(Op::GET_DATA, WatchWish::Data, CONFIG, watcher))
+    Ok(read_request(Op::GET_DATA, WatchWish::Data, CONFIG_PATH, watcher))
 }
 
-fn watched(op: Op, wish: WatchWish, path: &[u8], watcher: Option<Watcher>) -> Request {
+fn read_request(op: Op, watch_kind: WatchWish, path: &[u8], watcher: Option<Watcher>) -> Request {
     let mut request = Request::of_path(op, path);
     request.body.put_boolean(watcher.is_some());
     let text = || String::from_utf8_lossy(path).into_owned();
-    request.watch = watcher.map(|watcher| Box::new((wish, text(), watcher)));
+    request.watch = watcher.map(|watcher| Box::new((watch_kind, text(), watcher)));
     request
 }
 
@@ -266,9 +270,10 @@ pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
     if zoo.is_foreign() {
         return Err(rc::INVALID_STATE);
     }
+
     let path = paths::full(zoo.chroot(), memory::text(removal.path), false)?;
     let text = String::from_utf8_lossy(&path).into_owned();
-    let watcher = removal.watcher.filter(|_| !removal.all);
+    let watcher = if removal.all { None } else { removal.watcher };
     let unwatch = Unwatch { kind: removal.kind, path: text, watcher };
     // Without a watcher, only the server knows whether there is a watch.
     if watcher.is_some() && !zoo.has_watch(&unwatch) {
@@ -278,6 +283,7 @@ pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
         zoo.forget(&unwatch);
         return Ok(None);
     }
+
     let op = if removal.all { Op::REMOVE_WATCHES } else { Op::CHECK_WATCHES };
     let mut request = Request::of_path(op, &path);
     request.body.put_int(removal.kind);

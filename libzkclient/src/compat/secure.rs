@@ -12,21 +12,21 @@ use super::memory;
 use crate::runtime::security::{Sasl, Tls};
 
 /// `SASL_CB_GETREALM`.
-const GET_REALM: c_ulong = 0x4008;
+const SASL_CB_GETREALM: c_ulong = 0x4008;
 /// `SASL_CB_USER`.
-const USER: c_ulong = 0x4001;
+const SASL_CB_USER: c_ulong = 0x4001;
 /// `SASL_CB_AUTHNAME`.
-const AUTH_NAME: c_ulong = 0x4002;
+const SASL_CB_AUTHNAME: c_ulong = 0x4002;
 /// `SASL_CB_PASS`.
-const PASSWORD: c_ulong = 0x4004;
+const SASL_CB_PASS: c_ulong = 0x4004;
 /// `SASL_CB_LIST_END`.
-const END: c_ulong = 0;
+const SASL_CB_LIST_END: c_ulong = 0;
 /// `SASL_OK`.
-const OK: c_int = 0;
+const SASL_OK: c_int = 0;
 /// `SASL_FAIL`.
-const FAIL: c_int = -1;
+const SASL_FAIL: c_int = -1;
 /// `SASL_BADPARAM`.
-const BAD_PARAMETER: c_int = -7;
+const SASL_BADPARAM: c_int = -7;
 
 /// Most callbacks that are read, in case the array has no terminator.
 const CALLBACKS_MAX: usize = 64;
@@ -48,7 +48,7 @@ pub struct Callback {
 /// `sasl_secret_t`, without its bytes.
 #[repr(C)]
 #[derive(Clone, Copy)]
-struct Secret {
+struct SaslSecret {
     length: c_ulong,
     bytes: [u8; 0],
 }
@@ -67,8 +67,8 @@ pub struct Parameters {
     pub callbacks: *const Callback,
 }
 
-type GetText = extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut c_uint) -> c_int;
-type GetSecret = extern "C" fn(*mut c_void, *mut c_void, c_int, *mut *mut Secret) -> c_int;
+type GetTextFn = extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut c_uint) -> c_int;
+type GetSecretFn = extern "C" fn(*mut c_void, *mut c_void, c_int, *mut *mut SaslSecret) -> c_int;
 /// `zoo_sasl_password_callback_t`.
 pub type Decrypt =
     extern "C" fn(*const c_char, usize, *mut c_void, *mut c_char, usize, *mut usize) -> c_int;
@@ -87,7 +87,7 @@ pub struct PasswordSource {
 
 const _: () = {
     assert!(size_of::<Callback>() == 24 && size_of::<Parameters>() == 32);
-    assert!(size_of::<PasswordSource>() == 24 && size_of::<Secret>() == 8);
+    assert!(size_of::<PasswordSource>() == 24 && size_of::<SaslSecret>() == 8);
 };
 
 /// The argument of `zookeeper_init_ssl`: `ca[,certificate,key[,password]]`, names of files. As with
@@ -107,17 +107,18 @@ pub fn tls(text: &[u8]) -> Result<Tls, String> {
 }
 
 /// The argument of `zookeeper_init_sasl`.
-pub fn sasl(given: &Parameters) -> Result<Sasl, String> {
-    let text = |at| memory::text(at).map(|text| String::from_utf8_lossy(text).into_owned());
-    let mechanisms = text(given.mechanisms).unwrap_or_default().to_ascii_uppercase();
-    let known = ["DIGEST-MD5", "GSSAPI"];
-    let mut named = mechanisms.split([' ', ',']).filter(|name| known.contains(name));
-    match named.next() {
-        Some("DIGEST-MD5") => digest(given.callbacks),
+pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
+    let text =
+        |pointer| memory::text(pointer).map(|text| String::from_utf8_lossy(text).into_owned());
+    let mechanisms = text(parameters.mechanisms).unwrap_or_default().to_ascii_uppercase();
+    let supported = ["DIGEST-MD5", "GSSAPI"];
+    let mut requested = mechanisms.split([' ', ',']).filter(|name| supported.contains(name));
+    match requested.next() {
+        Some("DIGEST-MD5") => digest_credentials(parameters.callbacks),
         Some(_) => {
-            let service = text(given.service).unwrap_or_else(|| "zookeeper".to_owned());
+            let service = text(parameters.service).unwrap_or_else(|| "zookeeper".to_owned());
             // Without a host the name of each server is added.
-            let service = match text(given.host) {
+            let service = match text(parameters.host) {
                 Some(host) => format!("{service}/{host}"),
                 None => service,
             };
@@ -127,41 +128,59 @@ pub fn sasl(given: &Parameters) -> Result<Sasl, String> {
     }
 }
 
-fn digest(callbacks: *const Callback) -> Result<Sasl, String> {
-    let user = ask_text(callbacks, AUTH_NAME).or_else(|| ask_text(callbacks, USER));
+fn digest_credentials(callbacks: *const Callback) -> Result<Sasl, String> {
+    let user =
+        query_text(callbacks, SASL_CB_AUTHNAME).or_else(|| query_text(callbacks, SASL_CB_USER));
     let user = user.ok_or("the callbacks give no user name (SASL_CB_AUTHNAME)")?;
     let password =
-        ask_password(callbacks).ok_or("the callbacks have no password (SASL_CB_PASS)")?;
+        query_password(callbacks).ok_or("the callbacks have no password (SASL_CB_PASS)")?;
     Ok(Sasl::Digest { user, password })
 }
 
-fn find(callbacks: *const Callback, id: c_ulong) -> Option<Callback> {
-    (0..CALLBACKS_MAX)
-        .map_while(|at| memory::get(callbacks.wrapping_add(at)).filter(|one| one.id != END))
-        .find(|one| one.id == id && !one.function.is_null())
+fn find_callback(callbacks: *const Callback, id: c_ulong) -> Option<Callback> {
+    for index in 0..CALLBACKS_MAX {
+        let callback = memory::get(callbacks.wrapping_add(index))?;
+        if callback.id == SASL_CB_LIST_END {
+            break;
+        }
+        if callback.id == id && !callback.function.is_null() {
+            return Some(callback);
+        }
+    }
+    None
 }
 
-fn ask_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
-    let one = find(callbacks, id)?;
+fn query_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
+    let callback = find_callback(callbacks, id)?;
     // SAFETY: the interface of Cyrus SASL defines this type for a callback of this id.
-    let function: GetText = unsafe { std::mem::transmute(one.function) };
-    let (mut text, mut length) = (std::ptr::null(), 0);
-    if function(one.context, id as c_int, &mut text, &mut length) != OK {
+    let function: GetTextFn = unsafe { std::mem::transmute(callback.function) };
+    let mut text = std::ptr::null();
+    let mut length = 0;
+    if function(callback.context, id as c_int, &mut text, &mut length) != SASL_OK {
         return None;
     }
     memory::text(text).map(|text| String::from_utf8_lossy(text).into_owned())
 }
 
-fn ask_password(callbacks: *const Callback) -> Option<String> {
-    let one = find(callbacks, PASSWORD)?;
+fn query_password(callbacks: *const Callback) -> Option<String> {
+    let callback = find_callback(callbacks, SASL_CB_PASS)?;
     // SAFETY: as above.
-    let function: GetSecret = unsafe { std::mem::transmute(one.function) };
+    let function: GetSecretFn = unsafe { std::mem::transmute(callback.function) };
+
     // Callbacks check that there is a connection of Cyrus SASL, though few do anything with it.
     let mut connection = [0u64; 512];
-    let mut secret: *mut Secret = std::ptr::null_mut();
-    let result =
-        function(connection.as_mut_ptr().cast(), one.context, PASSWORD as c_int, &mut secret);
-    let length = memory::get(secret).filter(|_| result == OK)?.length;
+    let mut secret: *mut SaslSecret = std::ptr::null_mut();
+    let result = function(
+        connection.as_mut_ptr().cast(),
+        callback.context,
+        SASL_CB_PASS as c_int,
+        &mut secret,
+    );
+    if result != SASL_OK {
+        return None;
+    }
+
+    let length = memory::get(secret)?.length;
     let bytes = secret.wrapping_add(1).cast::<c_char>();
     let bytes = memory::bytes(bytes, c_int::try_from(length).ok()?)?;
     Some(String::from_utf8_lossy(bytes).into_owned())
@@ -170,10 +189,10 @@ fn ask_password(callbacks: *const Callback) -> Option<String> {
 /// What [`make_callbacks`] allocates: `free` of the program releases all of it, because the array
 /// that the program knows comes first and everything else is in the same block.
 #[repr(C)]
-struct Block {
+struct CallbackAllocation {
     callbacks: [Callback; 5],
     password: PasswordSource,
-    secret: Secret,
+    secret: SaslSecret,
     secret_bytes: [u8; PASSWORD_BYTES_MAX + 1],
 }
 
@@ -185,38 +204,44 @@ pub fn make_callbacks(
 ) -> *const Callback {
     let texts = [user, realm, password.file].map(memory::text);
     let sizes = texts.map(|text| text.map_or(0, |text| text.len() + 1));
-    // SAFETY: calloc has no conditions.
-    let block = unsafe { libc::calloc(1, size_of::<Block>() + sizes.iter().sum::<usize>()) };
+    let size = size_of::<CallbackAllocation>() + sizes.iter().sum::<usize>();
+    // SAFETY: `calloc` has no preconditions.
+    let block = unsafe { libc::calloc(1, size) };
     if block.is_null() {
         return std::ptr::null();
     }
-    let mut free = block.wrapping_byte_add(size_of::<Block>()).cast::<c_char>();
+
+    let mut next_free = block.wrapping_byte_add(size_of::<CallbackAllocation>()).cast::<c_char>();
     let [user, realm, file] = texts.map(|text| {
         let text = text?;
-        let at = free;
-        memory::put_text(at, text.len() as c_int + 1, text);
-        free = free.wrapping_add(text.len() + 1);
-        Some(at)
+        let pointer = next_free;
+        memory::put_text(pointer, text.len() as c_int + 1, text);
+        next_free = next_free.wrapping_add(text.len() + 1);
+        Some(pointer)
     });
+
     let or_null = |text: Option<*mut c_char>| text.unwrap_or(std::ptr::null_mut());
-    let one =
+    let callback =
         |id, function: *const c_void, context: *mut c_void| Callback { id, function, context };
-    let (user, text) = (or_null(user).cast(), simple as GetText as *const c_void);
-    let secret = secret as GetSecret as *const c_void;
+    let user = or_null(user).cast();
+    let text = get_user as GetTextFn as *const c_void;
+    let secret = get_secret as GetSecretFn as *const c_void;
     let callbacks = [
-        one(GET_REALM, get_realm as GetRealm as *const c_void, or_null(realm).cast()),
-        one(USER, text, user),
-        one(AUTH_NAME, text, user),
-        one(PASSWORD, secret, block),
-        one(END, std::ptr::null(), std::ptr::null_mut()),
+        callback(SASL_CB_GETREALM, get_realm as GetRealmFn as *const c_void, or_null(realm).cast()),
+        callback(SASL_CB_USER, text, user),
+        callback(SASL_CB_AUTHNAME, text, user),
+        callback(SASL_CB_PASS, secret, block),
+        callback(SASL_CB_LIST_END, std::ptr::null(), std::ptr::null_mut()),
     ];
+
     memory::put(block.cast(), callbacks);
-    let place = block.wrapping_byte_add(std::mem::offset_of!(Block, password));
-    memory::put(place.cast(), PasswordSource { file: or_null(file), ..password });
+    let field = block.wrapping_byte_add(std::mem::offset_of!(CallbackAllocation, password));
+    memory::put(field.cast(), PasswordSource { file: or_null(file), ..password });
     block.cast::<Callback>().cast_const()
 }
 
-type GetRealm = extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut *const c_char) -> c_int;
+type GetRealmFn =
+    extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut *const c_char) -> c_int;
 
 extern "C" fn get_realm(
     context: *mut c_void,
@@ -225,10 +250,10 @@ extern "C" fn get_realm(
     result: *mut *const c_char,
 ) -> c_int {
     memory::put(result, context.cast::<c_char>().cast_const());
-    OK
+    SASL_OK
 }
 
-extern "C" fn simple(
+extern "C" fn get_user(
     context: *mut c_void,
     _id: c_int,
     result: *mut *const c_char,
@@ -237,32 +262,34 @@ extern "C" fn simple(
     let text = context.cast::<c_char>().cast_const();
     memory::put(result, text);
     memory::put(length, memory::text(text).map_or(0, <[u8]>::len) as c_uint);
-    if result.is_null() { BAD_PARAMETER } else { OK }
+    if result.is_null() { SASL_BADPARAM } else { SASL_OK }
 }
 
-extern "C" fn secret(
+extern "C" fn get_secret(
     _connection: *mut c_void,
     context: *mut c_void,
     _id: c_int,
-    result: *mut *mut Secret,
+    result: *mut *mut SaslSecret,
 ) -> c_int {
-    let place = |offset| context.wrapping_byte_add(offset);
-    let source = memory::get(place(std::mem::offset_of!(Block, password)).cast());
-    let Some(password) = source.and_then(|source| read_password(&source)) else { return FAIL };
-    let bytes = place(std::mem::offset_of!(Block, secret_bytes)).cast();
+    let field = |offset| context.wrapping_byte_add(offset);
+    let source = memory::get(field(std::mem::offset_of!(CallbackAllocation, password)).cast());
+    let Some(password) = source.and_then(|source| read_password(&source)) else { return SASL_FAIL };
+
+    let bytes = field(std::mem::offset_of!(CallbackAllocation, secret_bytes)).cast();
     memory::put_text(bytes, PASSWORD_BYTES_MAX as c_int + 1, &password);
-    let secret = place(std::mem::offset_of!(Block, secret)).cast::<Secret>();
-    memory::put(secret, Secret { length: password.len() as c_ulong, bytes: [] });
+    let secret = field(std::mem::offset_of!(CallbackAllocation, secret)).cast::<SaslSecret>();
+    memory::put(secret, SaslSecret { length: password.len() as c_ulong, bytes: [] });
     memory::put(result, secret);
-    OK
+    SASL_OK
 }
 
 /// The password, from the file or from the terminal.
 fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
     let Some(file) = memory::text(source.file) else {
         // The callback is for the content of a file.
-        return if source.decrypt.is_some() { None } else { ask_terminal() };
+        return if source.decrypt.is_some() { None } else { prompt_for_password() };
     };
+
     let path = std::path::Path::new(std::ffi::OsStr::from_bytes(file));
     let mut content = Vec::new();
     let limit = PASSWORD_BYTES_MAX as u64 + 1;
@@ -270,20 +297,24 @@ fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
     if content.len() > PASSWORD_BYTES_MAX {
         return None;
     }
+
     let Some(decrypt) = source.decrypt else {
         let end = content.iter().position(|byte| matches!(byte, b'\n' | 0));
         content.truncate(end.unwrap_or(content.len()));
         return Some(content);
     };
+
     // It may be read as a string of C.
     content.push(0);
     let mut password = [0u8; PASSWORD_BYTES_MAX + 1];
     let mut length = usize::MAX;
-    let (from, to) = (content.as_ptr().cast(), password.as_mut_ptr().cast());
-    let room = password.len();
-    if decrypt(from, content.len() - 1, source.context, to, room, &mut length) != OK {
+    let input = content.as_ptr().cast();
+    let output = password.as_mut_ptr().cast();
+    let capacity = password.len();
+    if decrypt(input, content.len() - 1, source.context, output, capacity, &mut length) != SASL_OK {
         return None;
     }
+
     // A callback of an older interface sets no length, and ends the password with a zero.
     let length = match length {
         usize::MAX => password.iter().position(|byte| *byte == 0)?,
@@ -292,7 +323,7 @@ fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
     password.get(..length).map(<[u8]>::to_vec)
 }
 
-fn ask_terminal() -> Option<Vec<u8>> {
+fn prompt_for_password() -> Option<Vec<u8>> {
     // SAFETY: declared as libc's header has it.
     unsafe extern "C" {
         fn getpass(prompt: *const c_char) -> *mut c_char;

@@ -29,10 +29,10 @@ use crate::state::State;
 const CLOSE_WAIT_MS: u64 = 4500;
 
 /// The number of forks that led to this process: a parent's handle is unusable in the child.
-static FORKS: AtomicU32 = AtomicU32::new(0);
+static FORK_COUNT: AtomicU32 = AtomicU32::new(0);
 
-extern "C" fn forked() {
-    FORKS.fetch_add(1, Ordering::Relaxed);
+extern "C" fn count_fork() {
+    FORK_COUNT.fetch_add(1, Ordering::Relaxed);
 }
 
 /// The default watcher if the program gives none.
@@ -43,28 +43,28 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// What runs the I/O and the callbacks.
-enum Engine {
+enum IoEngine {
     /// Threads of the library.
     Threads { lane: Arc<Lane>, _lease: Lease },
     /// The program's own loop.
-    Loop(Loop),
+    ExternalLoop(ExternalLoop),
 }
 
-struct Loop {
+struct ExternalLoop {
     reactor: Mutex<Reactor>,
     jobs: Mutex<VecDeque<Job>>,
     /// Whether callbacks are running further down on the stack.
     running: Arc<AtomicBool>,
     /// Whether the last turn produced callbacks, and whether it lost the connection.
-    came: AtomicBool,
-    lost: AtomicBool,
-    ended: AtomicBool,
+    has_new_jobs: AtomicBool,
+    lost_connection: AtomicBool,
+    is_closed: AtomicBool,
 }
 
 /// `clientid_t`, at a stable address.
 #[repr(C)]
 #[derive(Default)]
-struct IdCell {
+struct AtomicClientId {
     id: AtomicI64,
     password: [AtomicU8; 16],
 }
@@ -86,9 +86,11 @@ impl Kind for Port {
         }
     }
 
-    fn note(&self, why: &str) {
-        if let Some(zoo) = self.zoo.upgrade().filter(|_| log::enabled(log::WARN)) {
-            zoo.say(log::WARN, line!(), "check_events", why.to_owned());
+    fn note(&self, reason: &str) {
+        if let Some(zoo) = self.zoo.upgrade()
+            && log::enabled(log::WARN)
+        {
+            zoo.say(log::WARN, line!(), "check_events", reason.to_owned());
         }
     }
 
@@ -103,16 +105,16 @@ impl Kind for Port {
 /// `zhandle_t`.
 pub struct Zoo {
     core: OnceLock<Arc<Handle<Port>>>,
-    engine: Engine,
+    engine: IoEngine,
     chroot: Vec<u8>,
-    id: IdCell,
+    id: AtomicClientId,
     watcher: Mutex<WatcherFn>,
     context: AtomicPtr<c_void>,
     log: Mutex<Option<LogFn>>,
     closing: AtomicBool,
     /// The caller that waits for the close to finish.
-    end: Mutex<Option<Arc<Slot>>>,
-    forks: u32,
+    close_waiter: Mutex<Option<Arc<Slot>>>,
+    fork_count: u32,
 }
 
 impl Zoo {
@@ -121,27 +123,30 @@ impl Zoo {
         static AT_FORK: Once = Once::new();
         AT_FORK.call_once(|| {
             // SAFETY: the function is there as long as the process; it only adds to a number.
-            unsafe { libc::pthread_atfork(None, None, Some(forked)) };
+            unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
         });
+
         log::set_threaded(settings.threaded);
         let host = settings.host.unwrap_or(b"");
         open::say_hello(settings, host);
         let (servers, chroot) = paths::servers(host).ok_or(libc::EINVAL)?;
         let security = open::security(settings)?;
         let servers = open::look_up(servers)?;
-        let (engine, shared) = Engine::new(settings.threaded)?;
+
+        let (engine, shared) = IoEngine::new(settings.threaded)?;
         let zoo = Arc::new(Zoo {
             core: OnceLock::new(),
             engine,
             chroot,
-            id: IdCell::default(),
+            id: AtomicClientId::default(),
             watcher: Mutex::new(settings.watcher.unwrap_or(nobody)),
             context: AtomicPtr::new(settings.context),
             log: Mutex::new(settings.log),
             closing: AtomicBool::new(false),
-            end: Mutex::new(None),
-            forks: FORKS.load(Ordering::Relaxed),
+            close_waiter: Mutex::new(None),
+            fork_count: FORK_COUNT.load(Ordering::Relaxed),
         });
+
         let port = zoo.port();
         let core = Handle::prepare(shared, open::config(settings), servers, true, security, port);
         // Cannot fail: the cell is new.
@@ -153,30 +158,32 @@ impl Zoo {
     fn port(self: &Arc<Zoo>) -> Port {
         let zoo = Arc::downgrade(self);
         match &self.engine {
-            Engine::Threads { lane, .. } => {
+            IoEngine::Threads { lane, .. } => {
                 Port { zoo, lane: Some(lane.clone()), running: Arc::default() }
             }
-            Engine::Loop(turn) => Port { zoo, lane: None, running: turn.running.clone() },
+            IoEngine::ExternalLoop(event_loop) => {
+                Port { zoo, lane: None, running: event_loop.running.clone() }
+            }
         }
     }
 
     /// The handle behind a pointer of the program; `None` for NULL.
-    pub fn enter(at: *const Zoo) -> Option<Arc<Zoo>> {
-        if at.is_null() {
+    pub fn enter(pointer: *const Zoo) -> Option<Arc<Zoo>> {
+        if pointer.is_null() {
             return None;
         }
         // SAFETY: the interface requires a pointer from `zookeeper_init` that is not closed; a
         // concurrent close drops only one of the two counts.
-        unsafe { Arc::increment_strong_count(at) };
+        unsafe { Arc::increment_strong_count(pointer) };
         // SAFETY: the count above is the one that is taken here.
-        Some(unsafe { Arc::from_raw(at) })
+        Some(unsafe { Arc::from_raw(pointer) })
     }
 
     /// Drops the program's reference.
-    fn release(at: *const Zoo) {
+    fn release(pointer: *const Zoo) {
         // SAFETY: the count is the one that `zookeeper_init` handed out, given back once: `closing`
         // lets only one close come here.
-        drop(unsafe { Arc::from_raw(at) });
+        drop(unsafe { Arc::from_raw(pointer) });
     }
 
     /// The core's handle.
@@ -229,14 +236,14 @@ impl Zoo {
 
     /// Whether this process is not the one that made the handle.
     pub fn is_foreign(&self) -> bool {
-        self.forks != FORKS.load(Ordering::Relaxed)
+        self.fork_count != FORK_COUNT.load(Ordering::Relaxed)
     }
 
     /// Whether this thread runs a callback of the handle.
     pub fn in_callback(&self) -> bool {
         match &self.engine {
-            Engine::Threads { lane, .. } => lane.is_current(),
-            Engine::Loop(turn) => turn.running.load(Ordering::Relaxed),
+            IoEngine::Threads { lane, .. } => lane.is_current(),
+            IoEngine::ExternalLoop(event_loop) => event_loop.running.load(Ordering::Relaxed),
         }
     }
 
@@ -244,8 +251,8 @@ impl Zoo {
     pub fn client_id(&self) -> *const ClientId {
         if !self.is_foreign() {
             let identity = self.core().with(|session| session.identity().clone());
-            for (to, from) in self.id.password.iter().zip(&identity.password) {
-                to.store(*from, Ordering::Relaxed);
+            for (cell, byte) in self.id.password.iter().zip(&identity.password) {
+                cell.store(*byte, Ordering::Relaxed);
             }
             self.id.id.store(identity.id, Ordering::Relaxed);
         }
@@ -261,8 +268,12 @@ impl Zoo {
         if servers.is_empty() {
             return rc::BAD_ARGUMENTS;
         }
-        let Ok(servers) = open::look_up(servers).map_err(super::memory::set_errno) else {
-            return rc::SYSTEM_ERROR;
+        let servers = match open::look_up(servers) {
+            Ok(servers) => servers,
+            Err(errno) => {
+                super::memory::set_errno(errno);
+                return rc::SYSTEM_ERROR;
+            }
         };
         self.core().set_servers(servers, true);
         rc::OK
@@ -271,7 +282,7 @@ impl Zoo {
     /// Forgets watches of that kind (`ZooWatcherType`).
     pub fn forget(&self, unwatch: &Unwatch) {
         self.core().change(|_, session| {
-            for kind in kinds(unwatch.kind) {
+            for kind in watch_kinds(unwatch.kind) {
                 session.watches_mut().forget(kind, &unwatch.path, unwatch.watcher.as_ref());
             }
         });
@@ -281,7 +292,8 @@ impl Zoo {
     pub fn has_watch(&self, unwatch: &Unwatch) -> bool {
         self.core().with(|session| {
             let watcher = unwatch.watcher.as_ref();
-            kinds(unwatch.kind).any(|kind| session.watches().holds(kind, &unwatch.path, watcher))
+            watch_kinds(unwatch.kind)
+                .any(|kind| session.watches().holds(kind, &unwatch.path, watcher))
         })
     }
 
@@ -297,10 +309,10 @@ impl Zoo {
         for outcome in outcomes.drain(..) {
             match outcome {
                 Outcome::Reply { done, code, body, .. } => {
-                    jobs.extend(self.answer(done, code.0, &bytes[body]));
+                    jobs.extend(self.complete_request(done, code.0, &bytes[body]));
                 }
                 Outcome::Failed { done, error } => {
-                    jobs.extend(self.answer(done, error.code().0, &[]));
+                    jobs.extend(self.complete_request(done, error.code().0, &[]));
                 }
                 Outcome::Event { watchers, kind, state, path, .. } => {
                     let path = paths::strip(&self.chroot, path.as_bytes());
@@ -313,27 +325,30 @@ impl Zoo {
                 Outcome::Closed { .. } => closed = true,
             }
         }
+
         match &self.engine {
-            Engine::Threads { lane, .. } => {
+            IoEngine::Threads { lane, .. } => {
                 if !jobs.is_empty() {
                     let zoo = self.clone();
-                    lane.push(Box::new(move || zoo.run(jobs)));
+                    lane.push(Box::new(move || zoo.run_jobs(jobs)));
                 }
                 if closed {
                     let zoo = self.clone();
-                    lane.push(Box::new(move || zoo.ended()));
+                    lane.push(Box::new(move || zoo.finish_close()));
                 }
             }
-            Engine::Loop(turn) => {
-                turn.came.fetch_or(!jobs.is_empty(), Ordering::Relaxed);
-                turn.ended.fetch_or(closed, Ordering::Relaxed);
-                locked(&turn.jobs).extend(jobs);
+            IoEngine::ExternalLoop(event_loop) => {
+                event_loop.has_new_jobs.fetch_or(!jobs.is_empty(), Ordering::Relaxed);
+                event_loop.is_closed.fetch_or(closed, Ordering::Relaxed);
+                locked(&event_loop.jobs).extend(jobs);
             }
         }
     }
 
-    fn answer(&self, done: Done, rc: c_int, body: &[u8]) -> Option<Job> {
-        if let Some(unwatch) = done.unwatch.filter(|_| rc == rc::OK) {
+    fn complete_request(&self, done: Done, rc: c_int, body: &[u8]) -> Option<Job> {
+        if rc == rc::OK
+            && let Some(unwatch) = done.unwatch
+        {
             self.forget(&unwatch);
         }
         match done.completion {
@@ -350,14 +365,19 @@ impl Zoo {
             return None;
         }
         self.log_state(state);
-        if let Engine::Loop(turn) = &self.engine {
-            turn.lost.fetch_or(state == State::Connecting, Ordering::Relaxed);
+        if let IoEngine::ExternalLoop(event_loop) = &self.engine {
+            event_loop.lost_connection.fetch_or(state == State::Connecting, Ordering::Relaxed);
         }
+
         let default = self.default_watcher();
         watchers.retain(|watcher| *watcher != default);
         watchers.push(default);
-        let (kind, state) = (abi::SESSION_EVENT, state as c_int);
-        Some(Job::Event { kind, state, path: CString::default(), watchers })
+        Some(Job::Event {
+            kind: abi::SESSION_EVENT,
+            state: state as c_int,
+            path: CString::default(),
+            watchers,
+        })
     }
 
     fn log_state(&self, state: State) {
@@ -365,6 +385,7 @@ impl Zoo {
         if !log::enabled(level) {
             return;
         }
+
         let (id, timeout_ms, address) = self
             .core()
             .with(|session| (session.identity().id, session.timeout_ms(), session.address()));
@@ -384,12 +405,12 @@ impl Zoo {
     pub fn call_later(self: &Arc<Zoo>, shape: Shape, data: *const c_void) {
         let job = Job::Done { call: Call { shape, data }, rc: rc::OK, body: Vec::new() };
         match &self.engine {
-            Engine::Threads { lane, .. } => {
+            IoEngine::Threads { lane, .. } => {
                 let zoo = self.clone();
-                lane.push(Box::new(move || zoo.run(vec![job])));
+                lane.push(Box::new(move || zoo.run_jobs(vec![job])));
             }
-            Engine::Loop(turn) => {
-                locked(&turn.jobs).push_back(job);
+            IoEngine::ExternalLoop(event_loop) => {
+                locked(&event_loop.jobs).push_back(job);
                 // The next round comes at once.
                 self.core().change(|_, _| ());
             }
@@ -397,7 +418,7 @@ impl Zoo {
     }
 
     /// Calls the program.
-    fn run(&self, jobs: Vec<Job>) {
+    fn run_jobs(&self, jobs: Vec<Job>) {
         for job in jobs {
             completion::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
@@ -405,8 +426,8 @@ impl Zoo {
     }
 
     /// The last job of a handle with threads.
-    fn ended(self: Arc<Zoo>) {
-        let waiting = locked(&self.end).take();
+    fn finish_close(self: Arc<Zoo>) {
+        let waiting = locked(&self.close_waiter).take();
         match waiting {
             Some(slot) => {
                 drop(self);
@@ -418,32 +439,33 @@ impl Zoo {
     }
 
     /// `zookeeper_close`.
-    pub fn close(at: *const Zoo) -> c_int {
-        let Some(zoo) = Zoo::enter(at) else { return rc::BAD_ARGUMENTS };
+    pub fn close(pointer: *const Zoo) -> c_int {
+        let Some(zoo) = Zoo::enter(pointer) else { return rc::BAD_ARGUMENTS };
         if zoo.closing.swap(true, Ordering::AcqRel) {
             return rc::INVALID_STATE;
         }
         if zoo.is_foreign() {
             zoo.core().disown();
-            Zoo::release(at);
+            Zoo::release(pointer);
             return rc::OK;
         }
+
         if log::enabled(log::DEBUG) {
             let id = zoo.core().with(|session| session.identity().id);
             zoo.say(log::DEBUG, line!(), "zookeeper_close", format!("Closing session {id:#x}"));
         }
         match &zoo.engine {
-            Engine::Threads { .. } if zoo.in_callback() => zoo.end_session(),
-            Engine::Threads { .. } => {
+            IoEngine::Threads { .. } if zoo.in_callback() => zoo.end_session(),
+            IoEngine::Threads { .. } => {
                 let slot = Arc::new(Slot::default());
-                *locked(&zoo.end) = Some(slot.clone());
+                *locked(&zoo.close_waiter) = Some(slot.clone());
                 zoo.end_session();
                 drop(zoo);
                 slot.wait();
-                Zoo::release(at);
+                Zoo::release(pointer);
             }
-            Engine::Loop(_) if zoo.in_callback() => {}
-            Engine::Loop(_) => zoo.end_loop(),
+            IoEngine::ExternalLoop(_) if zoo.in_callback() => {}
+            IoEngine::ExternalLoop(_) => zoo.close_external_loop(),
         }
         rc::OK
     }
@@ -458,87 +480,97 @@ impl Zoo {
     }
 
     /// Ends a handle without threads; pending callbacks are called first.
-    fn end_loop(&self) {
-        let Engine::Loop(turn) = &self.engine else { return };
+    fn close_external_loop(&self) {
+        let IoEngine::ExternalLoop(event_loop) = &self.engine else { return };
         self.end_session();
-        let until = std::time::Instant::now() + std::time::Duration::from_millis(CLOSE_WAIT_MS);
-        while !turn.ended.load(Ordering::Relaxed) && std::time::Instant::now() < until {
-            if locked(&turn.reactor).turn(100).is_err() {
+        let deadline = std::time::Instant::now() + std::time::Duration::from_millis(CLOSE_WAIT_MS);
+        while !event_loop.is_closed.load(Ordering::Relaxed) && std::time::Instant::now() < deadline
+        {
+            if locked(&event_loop.reactor).turn(100).is_err() {
                 break;
             }
-            self.drain(turn);
+            self.run_queued_jobs(event_loop);
         }
-        self.drain(turn);
+        self.run_queued_jobs(event_loop);
         Zoo::release(self);
     }
 
     /// Runs the pending callbacks, in the program's loop.
-    fn drain(&self, turn: &Loop) {
-        if turn.running.swap(true, Ordering::Relaxed) {
+    fn run_queued_jobs(&self, event_loop: &ExternalLoop) {
+        if event_loop.running.swap(true, Ordering::Relaxed) {
             return;
         }
         loop {
-            let job = locked(&turn.jobs).pop_front();
+            let job = locked(&event_loop.jobs).pop_front();
             let Some(job) = job else { break };
             completion::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
-        turn.running.store(false, Ordering::Relaxed);
+        event_loop.running.store(false, Ordering::Relaxed);
         self.core().flush();
     }
 
     /// Runs one round of a handle without threads. Returns its descriptor, the ms until the next
     /// round, and the result code; `None` for a handle with threads.
     pub fn turn(&self) -> Option<(c_int, u64, c_int)> {
-        let Engine::Loop(turn) = &self.engine else { return None };
-        turn.came.store(false, Ordering::Relaxed);
-        turn.lost.store(false, Ordering::Relaxed);
-        let mut reactor = locked(&turn.reactor);
+        let IoEngine::ExternalLoop(event_loop) = &self.engine else { return None };
+        event_loop.has_new_jobs.store(false, Ordering::Relaxed);
+        event_loop.lost_connection.store(false, Ordering::Relaxed);
+
+        let mut reactor = locked(&event_loop.reactor);
         let failed = reactor.turn(0).is_err();
         drop(reactor);
-        self.drain(turn);
-        if self.closing.load(Ordering::Acquire) && !turn.ended.load(Ordering::Relaxed) {
+        self.run_queued_jobs(event_loop);
+        if self.closing.load(Ordering::Acquire) && !event_loop.is_closed.load(Ordering::Relaxed) {
             // A callback has closed the handle, so this call is its last user.
-            self.end_loop();
+            self.close_external_loop();
             return Some((-1, 0, rc::OK));
         }
-        let mut reactor = locked(&turn.reactor);
+
+        let mut reactor = locked(&event_loop.reactor);
         let wait_ms = reactor.deadline_ms().saturating_sub(crate::runtime::clock::now_ms());
-        let result = match self.state() {
-            state if state < 0 => rc::INVALID_STATE,
-            _ if failed => rc::SYSTEM_ERROR,
-            _ if turn.lost.load(Ordering::Relaxed) => rc::CONNECTION_LOSS,
-            _ if turn.came.load(Ordering::Relaxed) => rc::OK,
-            _ => rc::NOTHING,
+        let result = if self.state() < 0 {
+            rc::INVALID_STATE
+        } else if failed {
+            rc::SYSTEM_ERROR
+        } else if event_loop.lost_connection.load(Ordering::Relaxed) {
+            rc::CONNECTION_LOSS
+        } else if event_loop.has_new_jobs.load(Ordering::Relaxed) {
+            rc::OK
+        } else {
+            rc::NOTHING
         };
         Some((reactor.fd(), wait_ms, result))
     }
 }
 
-impl Engine {
-    fn new(threaded: bool) -> Result<(Engine, Arc<crate::runtime::reactor::Shared>), c_int> {
+impl IoEngine {
+    fn new(threaded: bool) -> Result<(IoEngine, Arc<crate::runtime::reactor::Shared>), c_int> {
         if threaded {
             let lease = Lease::take().map_err(|error| match error {
                 Error::Io { errno, .. } if errno != 0 => errno,
                 _ => libc::EAGAIN,
             })?;
-            let (lane, shared) = (lease.dispatch.lane(), lease.shared.clone());
-            return Ok((Engine::Threads { lane, _lease: lease }, shared));
+            let lane = lease.dispatch.lane();
+            let shared = lease.shared.clone();
+            return Ok((IoEngine::Threads { lane, _lease: lease }, shared));
         }
-        let reactor = Reactor::new().map_err(|e| e.raw_os_error().unwrap_or(libc::EMFILE))?;
+
+        let reactor =
+            Reactor::new().map_err(|error| error.raw_os_error().unwrap_or(libc::EMFILE))?;
         let shared = reactor.shared();
-        let turn = Loop {
+        let event_loop = ExternalLoop {
             reactor: Mutex::new(reactor),
             jobs: Mutex::default(),
             running: Arc::default(),
-            came: AtomicBool::new(false),
-            lost: AtomicBool::new(false),
-            ended: AtomicBool::new(false),
+            has_new_jobs: AtomicBool::new(false),
+            lost_connection: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
         };
-        Ok((Engine::Loop(turn), shared))
+        Ok((IoEngine::ExternalLoop(event_loop), shared))
     }
 }
 
-fn kinds(kind: c_int) -> impl Iterator<Item = WatchKind> {
+fn watch_kinds(kind: c_int) -> impl Iterator<Item = WatchKind> {
     const CHILD: c_int = 1;
     const DATA: c_int = 2;
     let kinds = [(DATA, WatchKind::Data), (DATA, WatchKind::Exist), (CHILD, WatchKind::Children)];

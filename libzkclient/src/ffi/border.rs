@@ -8,14 +8,14 @@ use super::failure::recorded;
 use crate::error::{Error, Result};
 
 /// Runs the body of a function that returns a code, and records a failure for `zkc_last_error`.
-pub(super) fn border(inside: impl FnOnce() -> i32) -> i32 {
-    recorded(|| caught(inside))
+pub(super) fn border(body: impl FnOnce() -> i32) -> i32 {
+    recorded(|| caught(body))
 }
 
 /// Runs the body of a function. A panic is a bug of the library: it is logged and returned as an
 /// error, and the program continues.
-pub(super) fn caught(inside: impl FnOnce() -> i32) -> i32 {
-    catch_unwind(AssertUnwindSafe(inside)).unwrap_or_else(|_| {
+pub(super) fn caught(body: impl FnOnce() -> i32) -> i32 {
+    catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
         log::error!("c api: a call has panicked; this is a bug of the library");
         ZKC_SYSTEM_ERROR
     })
@@ -70,6 +70,7 @@ pub(super) unsafe fn bytes<'a>(
             format!("{length} bytes; the protocol's limit is 2 GiB"),
         ));
     }
+
     // SAFETY: not NULL, of a length that a slice may have, and as promised by the caller.
     Ok(Some(unsafe { std::slice::from_raw_parts(data.cast(), length) }))
 }
@@ -98,22 +99,24 @@ pub(super) unsafe fn list<'a, T>(
 ///
 /// # Safety
 /// `given` is NULL or points to as many bytes as its first member gives.
-pub(super) unsafe fn sized<T: Copy>(name: &'static str, given: *const T, default: T) -> Result<T> {
-    if given.is_null() {
+pub(super) unsafe fn sized<T: Copy>(name: &'static str, source: *const T, default: T) -> Result<T> {
+    if source.is_null() {
         return Ok(default);
     }
+
     // SAFETY: every such struct begins with its size, which the caller has filled in.
-    let size = unsafe { given.cast::<usize>().read() };
+    let size = unsafe { source.cast::<usize>().read() };
     if size < size_of::<usize>() || size > 4096 {
-        let why = format!("a size of {size}; fill it with the init function");
-        return Err(Error::argument(name, why));
+        let reason = format!("a size of {size}; fill it with the init function");
+        return Err(Error::argument(name, reason));
     }
+
     let mut value = default;
-    let known = size.min(size_of::<T>());
+    let common_size = size.min(size_of::<T>());
     // SAFETY: both are at least `known` bytes, and `T` is plain C data.
     unsafe {
-        let to = (&raw mut value).cast::<u8>();
-        std::ptr::copy_nonoverlapping(given.cast::<u8>(), to, known);
+        let target = (&raw mut value).cast::<u8>();
+        std::ptr::copy_nonoverlapping(source.cast::<u8>(), target, common_size);
     }
     Ok(value)
 }

@@ -74,16 +74,21 @@ pub unsafe extern "C" fn zkc_call_init(call: *mut zkc_call_t, size: usize) -> i3
 ///
 /// # Safety
 /// `to` is NULL or `size` bytes of it can be written.
-pub(super) unsafe fn fill<T: Copy>(to: *mut T, size: usize, value: T) -> i32 {
-    if to.is_null() || size < size_of::<usize>() || size > 4096 {
+pub(super) unsafe fn fill<T: Copy>(target: *mut T, size: usize, value: T) -> i32 {
+    if target.is_null() || size < size_of::<usize>() || size > 4096 {
         return super::codes::ZKC_BAD_ARGUMENTS;
     }
-    let known = size.min(size_of::<T>());
+
+    let common_size = size.min(size_of::<T>());
     // SAFETY: as promised by the caller; the extra members of a newer program are zeroed.
     unsafe {
-        std::ptr::write_bytes(to.cast::<u8>(), 0, size);
-        std::ptr::copy_nonoverlapping((&raw const value).cast::<u8>(), to.cast::<u8>(), known);
-        to.cast::<usize>().write(size);
+        std::ptr::write_bytes(target.cast::<u8>(), 0, size);
+        std::ptr::copy_nonoverlapping(
+            (&raw const value).cast::<u8>(),
+            target.cast::<u8>(),
+            common_size,
+        );
+        target.cast::<usize>().write(size);
     }
     super::codes::ZKC_OK
 }
@@ -119,27 +124,29 @@ pub(super) fn watcher(
 /// `how` and `out` are as the header requires.
 pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
     handle: *mut zkc_client_t,
-    how: *const zkc_call_t,
+    options: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
-    call: impl FnOnce(&Entry, bool) -> Result<Call<'a, R, E>>,
-    result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
+    build_call: impl FnOnce(&Entry, bool) -> Result<Call<'a, R, E>>,
+    build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> i32 {
     border(|| {
         if !out.is_null() {
             // SAFETY: not NULL, and as promised by the caller.
             unsafe { out.write(std::ptr::null_mut()) };
         }
+
         // SAFETY: as promised by the caller.
-        let made = unsafe { sized("call", how, zkc_call_t::blank()) }.and_then(|how| {
+        let outcome = unsafe { sized("call", options, zkc_call_t::blank()) }.and_then(|options| {
             // Take ownership before anything can fail, so that the user data is dropped on errors
             // too.
-            let owned = Owned::of(&how);
+            let owned = Owned::of(&options);
             let entry = registry::get(handle)?;
-            let call = call(&entry, how.watcher.is_some())?;
+            let call = build_call(&entry, options.watcher.is_some())?;
             // SAFETY: as promised by the caller.
-            unsafe { start_or_run(&entry, &how, owned, call, result) }
+            unsafe { start_or_run(&entry, &options, owned, call, build_result) }
         });
-        match made {
+
+        match outcome {
             Ok(None) => super::codes::ZKC_OK,
             // SAFETY: as promised by the caller.
             Ok(Some(result)) => unsafe { result.hand_out(out) },
@@ -169,10 +176,10 @@ pub(super) struct Owned {
 }
 
 impl Owned {
-    pub(super) fn of(how: &zkc_call_t) -> Owned {
+    pub(super) fn of(options: &zkc_call_t) -> Owned {
         Owned {
-            completion: UserData::new(how.user_data, how.drop),
-            watcher: UserData::new(how.watcher_data, how.watcher_drop),
+            completion: UserData::new(options.user_data, options.drop),
+            watcher: UserData::new(options.watcher_data, options.watcher_drop),
         }
     }
 }
@@ -181,14 +188,14 @@ impl Owned {
 /// The pointers in `how` are as the header requires.
 unsafe fn start_or_run<R: 'static, E: Encode>(
     entry: &Entry,
-    how: &zkc_call_t,
+    options: &zkc_call_t,
     owned: Owned,
     call: Call<'_, R, E>,
-    result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
+    build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> Result<Option<zkc_result_t>> {
     let client = &entry.client;
     let session = client.clone().downgrade();
-    let watcher = match how.watcher {
+    let watcher = match options.watcher {
         None => None,
         Some(_) if call.wish.is_none() => {
             return Err(Error::argument("call.watcher", "this call cannot set a watch"));
@@ -198,28 +205,30 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
             Some(watcher(callback, owned.watcher, move || session.state()))
         }
     };
-    let timeout_ms = match how.timeout_ms {
+    let timeout_ms = match options.timeout_ms {
         0 => client.call_timeout_ms(),
         ms => ms,
     };
-    let Some(completion) = how.completion else {
+
+    let Some(completion) = options.completion else {
         let subject = call.op.name().zip(call.path);
         return Ok(Some(match (client.run_with(call, watcher, timeout_ms), subject) {
             (Err(error @ Error::Server(_)), Some((op, path))) => {
                 zkc_result_t::described(&error, format!("{op} {path}: {error}"))
             }
-            (done, _) => zkc_result_t::of(&session, done, result),
+            (reply, _) => zkc_result_t::of(&session, reply, build_result),
         }));
     };
+
     let data = owned.completion;
-    let Ticket(number) = client.start_with(call, watcher, timeout_ms, move |done| {
-        let result = zkc_result_t::of(&session, done, result);
+    let Ticket(number) = client.start_with(call, watcher, timeout_ms, move |reply| {
+        let result = zkc_result_t::of(&session, reply, build_result);
         // SAFETY: the caller's function, with the caller's data, which is dropped afterwards.
         unsafe { completion(&result, data.get()) };
     })?;
-    if !how.ticket.is_null() {
+    if !options.ticket.is_null() {
         // SAFETY: not NULL, and as promised by the caller.
-        unsafe { how.ticket.write(number) };
+        unsafe { options.ticket.write(number) };
     }
     Ok(None)
 }

@@ -90,13 +90,13 @@ pub struct zkc_options_t {
 
 impl zkc_options_t {
     fn blank() -> zkc_options_t {
-        let usual = Settings::default();
+        let defaults = Settings::default();
         zkc_options_t {
             size: size_of::<zkc_options_t>(),
             servers: std::ptr::null(),
-            session_timeout_ms: usual.session_timeout_ms,
+            session_timeout_ms: defaults.session_timeout_ms,
             flags: 0,
-            call_timeout_ms: usual.call_timeout_ms,
+            call_timeout_ms: defaults.call_timeout_ms,
             pending_max: 0,
             queued_bytes_max: 0,
             session_id: 0,
@@ -127,27 +127,31 @@ pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usi
 
 /// # Safety
 /// The pointers in `options` are as the header requires.
-unsafe fn settings(options: &zkc_options_t) -> Result<Settings> {
-    const KNOWN: u32 = ZKC_OPEN_READ_ONLY
+unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
+    const KNOWN_FLAGS: u32 = ZKC_OPEN_READ_ONLY
         | ZKC_OPEN_RECREATE
         | ZKC_OPEN_IN_ORDER
         | ZKC_OPEN_LOOP
         | ZKC_OPEN_ANY_NAME;
-    if options.flags & !KNOWN != 0 {
-        let why = format!("{:#x} has unknown bits", options.flags);
-        return Err(Error::argument("options.flags", why));
+    if options.flags & !KNOWN_FLAGS != 0 {
+        let reason = format!("{:#x} has unknown bits", options.flags);
+        return Err(Error::argument("options.flags", reason));
     }
-    let usual = Settings::default();
-    let limit = |given: u64, usual: usize| match given {
-        0 => usual,
-        given => usize::try_from(given).unwrap_or(usize::MAX),
+
+    let defaults = Settings::default();
+    let limit = |value: u64, default: usize| match value {
+        0 => default,
+        value => usize::try_from(value).unwrap_or(usize::MAX),
     };
     // SAFETY: as promised by the caller.
     let servers = unsafe { text_or_none("options.servers", options.servers) }?;
     // SAFETY: as promised by the caller.
-    let (tls, sasl) = unsafe { (tls(options)?, sasl(options)?) };
+    let tls = unsafe { read_tls(options) }?;
+    // SAFETY: as promised by the caller.
+    let sasl = unsafe { read_sasl(options) }?;
+
     Ok(Settings {
-        servers: servers.map_or(usual.servers.clone(), str::to_owned),
+        servers: servers.map_or(defaults.servers.clone(), str::to_owned),
         session_timeout_ms: options.session_timeout_ms,
         call_timeout_ms: options.call_timeout_ms,
         identity: Identity {
@@ -158,8 +162,8 @@ unsafe fn settings(options: &zkc_options_t) -> Result<Settings> {
         read_only: options.flags & ZKC_OPEN_READ_ONLY != 0,
         recreate: options.flags & ZKC_OPEN_RECREATE != 0,
         shuffle: options.flags & ZKC_OPEN_IN_ORDER == 0,
-        pending_max: limit(options.pending_max, usual.pending_max),
-        queued_bytes_max: limit(options.queued_bytes_max, usual.queued_bytes_max),
+        pending_max: limit(options.pending_max, defaults.pending_max),
+        queued_bytes_max: limit(options.queued_bytes_max, defaults.queued_bytes_max),
         tls,
         sasl,
         watcher: None,
@@ -168,7 +172,7 @@ unsafe fn settings(options: &zkc_options_t) -> Result<Settings> {
 
 /// # Safety
 /// The pointers in `options` are as the header requires.
-unsafe fn tls(options: &zkc_options_t) -> Result<Option<Tls>> {
+unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
     // SAFETY: as promised by the caller.
     let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
     let source = |name, text| read(name, text).map(|text| text.map(Source::of));
@@ -178,6 +182,7 @@ unsafe fn tls(options: &zkc_options_t) -> Result<Option<Tls>> {
         }
         return Ok(None);
     };
+
     let password = |name, text| read(name, text).map(|text| text.unwrap_or_default().to_owned());
     Ok(Some(Tls {
         ca,
@@ -191,11 +196,12 @@ unsafe fn tls(options: &zkc_options_t) -> Result<Option<Tls>> {
 
 /// # Safety
 /// The pointers in `options` are as the header requires.
-unsafe fn sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
+unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
     // SAFETY: as promised by the caller.
     let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
     let user = read("options.sasl_user", options.sasl_user)?;
     let service = read("options.kerberos_service", options.kerberos_service)?;
+
     match (user, service) {
         (None, None) => Ok(None),
         (Some(user), None) => {
@@ -214,8 +220,8 @@ unsafe fn sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
             }))
         }
         (Some(_), Some(_)) => {
-            let why = "given together with sasl_user; use only one of them";
-            Err(Error::argument("options.kerberos_service", why))
+            let reason = "given together with sasl_user; use only one of them";
+            Err(Error::argument("options.kerberos_service", reason))
         }
     }
 }
@@ -231,6 +237,7 @@ unsafe fn open(
         // SAFETY: not NULL, and as promised by the caller.
         unsafe { out.write(std::ptr::null_mut()) };
     }
+
     // SAFETY: as promised by the caller.
     let options = unsafe { sized("options", options, zkc_options_t::blank()) }?;
     // Take ownership before anything else can fail: the library drops the data also when opening
@@ -240,7 +247,8 @@ unsafe fn open(
         return Err(Error::argument("out", "NULL"));
     }
     // SAFETY: as promised by the caller.
-    let mut settings = unsafe { settings(&options) }?;
+    let mut settings = unsafe { read_settings(&options) }?;
+
     // The watcher exists before the client that it asks for the state.
     let session: Arc<Mutex<Option<WeakClient>>> = Arc::default();
     let session_ref = session.clone();
@@ -255,32 +263,32 @@ unsafe fn open(
             let _kept = &data;
         }),
     });
-    let opened = match options.flags & ZKC_OPEN_LOOP {
-        0 => Client::open(settings).map(|client| Entry { client, driver: None }),
-        _ if wait => Err(Error::argument("options.flags", "ZKC_OPEN_LOOP cannot wait: zkc_open")),
-        _ => Driver::open(settings).map(|driver| Entry {
-            client: driver.client().clone(),
-            driver: Some(Mutex::new(driver)),
-        }),
+
+    let entry = if options.flags & ZKC_OPEN_LOOP == 0 {
+        Entry { client: Client::open(settings)?, driver: None }
+    } else if wait {
+        return Err(Error::argument("options.flags", "ZKC_OPEN_LOOP cannot wait: zkc_open"));
+    } else {
+        let driver = Driver::open(settings)?;
+        Entry { client: driver.client().clone(), driver: Some(Mutex::new(driver)) }
     };
-    let waited = opened.and_then(|entry| {
-        *session.lock().expect("nobody panics while it holds it") =
-            Some(entry.client.clone().downgrade());
-        if wait && let Err(error) = entry.client.wait_connected(options.call_timeout_ms) {
-            let error = entry.client.with_reason(error);
-            // It fails when it is closed already.
-            let _ = entry.client.close();
-            return Err(error);
-        }
-        Ok(entry)
-    });
-    let handle = waited.and_then(registry::add)?;
+    *session.lock().expect("nobody panics while it holds it") =
+        Some(entry.client.clone().downgrade());
+
+    if wait && let Err(error) = entry.client.wait_connected(options.call_timeout_ms) {
+        let error = entry.client.with_reason(error);
+        // Closing fails if the client is already closed, which is harmless.
+        let _ = entry.client.close();
+        return Err(error);
+    }
+
+    let handle = registry::add(entry)?;
     // SAFETY: not NULL, and as promised by the caller.
     unsafe { out.write(handle) };
     Ok(())
 }
 
-fn code(result: Result<()>) -> i32 {
+fn result_code(result: Result<()>) -> i32 {
     match result {
         Ok(()) => ZKC_OK,
         Err(error) => {
@@ -299,7 +307,7 @@ pub unsafe extern "C" fn zkc_open(
     out: *mut *mut zkc_client_t,
 ) -> i32 {
     // SAFETY: the header's promise.
-    border(|| code(unsafe { open(options, out, false) }))
+    border(|| result_code(unsafe { open(options, out, false) }))
 }
 
 /// Like `zkc_open`, and waits until the session is established, for at most the call timeout.
@@ -312,7 +320,7 @@ pub unsafe extern "C" fn zkc_connect(
     out: *mut *mut zkc_client_t,
 ) -> i32 {
     // SAFETY: the header's promise.
-    border(|| code(unsafe { open(options, out, true) }))
+    border(|| result_code(unsafe { open(options, out, true) }))
 }
 
 /// Ends the session and closes the handle, which removes ephemerals and watches. Earlier calls are
@@ -323,7 +331,7 @@ pub unsafe extern "C" fn zkc_connect(
 pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
     border(|| match registry::remove(client) {
         Err(error) => fail(&error),
-        Ok(entry) => code(close(&entry)),
+        Ok(entry) => result_code(close(&entry)),
     })
 }
 
@@ -338,9 +346,9 @@ fn close(entry: &Entry) -> Result<()> {
     Ok(())
 }
 
-fn on(client: *const zkc_client_t, then: impl FnOnce(&Entry) -> i32) -> i32 {
+fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&Entry) -> i32) -> i32 {
     border(|| match registry::get(client) {
-        Ok(entry) => then(&entry),
+        Ok(entry) => action(&entry),
         Err(error) => fail(&error),
     })
 }
@@ -358,8 +366,8 @@ pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
 /// `ZKC_OPERATION_TIMEOUT` when the time is over; the handle keeps trying.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_connected(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
-    on(client, |Entry { client, .. }| {
-        code(client.wait_connected(wait_ms).map_err(|error| client.with_reason(error)))
+    with_entry(client, |Entry { client, .. }| {
+        result_code(client.wait_connected(wait_ms).map_err(|error| client.with_reason(error)))
     })
 }
 
@@ -371,7 +379,7 @@ pub unsafe extern "C" fn zkc_why_not_connected(
     buffer: *mut c_char,
     size: usize,
 ) -> i32 {
-    on(client, |entry| {
+    with_entry(client, |entry| {
         let text = entry.client.why_not_connected().unwrap_or_default();
         // SAFETY: the header's promise.
         unsafe { write_text(cut(&text, size.saturating_sub(1)), buffer, size) }
@@ -403,7 +411,7 @@ pub unsafe extern "C" fn zkc_session(
     password: *mut u8,
     timeout_ms: *mut i32,
 ) -> i32 {
-    on(client, |entry| {
+    with_entry(client, |entry| {
         let identity = entry.client.identity();
         if !id.is_null() {
             // SAFETY: not NULL, and the header's promise.
@@ -430,7 +438,7 @@ pub unsafe extern "C" fn zkc_server(
     buffer: *mut c_char,
     size: usize,
 ) -> i32 {
-    on(client, |entry| {
+    with_entry(client, |entry| {
         let text = entry.client.server().map(|server| server.to_string()).unwrap_or_default();
         // SAFETY: the header's promise.
         unsafe { write_text(&text, buffer, size) }
@@ -441,10 +449,10 @@ pub unsafe extern "C" fn zkc_server(
 /// with the probability that keeps the load balanced.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_servers(client: *mut zkc_client_t, servers: *const c_char) -> i32 {
-    on(client, |entry| {
+    with_entry(client, |entry| {
         // SAFETY: the header's promise.
         let servers = unsafe { text("servers", servers) };
-        code(servers.and_then(|servers| entry.client.set_servers(servers)))
+        result_code(servers.and_then(|servers| entry.client.set_servers(servers)))
     })
 }
 
@@ -454,11 +462,11 @@ pub unsafe extern "C" fn zkc_outstanding(client: *const zkc_client_t) -> u64 {
     registry::get(client).map_or(0, |entry| entry.client.outstanding() as u64)
 }
 
-fn driven(client: *const zkc_client_t, then: impl FnOnce(&mut Driver) -> i32) -> i32 {
-    on(client, |entry| match &entry.driver {
+fn with_driver(client: *const zkc_client_t, action: impl FnOnce(&mut Driver) -> i32) -> i32 {
+    with_entry(client, |entry| match &entry.driver {
         None => ZKC_INVALID_STATE,
         Some(driver) => match driver.try_lock() {
-            Ok(mut driver) => then(&mut driver),
+            Ok(mut driver) => action(&mut driver),
             // Called inside a callback, or another thread is driving the handle.
             Err(_) => super::codes::ZKC_API_ERROR,
         },
@@ -469,7 +477,7 @@ fn driven(client: *const zkc_client_t, then: impl FnOnce(&mut Driver) -> i32) ->
 /// handle, and must not be read or closed. `ZKC_INVALID_STATE` for other handles.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_fd(client: *const zkc_client_t, fd: *mut i32) -> i32 {
-    driven(client, |driver| {
+    with_driver(client, |driver| {
         if fd.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
@@ -483,7 +491,7 @@ pub unsafe extern "C" fn zkc_fd(client: *const zkc_client_t, fd: *mut i32) -> i3
 /// not readable; -1 for never. Ask again after every `zkc_process`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i64) -> i32 {
-    driven(client, |driver| {
+    with_driver(client, |driver| {
         if wait_ms.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
@@ -499,5 +507,5 @@ pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i6
 /// when there was no work. Not allowed inside a callback.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_process(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
-    driven(client, |driver| code(driver.process(wait_ms)))
+    with_driver(client, |driver| result_code(driver.process(wait_ms)))
 }

@@ -25,9 +25,10 @@ use crate::error::{Error, Result};
 pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
     let has_ttl = matches!(mode, ZKC_TTL | ZKC_TTL_SEQUENTIAL);
     if has_ttl != (ttl_ms > 0) || ttl_ms < 0 {
-        let why = format!("{ttl_ms} with mode {mode}; 1 or more for a TTL mode, else 0");
-        return Err(Error::argument("ttl_ms", why));
+        let reason = format!("{ttl_ms} with mode {mode}; 1 or more for a TTL mode, else 0");
+        return Err(Error::argument("ttl_ms", reason));
     }
+
     Ok(match mode {
         ZKC_PERSISTENT => Mode::Persistent,
         ZKC_EPHEMERAL => Mode::Ephemeral,
@@ -56,18 +57,18 @@ pub unsafe extern "C" fn zkc_create(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let mut list = Vec::new();
+    let mut entries = Vec::new();
     // SAFETY: the header's promise; the list outlives the call, which writes its record at once.
     unsafe {
-        let list: &mut Vec<_> = &mut list;
+        let entries: &mut Vec<_> = &mut entries;
         make(
             client,
             call,
             out,
             |_, _| {
-                *list = acl_of(acl, acl_count)?;
+                *entries = acl_of(acl, acl_count)?;
                 let mode = mode_of(mode, ttl_ms)?;
-                Ok(calls::create(text("path", path)?, bytes("data", data, length)?, list, mode))
+                Ok(calls::create(text("path", path)?, bytes("data", data, length)?, entries, mode))
             },
             zkc_result_t::with_path,
         )
@@ -225,17 +226,17 @@ pub unsafe extern "C" fn zkc_set_acl(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let mut list = Vec::new();
+    let mut entries = Vec::new();
     // SAFETY: the header's promise; the list outlives the call, which writes its record at once.
     unsafe {
-        let list: &mut Vec<_> = &mut list;
+        let entries: &mut Vec<_> = &mut entries;
         make(
             client,
             call,
             out,
             |_, _| {
-                *list = acl_of(acl, acl_count)?;
-                Ok(calls::set_acl(text("path", path)?, list, version))
+                *entries = acl_of(acl, acl_count)?;
+                Ok(calls::set_acl(text("path", path)?, entries, version))
             },
             zkc_result_t::with_stat,
         )
@@ -369,13 +370,13 @@ pub unsafe extern "C" fn zkc_add_auth(
 ) -> i32 {
     border(|| {
         // SAFETY: the header's promise.
-        let made = unsafe {
+        let outcome = unsafe {
             if !out.is_null() {
                 out.write(std::ptr::null_mut());
             }
             add_auth(client, scheme, auth, length, call)
         };
-        match made {
+        match outcome {
             Ok(None) => ZKC_OK,
             // SAFETY: the header's promise.
             Ok(Some(result)) => unsafe { result.hand_out(out) },
@@ -392,27 +393,30 @@ unsafe fn add_auth(
     scheme: *const c_char,
     auth: *const c_void,
     length: usize,
-    how: *const zkc_call_t,
+    options: *const zkc_call_t,
 ) -> Result<Option<zkc_result_t>> {
     // SAFETY: as promised by the caller.
-    let how = unsafe { sized("call", how, zkc_call_t::blank()) }?;
-    let owned = Owned::of(&how);
+    let options = unsafe { sized("call", options, zkc_call_t::blank()) }?;
+    let owned = Owned::of(&options);
+
     // SAFETY: as promised by the caller.
     let scheme = unsafe { text("scheme", scheme) }?;
     // SAFETY: as promised by the caller.
     let auth = unsafe { bytes("auth", auth, length) }?.unwrap_or_default();
-    if how.watcher.is_some() {
+    if options.watcher.is_some() {
         return Err(Error::argument("call.watcher", "this call cannot set a watch"));
     }
+
     let entry = registry::get(client)?;
     let session = entry.client.clone().downgrade();
-    let Some(completion) = how.completion else {
-        let done = entry.client.auth(scheme, auth);
-        return Ok(Some(zkc_result_t::of(&session, done, zkc_result_t::nothing)));
+    let Some(completion) = options.completion else {
+        let reply = entry.client.auth(scheme, auth);
+        return Ok(Some(zkc_result_t::of(&session, reply, zkc_result_t::nothing)));
     };
+
     let data = owned.completion;
-    entry.client.start_auth(scheme, auth, move |done| {
-        let result = zkc_result_t::of(&session, done, zkc_result_t::nothing);
+    entry.client.start_auth(scheme, auth, move |reply| {
+        let result = zkc_result_t::of(&session, reply, zkc_result_t::nothing);
         // SAFETY: the caller's function, with the caller's data, which is dropped afterwards.
         unsafe { completion(&result, data.get()) };
     })?;

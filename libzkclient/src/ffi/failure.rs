@@ -13,19 +13,19 @@ use crate::error::Error;
 const TEXT_BYTES_MAX: usize = 1024;
 
 thread_local! {
-    static TEXT: RefCell<[u8; TEXT_BYTES_MAX]> = const { RefCell::new([0; TEXT_BYTES_MAX]) };
+    static MESSAGE: RefCell<[u8; TEXT_BYTES_MAX]> = const { RefCell::new([0; TEXT_BYTES_MAX]) };
     /// The code that the running call has recorded a text for; 0 for none.
-    static CODE: Cell<i32> = const { Cell::new(0) };
+    static RECORDED_CODE: Cell<i32> = const { Cell::new(0) };
 }
 
 /// Records the text of a failure, and returns its code.
 pub(super) fn record(code: i32, text: &str) -> i32 {
     let text = cut(text, TEXT_BYTES_MAX - 1).as_bytes();
-    TEXT.with_borrow_mut(|buffer| {
+    MESSAGE.with_borrow_mut(|buffer| {
         buffer[..text.len()].copy_from_slice(text);
         buffer[text.len()] = 0;
     });
-    CODE.set(code);
+    RECORDED_CODE.set(code);
     code
 }
 
@@ -42,11 +42,11 @@ pub(super) fn fail_of(client: &Client, error: &Error) -> i32 {
 /// Runs a call. If it fails without recording a text, records the text of its code, so that the
 /// text of an earlier call never passes for its own. Callbacks may nest calls.
 pub(super) fn recorded(call: impl FnOnce() -> i32) -> i32 {
-    let outer = CODE.replace(0);
+    let outer_code = RECORDED_CODE.replace(0);
     let code = call();
     if code >= 0 {
-        CODE.set(outer);
-    } else if CODE.get() != code {
+        RECORDED_CODE.set(outer_code);
+    } else if RECORDED_CODE.get() != code {
         record(code, &codes::text(code).to_string_lossy());
     }
     code
@@ -64,5 +64,5 @@ pub(super) fn cut(text: &str, bytes_max: usize) -> &str {
 /// a completion use `zkc_result_message`.
 #[unsafe(no_mangle)]
 pub extern "C" fn zkc_last_error() -> *const c_char {
-    TEXT.with(|buffer| buffer.as_ptr().cast_const().cast())
+    MESSAGE.with(|buffer| buffer.as_ptr().cast_const().cast())
 }

@@ -30,9 +30,9 @@ pub const ZKC_LOST: i32 = 3;
 
 /// A lock, permit or leadership that is held. The caller owns it. It is released by `zkc_release`,
 /// or by the end of the session.
-pub struct zkc_held_t(Kept);
+pub struct zkc_held_t(HeldResource);
 
-enum Kept {
+enum HeldResource {
     Lock(Held),
     Leader(Leader),
 }
@@ -56,7 +56,7 @@ pub type zkc_held_fn = Option<unsafe extern "C" fn(state: i32, user_data: *mut c
 pub type zkc_cache_fn =
     Option<unsafe extern "C" fn(kind: i32, path: *const c_char, user_data: *mut c_void)>;
 
-fn wait_of(wait_ms: i64) -> Result<Option<Duration>> {
+fn parse_wait(wait_ms: i64) -> Result<Option<Duration>> {
     match wait_ms {
         -1 => Ok(None),
         ms => match u64::try_from(ms) {
@@ -93,12 +93,19 @@ unsafe fn return_object<T>(
     })
 }
 
-fn in_time(done: bool) -> i32 {
+fn result_code(result: Result<()>) -> i32 {
+    match result {
+        Ok(()) => ZKC_OK,
+        Err(error) => fail(&error),
+    }
+}
+
+fn wait_result_code(done: bool) -> i32 {
     if done { ZKC_OK } else { ZKC_NOTHING }
 }
 
-fn lock(held: Option<Held>) -> Option<zkc_held_t> {
-    held.map(|held| zkc_held_t(Kept::Lock(held)))
+fn wrap_lock(held: Option<Held>) -> Option<zkc_held_t> {
+    held.map(|held| zkc_held_t(HeldResource::Lock(held)))
 }
 
 /// Waits for a lock at a path, first come first served.
@@ -113,7 +120,7 @@ pub unsafe extern "C" fn zkc_lock(
     // SAFETY: the header's promise.
     unsafe {
         return_object(client, out, |client| {
-            Lock::new(client, text("path", path)?).acquire(wait_of(wait_ms)?).map(lock)
+            Lock::new(client, text("path", path)?).acquire(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -130,7 +137,7 @@ pub unsafe extern "C" fn zkc_read_lock(
     // SAFETY: the header's promise.
     unsafe {
         return_object(client, out, |client| {
-            RwLock::new(client, text("path", path)?).read(wait_of(wait_ms)?).map(lock)
+            RwLock::new(client, text("path", path)?).read(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -147,7 +154,7 @@ pub unsafe extern "C" fn zkc_write_lock(
     // SAFETY: the header's promise.
     unsafe {
         return_object(client, out, |client| {
-            RwLock::new(client, text("path", path)?).write(wait_of(wait_ms)?).map(lock)
+            RwLock::new(client, text("path", path)?).write(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -166,7 +173,7 @@ pub unsafe extern "C" fn zkc_semaphore(
     unsafe {
         return_object(client, out, |client| {
             let semaphore = Semaphore::new(client, text("path", path)?, permits as usize)?;
-            semaphore.acquire(wait_of(wait_ms)?).map(lock)
+            semaphore.acquire(parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -187,8 +194,8 @@ pub unsafe extern "C" fn zkc_elect(
         return_object(client, out, |client| {
             let name = bytes("name", name, length)?.unwrap_or_default();
             let election = Election::new(client, text("path", path)?);
-            let leader = election.campaign(name, wait_of(wait_ms)?)?;
-            Ok(leader.map(|leader| zkc_held_t(Kept::Leader(leader))))
+            let leader = election.campaign(name, parse_wait(wait_ms)?)?;
+            Ok(leader.map(|leader| zkc_held_t(HeldResource::Leader(leader))))
         })
     }
 }
@@ -216,8 +223,8 @@ pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
     // SAFETY: NULL, or the caller's own that was not released.
     match unsafe { held.as_ref() } {
         None => 0,
-        Some(zkc_held_t(Kept::Lock(held))) => held.token(),
-        Some(zkc_held_t(Kept::Leader(leader))) => leader.term(),
+        Some(zkc_held_t(HeldResource::Lock(held))) => held.token(),
+        Some(zkc_held_t(HeldResource::Leader(leader))) => leader.term(),
     }
 }
 
@@ -228,14 +235,14 @@ pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
         // SAFETY: NULL, or the caller's own that was not released.
         let holding = match unsafe { held.as_ref() } {
             None => Holding::Lost,
-            Some(zkc_held_t(Kept::Lock(held))) => held.holding(),
-            Some(zkc_held_t(Kept::Leader(leader))) => leader.holding(),
+            Some(zkc_held_t(HeldResource::Lock(held))) => held.holding(),
+            Some(zkc_held_t(HeldResource::Leader(leader))) => leader.holding(),
         };
-        state_of(holding)
+        lock_state_code(holding)
     })
 }
 
-fn state_of(holding: Holding) -> i32 {
+fn lock_state_code(holding: Holding) -> i32 {
     match holding {
         Holding::Held => ZKC_HELD,
         Holding::Suspect => ZKC_SUSPECT,
@@ -265,15 +272,15 @@ pub unsafe extern "C" fn zkc_held_on_change(
         let listener = move |holding: Holding| {
             let Some(callback) = callback else { return };
             // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
-            unsafe { callback(state_of(holding), data.get()) };
+            unsafe { callback(lock_state_code(holding), data.get()) };
         };
         // SAFETY: NULL, or the caller's own that was not released.
         let registered = match unsafe { held.as_ref() } {
             None => Err(Error::argument("held", "NULL")),
-            Some(zkc_held_t(Kept::Lock(held))) => held.on_change(listener),
-            Some(zkc_held_t(Kept::Leader(leader))) => leader.on_change(listener),
+            Some(zkc_held_t(HeldResource::Lock(held))) => held.on_change(listener),
+            Some(zkc_held_t(HeldResource::Leader(leader))) => leader.on_change(listener),
         };
-        registered.map_or_else(|error| fail(&error), |()| ZKC_OK)
+        result_code(registered)
     })
 }
 
@@ -287,10 +294,10 @@ pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
         }
         // SAFETY: the caller's own, released once.
         let released = match unsafe { Box::from_raw(held) }.0 {
-            Kept::Lock(held) => held.release(),
-            Kept::Leader(leader) => leader.resign(),
+            HeldResource::Lock(held) => held.release(),
+            HeldResource::Leader(leader) => leader.resign(),
         };
-        released.map_or_else(|error| fail(&error), |()| ZKC_OK)
+        result_code(released)
     })
 }
 
@@ -305,7 +312,9 @@ pub unsafe extern "C" fn zkc_queue_put(
 ) -> i32 {
     plain(client, |client| {
         // SAFETY: the header's promise.
-        let (path, data) = unsafe { (text("path", path)?, bytes("data", data, length)?) };
+        let path = unsafe { text("path", path) }?;
+        // SAFETY: the header's promise.
+        let data = unsafe { bytes("data", data, length) }?;
         let priority = u16::try_from(priority).unwrap_or(u16::MAX);
         Queue::new(client, path).put_with(data.unwrap_or_default(), priority).map(|()| ZKC_OK)
     })
@@ -323,7 +332,7 @@ pub unsafe extern "C" fn zkc_queue_take(
     // SAFETY: the header's promise.
     unsafe {
         return_object(client, out, |client| {
-            let item = Queue::new(client, text("path", path)?).take(wait_of(wait_ms)?)?;
+            let item = Queue::new(client, text("path", path)?).take(parse_wait(wait_ms)?)?;
             Ok(item.map(zkc_result_t::with_bytes))
         })
     }
@@ -341,7 +350,7 @@ pub unsafe extern "C" fn zkc_queue_claim(
     // SAFETY: the header's promise.
     unsafe {
         return_object(client, out, |client| {
-            let claimed = Queue::new(client, text("path", path)?).claim(wait_of(wait_ms)?)?;
+            let claimed = Queue::new(client, text("path", path)?).claim(parse_wait(wait_ms)?)?;
             Ok(claimed.map(zkc_claim_t))
         })
     }
@@ -378,8 +387,7 @@ pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
             return ZKC_BAD_ARGUMENTS;
         }
         // SAFETY: the caller's own, given back once.
-        let done = unsafe { Box::from_raw(claim) }.0.done();
-        done.map_or_else(|error| fail(&error), |()| ZKC_OK)
+        result_code(unsafe { Box::from_raw(claim) }.0.done())
     })
 }
 
@@ -446,7 +454,7 @@ pub unsafe extern "C" fn zkc_barrier_wait(
     plain(client, |client| {
         // SAFETY: the header's promise.
         let path = unsafe { text("path", path) }?;
-        Barrier::new(client, path).wait(wait_of(wait_ms)?).map(in_time)
+        Barrier::new(client, path).wait(parse_wait(wait_ms)?).map(wait_result_code)
     })
 }
 
@@ -465,7 +473,7 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
     unsafe {
         return_object(client, out, |client| {
             let barrier = DoubleBarrier::new(client, text("path", path)?, count as usize)?;
-            let entered = barrier.enter(wait_of(wait_ms)?)?;
+            let entered = barrier.enter(parse_wait(wait_ms)?)?;
             Ok(entered.then_some(zkc_double_barrier_t(barrier)))
         })
     }
@@ -481,8 +489,8 @@ pub unsafe extern "C" fn zkc_double_barrier_leave(
     border(|| {
         // SAFETY: NULL, or the caller's own that was not freed.
         let Some(barrier) = (unsafe { barrier.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
-        match wait_of(wait_ms).and_then(|wait| barrier.0.leave(wait)) {
-            Ok(done) => in_time(done),
+        match parse_wait(wait_ms).and_then(|wait| barrier.0.leave(wait)) {
+            Ok(done) => wait_result_code(done),
             Err(error) => fail(&error),
         }
     })
@@ -529,7 +537,7 @@ pub unsafe extern "C" fn zkc_cache_open(
     }
 }
 
-fn cached(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32>) -> i32 {
+fn with_cache(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32>) -> i32 {
     border(|| {
         // SAFETY: NULL, or the caller's own that was not freed.
         let Some(cache) = (unsafe { cache.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
@@ -541,9 +549,9 @@ fn cached(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32>) -
 /// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if it is not complete by then.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_wait(cache: *const zkc_cache_t, wait_ms: i64) -> i32 {
-    cached(cache, |cache| {
-        let wait = wait_of(wait_ms)?.unwrap_or(Duration::from_secs(u32::MAX.into()));
-        cache.wait_ready(wait).map(in_time)
+    with_cache(cache, |cache| {
+        let wait = parse_wait(wait_ms)?.unwrap_or(Duration::from_secs(u32::MAX.into()));
+        cache.wait_ready(wait).map(wait_result_code)
     })
 }
 
@@ -555,12 +563,12 @@ pub unsafe extern "C" fn zkc_cache_get(
     path: *const c_char,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    cached(cache, |cache| {
+    with_cache(cache, |cache| {
         // SAFETY: the header's promise.
         let path = unsafe { text("path", path) }?;
-        let known = cache.get(path).ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
-        let data = known.data.map(|data| data.to_vec());
-        let result = zkc_result_t::with_data((data, known.stat));
+        let node = cache.get(path).ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
+        let data = node.data.map(|data| data.to_vec());
+        let result = zkc_result_t::with_data((data, node.stat));
         // SAFETY: the header's promise.
         Ok(unsafe { result.and_strings(cache.children(path)).hand_out(out) })
     })

@@ -30,18 +30,18 @@ pub type zkc_log_fn = Option<
     ),
 >;
 
-struct Sink {
+struct LogSink {
     callback: unsafe extern "C" fn(i32, *const c_char, *const c_char, *mut c_void),
     data: UserData,
 }
 
-struct Logger {
-    sink: RwLock<Option<Sink>>,
+struct CallbackLogger {
+    sink: RwLock<Option<LogSink>>,
 }
 
-static LOGGER: Logger = Logger { sink: RwLock::new(None) };
+static LOGGER: CallbackLogger = CallbackLogger { sink: RwLock::new(None) };
 
-impl log::Log for Logger {
+impl log::Log for CallbackLogger {
     fn enabled(&self, _: &log::Metadata<'_>) -> bool {
         true
     }
@@ -49,11 +49,11 @@ impl log::Log for Logger {
     fn log(&self, record: &log::Record<'_>) {
         let Ok(sink) = self.sink.read() else { return };
         let Some(sink) = &*sink else { return };
-        let part = CString::new(record.target()).unwrap_or_default();
+        let module = CString::new(record.target()).unwrap_or_default();
         let line = CString::new(record.args().to_string()).unwrap_or_default();
         let level = (record.level() as i32).min(ZKC_LOG_DEBUG);
         // SAFETY: the caller's function, with the caller's data, which are kept while it is set.
-        unsafe { (sink.callback)(level, part.as_ptr(), line.as_ptr(), sink.data.get()) };
+        unsafe { (sink.callback)(level, module.as_ptr(), line.as_ptr(), sink.data.get()) };
     }
 
     fn flush(&self) {}
@@ -79,17 +79,19 @@ pub unsafe extern "C" fn zkc_set_log(
             ZKC_LOG_DEBUG => log::LevelFilter::Debug,
             _ => return ZKC_BAD_ARGUMENTS,
         };
-        static FIRST: std::sync::OnceLock<bool> = std::sync::OnceLock::new();
-        if !FIRST.get_or_init(|| log::set_logger(&LOGGER).is_ok()) {
+
+        static IS_INSTALLED: std::sync::OnceLock<bool> = std::sync::OnceLock::new();
+        if !IS_INSTALLED.get_or_init(|| log::set_logger(&LOGGER).is_ok()) {
             return ZKC_INVALID_STATE;
         }
-        let sink = told.map(|callback| Sink { callback, data });
+
+        let sink = told.map(|callback| LogSink { callback, data });
         log::set_max_level(if sink.is_some() { filter } else { log::LevelFilter::Off });
-        let Ok(mut now) = LOGGER.sink.write() else { return ZKC_INVALID_STATE };
-        let before = std::mem::replace(&mut *now, sink);
+        let Ok(mut current) = LOGGER.sink.write() else { return ZKC_INVALID_STATE };
+        let previous = std::mem::replace(&mut *current, sink);
         // Free the old data without the lock: its drop function may be slow.
-        std::mem::drop(now);
-        std::mem::drop(before);
+        std::mem::drop(current);
+        std::mem::drop(previous);
         ZKC_OK
     })
 }

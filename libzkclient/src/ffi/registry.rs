@@ -24,39 +24,40 @@ pub(super) struct Entry {
 }
 
 #[derive(Default)]
-struct Slot {
+struct HandleSlot {
     generation: usize,
     entry: Option<Arc<Entry>>,
 }
 
-struct Registry {
+struct HandleRegistry {
     process: u32,
-    slots: RwLock<Vec<Slot>>,
+    slots: RwLock<Vec<HandleSlot>>,
 }
 
-static REGISTRY: AtomicPtr<Registry> = AtomicPtr::new(std::ptr::null_mut());
+static REGISTRY: AtomicPtr<HandleRegistry> = AtomicPtr::new(std::ptr::null_mut());
 
 /// The registry of this process, when it has one.
-fn current() -> Option<&'static Registry> {
-    let now = REGISTRY.load(Ordering::Acquire);
+fn current() -> Option<&'static HandleRegistry> {
+    let existing = REGISTRY.load(Ordering::Acquire);
     // SAFETY: a registry that was stored there is never freed.
-    unsafe { now.as_ref() }
+    unsafe { existing.as_ref() }
 }
 
 /// The registry of this process, created on first use. After a fork the parent's is abandoned: its
 /// locks may be held by threads that do not exist in the child.
-fn own() -> &'static Registry {
+fn current_or_create() -> &'static HandleRegistry {
     let process = std::process::id();
     loop {
-        let now = REGISTRY.load(Ordering::Acquire);
+        let existing = REGISTRY.load(Ordering::Acquire);
         // SAFETY: a registry that was stored there is never freed.
-        if let Some(registry) = unsafe { now.as_ref() }
+        if let Some(registry) = unsafe { existing.as_ref() }
             && registry.process == process
         {
             return registry;
         }
-        let new = Box::into_raw(Box::new(Registry { process, slots: RwLock::default() }));
-        match REGISTRY.compare_exchange(now, new, Ordering::AcqRel, Ordering::Acquire) {
+
+        let new = Box::into_raw(Box::new(HandleRegistry { process, slots: RwLock::default() }));
+        match REGISTRY.compare_exchange(existing, new, Ordering::AcqRel, Ordering::Acquire) {
             // SAFETY: it was made just now and is never freed from here on.
             Ok(_) => return unsafe { &*new },
             // SAFETY: it was made just now, and no other thread has seen it.
@@ -65,15 +66,15 @@ fn own() -> &'static Registry {
     }
 }
 
-const SOUND: &str = "nothing panics while it holds the registry";
+const NOT_POISONED: &str = "nothing panics while it holds the registry";
 
 /// Gives an entry a handle.
 pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
-    let mut slots = own().slots.write().expect(SOUND);
-    let at = match slots.iter().position(|slot| slot.entry.is_none()) {
-        Some(at) => at,
+    let mut slots = current_or_create().slots.write().expect(NOT_POISONED);
+    let index = match slots.iter().position(|slot| slot.entry.is_none()) {
+        Some(index) => index,
         None if slots.len() + 1 < 1 << SLOT_BITS => {
-            slots.push(Slot::default());
+            slots.push(HandleSlot::default());
             slots.len() - 1
         }
         None => {
@@ -81,14 +82,15 @@ pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
             return Err(Error::Io { doing: "opening a handle", why, errno: 0 });
         }
     };
-    let slot = &mut slots[at];
+
+    let slot = &mut slots[index];
     slot.generation = (slot.generation + 1) & (usize::MAX >> SLOT_BITS);
     slot.entry = Some(Arc::new(entry));
-    let number = slot.generation << SLOT_BITS | (at + 1);
+    let number = slot.generation << SLOT_BITS | (index + 1);
     Ok(std::ptr::without_provenance_mut::<c_void>(number).cast())
 }
 
-fn locate(handle: *const zkc_client_t) -> Result<(&'static Registry, usize, usize)> {
+fn locate(handle: *const zkc_client_t) -> Result<(&'static HandleRegistry, usize, usize)> {
     let number = handle.addr();
     if number == 0 {
         return Err(Error::argument("client", "NULL"));
@@ -97,22 +99,23 @@ fn locate(handle: *const zkc_client_t) -> Result<(&'static Registry, usize, usiz
     if registry.process != std::process::id() {
         return Err(Error::Forked);
     }
-    let at = (number & ((1 << SLOT_BITS) - 1)).wrapping_sub(1);
-    Ok((registry, at, number >> SLOT_BITS))
+
+    let index = (number & ((1 << SLOT_BITS) - 1)).wrapping_sub(1);
+    Ok((registry, index, number >> SLOT_BITS))
 }
 
 /// Looks up a handle. NULL, a handle that is closed and one of another process are errors.
 pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
-    let (registry, at, generation) = locate(handle)?;
-    let slots = registry.slots.read().expect(SOUND);
-    let slot = slots.get(at).filter(|slot| slot.generation == generation);
+    let (registry, index, generation) = locate(handle)?;
+    let slots = registry.slots.read().expect(NOT_POISONED);
+    let slot = slots.get(index).filter(|slot| slot.generation == generation);
     slot.and_then(|slot| slot.entry.clone()).ok_or(Error::Closing)
 }
 
 /// Removes a handle and returns its entry.
 pub(super) fn remove(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
-    let (registry, at, generation) = locate(handle)?;
-    let mut slots = registry.slots.write().expect(SOUND);
-    let slot = slots.get_mut(at).filter(|slot| slot.generation == generation);
+    let (registry, index, generation) = locate(handle)?;
+    let mut slots = registry.slots.write().expect(NOT_POISONED);
+    let slot = slots.get_mut(index).filter(|slot| slot.generation == generation);
     slot.and_then(|slot| slot.entry.take()).ok_or(Error::Closing)
 }

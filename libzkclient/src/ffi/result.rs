@@ -43,10 +43,10 @@ impl zkc_result_t {
     pub(super) fn of<R>(
         client: &WeakClient,
         result: Result<R>,
-        fill: impl FnOnce(R) -> Self,
+        convert: impl FnOnce(R) -> Self,
     ) -> Self {
         match result {
-            Ok(value) => fill(value),
+            Ok(value) => convert(value),
             Err(error) => zkc_result_t::described(&error, client.explain(&error)),
         }
     }
@@ -88,21 +88,21 @@ impl zkc_result_t {
         zkc_result_t { number, ..self }
     }
 
-    pub(super) fn and_strings(self, list: Vec<String>) -> zkc_result_t {
-        zkc_result_t { strings: list.into_iter().map(c_string).collect(), ..self }
+    pub(super) fn and_strings(self, names: Vec<String>) -> zkc_result_t {
+        zkc_result_t { strings: names.into_iter().map(c_string).collect(), ..self }
     }
 
     pub(super) fn with_number(number: i64) -> zkc_result_t {
         zkc_result_t { number, ..zkc_result_t::default() }
     }
 
-    pub(super) fn with_strings(list: Vec<String>) -> zkc_result_t {
-        let strings = list.into_iter().map(c_string).collect();
+    pub(super) fn with_strings(names: Vec<String>) -> zkc_result_t {
+        let strings = names.into_iter().map(c_string).collect();
         zkc_result_t { strings, ..zkc_result_t::default() }
     }
 
-    pub(super) fn with_children((list, stat): (Vec<String>, Stat)) -> zkc_result_t {
-        let strings = zkc_result_t::with_strings(list).strings;
+    pub(super) fn with_children((names, stat): (Vec<String>, Stat)) -> zkc_result_t {
+        let strings = zkc_result_t::with_strings(names).strings;
         zkc_result_t { strings, ..zkc_result_t::with_stat(stat) }
     }
 
@@ -112,16 +112,19 @@ impl zkc_result_t {
         zkc_result_t { acl, ..zkc_result_t::with_stat(stat) }
     }
 
-    pub(super) fn with_ids(list: Vec<(String, String)>) -> zkc_result_t {
-        let acl = list.into_iter().map(|(scheme, id)| (0, c_string(scheme), c_string(id)));
+    pub(super) fn with_ids(identities: Vec<(String, String)>) -> zkc_result_t {
+        let acl = identities.into_iter().map(|(scheme, id)| (0, c_string(scheme), c_string(id)));
         zkc_result_t { acl: acl.collect(), ..zkc_result_t::default() }
     }
 
     /// Builds the result of a multi. The first failed operation provides its code and message.
     /// `operations` has the type and path of each operation in the request.
-    pub(super) fn with_outcomes(list: Vec<Outcome>, operations: &[(Op, String)]) -> zkc_result_t {
+    pub(super) fn with_outcomes(
+        outcomes: Vec<Outcome>,
+        operations: &[(Op, String)],
+    ) -> zkc_result_t {
         let mut multi = zkc_result_t::default();
-        for (index, outcome) in list.into_iter().enumerate() {
+        for (index, outcome) in outcomes.into_iter().enumerate() {
             let mut item = zkc_result_t::with_outcome(outcome);
             if item.code != ZKC_OK && item.code != ZKC_RUNTIME_INCONSISTENCY {
                 let mut reason = codes::text(item.code).to_string_lossy().into_owned();

@@ -55,7 +55,7 @@ pub struct zkc_op_t {
 
 /// # Safety
 /// The pointers in `op` are as the header requires.
-unsafe fn write_of<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
+unsafe fn parse_write<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
     // SAFETY: as promised by the caller.
     let path = unsafe { text("op.path", op.path) }?;
     // SAFETY: as promised by the caller.
@@ -106,8 +106,8 @@ pub unsafe extern "C" fn zkc_multi(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let (mut acls, mut writes) = (Vec::new(), Vec::new());
-    let (acls, writes): (&mut Vec<Vec<Acl>>, &mut Vec<Write<'_>>) = (&mut acls, &mut writes);
+    let acls: &mut Vec<Vec<Acl>> = &mut Vec::new();
+    let writes: &mut Vec<Write<'_>> = &mut Vec::new();
     // SAFETY: the header's promise; both lists outlive the call, which writes its record at once.
     unsafe {
         make(
@@ -117,11 +117,11 @@ pub unsafe extern "C" fn zkc_multi(
             |entry, _| {
                 let ops = list("ops", ops, count)?;
                 for op in ops {
-                    let create = op.op == ZKC_OP_CREATE;
-                    acls.push(if create { acl_of(op.acl, op.acl_count)? } else { Vec::new() });
+                    let is_create = op.op == ZKC_OP_CREATE;
+                    acls.push(if is_create { acl_of(op.acl, op.acl_count)? } else { Vec::new() });
                 }
                 for (op, acl) in ops.iter().zip(acls.iter()) {
-                    writes.push(write_of(op, acl)?);
+                    writes.push(parse_write(op, acl)?);
                 }
                 check_writes(&entry.client, writes)?;
                 Ok(multi(writes))
@@ -155,8 +155,8 @@ pub unsafe extern "C" fn zkc_multi_read(
                         ZKC_OP_GET => Read::Get(path),
                         ZKC_OP_CHILDREN => Read::Children(path),
                         other => {
-                            let why = format!("{other} is not an operation of multi_read");
-                            return Err(Error::argument("op.op", why));
+                            let reason = format!("{other} is not an operation of multi_read");
+                            return Err(Error::argument("op.op", reason));
                         }
                     });
                 }

@@ -159,18 +159,20 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
     if acl.is_null() && count == 0 {
         return Ok(Acl::open());
     }
+
     // SAFETY: as promised by the caller.
     let entries = unsafe { border::list("acl", acl, count) }?;
     if entries.is_empty() {
         return Err(Error::argument("acl", "empty; give NULL for the open ACL"));
     }
+
     entries
         .iter()
         .map(|entry| {
             // SAFETY: as promised by the caller.
-            let (scheme, id) = unsafe {
-                (border::text("acl.scheme", entry.scheme)?, border::text("acl.id", entry.id)?)
-            };
+            let scheme = unsafe { border::text("acl.scheme", entry.scheme) }?;
+            // SAFETY: as promised by the caller.
+            let id = unsafe { border::text("acl.id", entry.id) }?;
             Ok(Acl::new(entry.perms, scheme, id))
         })
         .collect()

@@ -40,8 +40,8 @@ pub unsafe extern "C" fn zkc_add_watch(
             client,
             call,
             out,
-            |_, watch| {
-                if !watch {
+            |_, has_watcher| {
+                if !has_watcher {
                     return Err(Error::argument("call.watcher", "NULL; a watch needs a watcher"));
                 }
                 let mode = match mode {
@@ -56,7 +56,7 @@ pub unsafe extern "C" fn zkc_add_watch(
     }
 }
 
-fn kind_of(kind: i32) -> Result<WatcherType> {
+fn parse_watcher_type(kind: i32) -> Result<WatcherType> {
     Ok(match kind {
         ZKC_WATCHES_CHILDREN => WatcherType::Children,
         ZKC_WATCHES_DATA => WatcherType::Data,
@@ -84,7 +84,8 @@ pub unsafe extern "C" fn zkc_remove_watches(
             call,
             out,
             |entry, _| {
-                let (path, kind) = (text("path", path)?, kind_of(kind)?);
+                let path = text("path", path)?;
+                let kind = parse_watcher_type(kind)?;
                 // Remove them locally first, so that no event is delivered while the request is in
                 // flight.
                 entry.client.forget_watches(path, kind)?;
@@ -110,7 +111,7 @@ pub unsafe extern "C" fn zkc_check_watches(
             client,
             call,
             out,
-            |_, _| Ok(calls::check_watches(text("path", path)?, kind_of(kind)?)),
+            |_, _| Ok(calls::check_watches(text("path", path)?, parse_watcher_type(kind)?)),
             zkc_result_t::nothing,
         )
     }
