@@ -1,4 +1,4 @@
-/* zkclient.hpp - a C++17 layer over zkclient.h: RAII, exceptions and std::future.
+/* zkclient.hpp - a C++17 wrapper for zkclient.h that uses RAII, exceptions and std::future.
  * SPDX-License-Identifier: Apache-2.0
  *
  * Example:
@@ -20,9 +20,9 @@
  *   zkclient/types.hpp    Error, Result, Acl, Op, Event, Options, Call, set_log
  *   zkclient/recipes.hpp  Held, Leader, Claim, DoubleBarrier, Cache
  *
- * Errors of blocking calls are exceptions (zkc::Error). Completions and watchers run on the same
- * thread as those of the C API, and must not throw. A Client may be used by any thread; it is
- * closed when the last copy is gone, or by close(). zkclient.h documents each call in full.
+ * Blocking calls throw zkc::Error on failure. Completions and watchers run on the same thread as
+ * in the C API, and must not throw. You can use a Client from any thread. It is closed when you
+ * call close() or destroy its last copy. zkclient.h documents each call in full.
  *
  * A result is [[nodiscard]] if destroying it undoes the call. For example, a lock is held only for
  * as long as you keep the result of lock() in a variable.
@@ -36,40 +36,41 @@
 
 namespace zkc {
 
-/* A session. Copies share it. */
+/* A ZooKeeper client. All copies of a client share the same session. */
 class Client {
  public:
   /* ---- Sessions ---- */
 
-  /* Opens a session and waits until it is established; with ZKC_OPEN_LOOP it does not wait. */
+  /* Opens a session and waits until it is established, unless ZKC_OPEN_LOOP is set. */
   explicit Client(const Options &options) : Client(options, (options.flags & ZKC_OPEN_LOOP) == 0) {}
-  /* The same with the default options: Client("zk1:2181,zk2:2181/chroot"). */
+  /* Connects with the default options, as in Client("zk1:2181,zk2:2181/chroot"). */
   template <typename Text,
             typename = std::enable_if_t<std::is_convertible_v<const Text &, std::string_view>>>
   explicit Client(const Text &servers) : Client(options_for({std::string(servers)})) {}
-  /* The same for a list: Client({"zk1:2181", "zk2:2181"}). */
+  /* Connects to a list of servers, as in Client({"zk1:2181", "zk2:2181"}). */
   explicit Client(std::initializer_list<std::string> servers) : Client(options_for(servers)) {}
-  /* Opens a session without waiting for a server: calls may be made at once. */
+  /* Opens a session without waiting for a connection. You can start making calls immediately. */
   [[nodiscard]]
   static Client open(const Options &options) { return Client(options, false); }
 
-  /* The C handle. */
+  /* Returns the underlying C handle. */
   zkc_client_t *get() const noexcept { return client_.get(); }
-  /* ZKC_STATE_*. */
+  /* Returns the session state as a ZKC_STATE_* value. */
   std::int32_t state() const { return zkc_state(get()); }
-  /* Ends the session for all copies. */
+  /* Ends the session, which affects all copies of this client. */
   void close() { detail::must(zkc_close(get())); }
-  /* Waits until the session is established; a limit of 0 means none. Throws on timeout. */
+  /* Waits until the session is established, and throws on timeout. A limit of 0 waits forever. */
   void wait_connected(std::chrono::milliseconds limit = {}) {
     detail::must(zkc_wait_connected(get(), limit_ms(limit)));
   }
-  /* Why the client has no connection, for each server; "" while it has one. */
+  /* Describes why the connection to each server failed. Returns "" while connected. */
   std::string why_not_connected() const {
     char text[1024];
     detail::must(zkc_why_not_connected(get(), text, sizeof text));
     return text;
   }
-  /* The session, for Options::session of another client. */
+  /* Returns the credentials that another client can set in Options::session to resume this
+   * session. */
   Session session() const {
     Session session;
     std::int32_t timeout_ms = 0;
@@ -77,56 +78,62 @@ class Client {
     session.timeout = std::chrono::milliseconds(timeout_ms);
     return session;
   }
-  /* The server as ip:port; "" when none is connected or being connected. */
+  /* Returns the current server as ip:port, or "" if the client is neither connected nor
+   * connecting. */
   std::string server() const {
     char text[64];
     detail::must(zkc_server(get(), text, sizeof text));
     return text;
   }
-  /* Replaces the list of servers; it must have no chroot. */
+  /* Replaces the server list, which must not include a chroot. */
   void set_servers(const std::string &servers) {
     detail::must(zkc_set_servers(get(), servers.c_str()));
   }
-  /* The number of calls that wait for a reply. */
+  /* Returns the number of calls that are waiting for a reply. */
   std::uint64_t outstanding() const { return zkc_outstanding(get()); }
 
-  /* A copy that makes its calls in this way: client.with({std::chrono::seconds(1)}).get("/a").
-   * Recipes have their own waits and ignore it; add_auth ignores the timeout and the ticket. */
+  /* Returns a copy of the client that uses the given call options, as in
+   * client.with({std::chrono::seconds(1)}).get("/a"). Recipes have their own timeouts and ignore
+   * these options. add_auth ignores the timeout and the ticket. */
   Client with(Call call) const {
     Client copy = *this;
     copy.call_ = std::move(call);
     return copy;
   }
-  /* Cancels the call of a Call::ticket. Returns false if its reply arrived first. */
+  /* Cancels the call identified by a Call::ticket. Returns false if the reply already arrived. */
   bool cancel(std::uint64_t ticket) { return detail::in_time(zkc_cancel(get(), ticket)); }
 
-  /* ---- With ZKC_OPEN_LOOP: the program's own event loop ---- */
+  /* ---- Event loop integration (requires ZKC_OPEN_LOOP) ---- */
 
-  /* The descriptor to watch for reading. */
+  /* Returns the file descriptor to poll for readability. */
   int fd() const {
     std::int32_t fd = -1;
     detail::must(zkc_fd(get(), &fd));
     return fd;
   }
-  /* The time after which process() is due even if fd() is not readable; nothing for never. */
+  /* Returns the time after which you must call process() even if fd() is not readable, or
+   * std::nullopt if there is no such deadline. */
   Wait next_wait() {
     std::int64_t ms = -1;
     detail::must(zkc_wait_ms(get(), &ms));
     return ms < 0 ? forever : Wait(ms);
   }
-  /* Does the pending work and runs callbacks in this thread; waits for work at most `wait`. */
+  /* Waits up to `wait` for work, then performs pending I/O and runs callbacks on this thread. */
   void process(std::chrono::milliseconds wait = {}) {
     detail::must(zkc_process(get(), limit_ms(wait)));
   }
 
-  /* ---- Znodes. A watcher gets the next change, and the session's states until then. ---- */
+  /* ---- Znodes ----
+   *
+   * A watcher is notified of the next change to the znode, and of any session events before
+   * that. */
 
-  /* Creates a znode with the open ACL. Returns its path, with the number of a sequential one. */
+  /* Creates a znode with the open ACL. Returns its path, including any sequence number. */
   std::string create(const std::string &path, std::string_view data = {},
                      std::int32_t mode = ZKC_PERSISTENT, std::int64_t ttl_ms = 0) {
     return create_with(path, data, open_acl(), mode, ttl_ms).path;
   }
-  /* Creates a znode with an ACL of its own, or with null data. Result: path and stat. */
+  /* Creates a znode with a custom ACL or null data. The result contains its path and stat. */
   Result create_with(const std::string &path, Bytes data, const std::vector<Acl> &acl,
                      std::int32_t mode = ZKC_PERSISTENT, std::int64_t ttl_ms = 0) {
     return run({}, zkc_create, path.c_str(), detail::bytes(data), detail::length(data),
@@ -136,11 +143,12 @@ class Client {
   void remove(const std::string &path, std::int32_t version = any_version) {
     run({}, zkc_delete, path.c_str(), version);
   }
-  /* Creates a znode and its ancestors where they are missing: persistent, empty and open. */
+  /* Creates a znode and its ancestors, skipping any that already exist. The new znodes are
+   * persistent and empty, and have the open ACL. */
   void create_all(const std::string &path) { detail::must(zkc_create_all(get(), path.c_str())); }
-  /* Deletes a znode and all its descendants; one that is missing is no error. Not atomic. */
+  /* Deletes a znode, if it exists, and all of its descendants. This operation is not atomic. */
   void remove_all(const std::string &path) { detail::must(zkc_delete_all(get(), path.c_str())); }
-  /* The stat, or nothing when the znode does not exist. */
+  /* Returns a znode's stat, or std::nullopt if the znode does not exist. */
   std::optional<zkc_stat_t> exists(const std::string &path, Watcher watcher = {}) {
     try {
       return run(std::move(watcher), zkc_exists, path.c_str()).stat;
@@ -149,7 +157,7 @@ class Client {
       throw;
     }
   }
-  /* Result: data and stat. */
+  /* Reads a znode's data and stat. */
   Result get(const std::string &path, Watcher watcher = {}) {
     return run(std::move(watcher), zkc_get, path.c_str());
   }
@@ -157,63 +165,68 @@ class Client {
                  std::int32_t version = any_version) {
     return run({}, zkc_set, path.c_str(), detail::bytes(data), data.size(), version).stat;
   }
-  /* Sets null data. */
+  /* Sets a znode's data to null, which ZooKeeper distinguishes from empty data. */
   zkc_stat_t set_null(const std::string &path, std::int32_t version = any_version) {
     return run({}, zkc_set, path.c_str(), nullptr, std::size_t{0}, version).stat;
   }
-  /* Names of the children, in no order. */
+  /* Returns the names of a znode's children in no particular order. */
   std::vector<std::string> children(const std::string &path, Watcher watcher = {}) {
     return run(std::move(watcher), zkc_children, path.c_str()).strings;
   }
-  /* Waits until the server has everything that the leader had at the time of the call. */
+  /* Waits until the server has every change that the leader had at the time of the call. */
   void sync(const std::string &path) { run({}, zkc_sync, path.c_str()); }
-  /* Paths of this session's ephemerals that begin with `prefix`, in no order. */
+  /* Lists this session's ephemeral znodes whose paths begin with `prefix`, in no particular
+   * order. */
   std::vector<std::string> ephemerals(const std::string &prefix = "/") {
     return run({}, zkc_ephemerals, prefix.c_str()).strings;
   }
-  /* Number of all znodes below a path. */
+  /* Counts all descendants of a znode. */
   std::int64_t all_children_number(const std::string &path) {
     return run({}, zkc_all_children_number, path.c_str()).number;
   }
 
   /* ---- ACLs and identities ---- */
 
-  /* Result: acl and stat. */
+  /* Reads a znode's ACL and stat. */
   Result get_acl(const std::string &path) { return run({}, zkc_get_acl, path.c_str()); }
-  /* `version` is that of the ACL (stat.aversion). */
+  /* Sets a znode's ACL. `version` is the expected ACL version (stat.aversion). */
   zkc_stat_t set_acl(const std::string &path, const std::vector<Acl> &acl,
                      std::int32_t version = any_version) {
     return run({}, zkc_set_acl, path.c_str(), detail::RawAcl(acl).data(), acl.size(), version).stat;
   }
-  /* Adds an identity: add_auth("digest", "user:password"). A refusal ends the session. */
+  /* Adds credentials, as in add_auth("digest", "user:password"). The session ends if the server
+   * rejects them. */
   void add_auth(const std::string &scheme, std::string_view auth) {
     run({}, zkc_add_auth, scheme.c_str(), detail::bytes(auth), auth.size());
   }
-  /* Scheme and id of each identity of the session. */
+  /* Returns the scheme and ID of each identity that the session has authenticated as. */
   std::vector<Acl> who_am_i() { return run({}, zkc_who_am_i).acl; }
 
-  /* ---- Several operations at once ---- */
+  /* ---- Multi requests ---- */
 
-  /* Does all operations or none, and returns a result for each. Throws MultiError if one fails. */
+  /* Executes the operations atomically and returns their results. Throws MultiError if one
+   * fails. */
   std::vector<Result> multi(const std::vector<Op> &ops) {
     return run({}, zkc_multi, detail::RawOps(ops).ops.data(), ops.size()).items;
   }
-  /* Reads at one point in time. A read that fails throws nothing: its result has the code. */
+  /* Reads several znodes at the same point in time. A failed read does not throw, so check the
+   * code of each result. */
   std::vector<Result> multi_read(const std::vector<Op> &ops) {
     return run<true>({}, zkc_multi_read, detail::RawOps(ops).ops.data(), ops.size()).items;
   }
 
   /* ---- Persistent watches ---- */
 
-  /* Sets a persistent watch: ZKC_WATCH_PERSISTENT or ZKC_WATCH_RECURSIVE. */
+  /* Adds a persistent watch. `mode` is ZKC_WATCH_PERSISTENT or ZKC_WATCH_RECURSIVE. */
   void watch(const std::string &path, std::int32_t mode, Watcher watcher) {
     run(std::move(watcher), zkc_add_watch, path.c_str(), mode);
   }
-  /* Removes all watches of a kind (ZKC_WATCHES_*). Throws ZKC_NO_WATCHER if there is none. */
+  /* Removes all watches of the given kind (ZKC_WATCHES_*) on `path`. Throws an Error with the
+   * code ZKC_NO_WATCHER if there are none. */
   void remove_watches(const std::string &path, std::int32_t kind = ZKC_WATCHES_ANY) {
     run({}, zkc_remove_watches, path.c_str(), kind);
   }
-  /* Whether the server has such a watch of this session. */
+  /* Returns whether the server has a watch of the given kind on `path` for this session. */
   bool check_watches(const std::string &path, std::int32_t kind = ZKC_WATCHES_ANY) {
     try {
       run({}, zkc_check_watches, path.c_str(), kind);
@@ -224,7 +237,9 @@ class Client {
     }
   }
 
-  /* ---- The members of the ensemble. Result: the configuration as data, and its stat. ---- */
+  /* ---- Ensemble membership ----
+   *
+   * Both calls return the configuration in Result::data, along with its stat. */
 
   Result get_config(Watcher watcher = {}) { return run(std::move(watcher), zkc_get_config); }
   Result reconfig(const Reconfig &change) {
@@ -232,8 +247,11 @@ class Client {
                detail::or_null(change.members), change.version);
   }
 
-  /* ---- The same calls with futures. Every failure is an exception in the future, also that of a
-   * call which is refused at once, ZKC_NO_NODE of async_exists and ZKC_NO_WATCHER. ---- */
+  /* ---- Asynchronous calls ----
+   *
+   * Every failure is stored in the future as an exception, even if the call is rejected
+   * immediately. This includes ZKC_NO_NODE from async_exists and ZKC_NO_WATCHER from
+   * async_check_watches. */
 
   using Future = std::future<Result>;
 
@@ -306,36 +324,38 @@ class Client {
                  detail::or_null(change.members), change.version);
   }
 
-  /* ---- Recipes. They block, and return nothing (or false) when `wait` is over. ---- */
+  /* ---- Recipes ----
+   *
+   * These calls block, and return std::nullopt or false if `wait` elapses. */
 
-  /* Waits for a lock, first come first served. */
+  /* Acquires an exclusive lock. Clients get the lock in the order that they requested it. */
   [[nodiscard]]
   std::optional<Held> lock(const std::string &path, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_lock, path.c_str(), detail::wait_ms(wait));
   }
-  /* Waits for the shared side of a read-write lock. */
+  /* Acquires a read-write lock for shared access. */
   [[nodiscard]]
   std::optional<Held> read_lock(const std::string &path, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_read_lock, path.c_str(), detail::wait_ms(wait));
   }
-  /* Waits for the exclusive side of a read-write lock. */
+  /* Acquires a read-write lock for exclusive access. */
   [[nodiscard]]
   std::optional<Held> write_lock(const std::string &path, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_write_lock, path.c_str(), detail::wait_ms(wait));
   }
-  /* Waits for one of `permits` permits; all users of a path must give the same number. */
+  /* Acquires a semaphore permit. All clients of `path` must pass the same number of `permits`. */
   [[nodiscard]]
   std::optional<Held> semaphore(const std::string &path, std::uint32_t permits,
                                 Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_semaphore, path.c_str(), permits, detail::wait_ms(wait));
   }
-  /* Becomes a candidate under a name, and waits until it leads. */
+  /* Joins an election under the given name, and waits to become the leader. */
   [[nodiscard]]
   std::optional<Held> elect(const std::string &path, std::string_view name, Wait wait = forever) {
     return obtain<Held, zkc_held_t>(zkc_elect, path.c_str(), detail::bytes(name), name.size(),
                                     detail::wait_ms(wait));
   }
-  /* The current leader of an election, if there is one. */
+  /* Returns the current leader of an election, if there is one. */
   std::optional<Leader> leader(const std::string &path) {
     zkc_result_t *raw = nullptr;
     if (!detail::in_time(zkc_leader(get(), path.c_str(), &raw))) return std::nullopt;
@@ -343,31 +363,31 @@ class Client {
     return Leader{result.text(), result.number};
   }
 
-  /* Adds an item to a queue; `priority` is 0 (leaves first) to 999. */
+  /* Adds an item to a queue. `priority` ranges from 0 (taken first) to 999. */
   void queue_put(const std::string &path, std::string_view data, std::uint32_t priority = 100) {
     detail::must(zkc_queue_put(get(), path.c_str(), detail::bytes(data), data.size(), priority));
   }
-  /* Removes the first item and returns it. Delivery is at most once. */
+  /* Removes and returns the first item in a queue. Each item is delivered at most once. */
   std::optional<std::string> queue_take(const std::string &path, Wait wait = forever) {
     zkc_result_t *raw = nullptr;
     const std::int32_t code = zkc_queue_take(get(), path.c_str(), detail::wait_ms(wait), &raw);
     if (!detail::in_time(code)) return std::nullopt;
     return detail::take(code, raw).text();
   }
-  /* Claims the first unclaimed item. Delivery is at least once. */
+  /* Claims the first unclaimed item in a queue. Each item is delivered at least once. */
   [[nodiscard]]
   std::optional<Claim> queue_claim(const std::string &path, Wait wait = forever) {
     return obtain<Claim, zkc_claim_t>(zkc_queue_claim, path.c_str(), detail::wait_ms(wait));
   }
 
-  /* Adds to a counter and returns the new value; a difference of 0 only reads it. */
+  /* Adds to a counter and returns the new value. Pass 0 to read the counter without changing it. */
   std::int64_t counter_add(const std::string &path, std::int64_t difference) {
     std::int64_t value = 0;
     detail::must(zkc_counter_add(get(), path.c_str(), difference, &value));
     return value;
   }
 
-  /* A barrier: barrier_wait blocks from barrier_set until barrier_remove. */
+  /* Sets a barrier, which makes barrier_wait block until a client calls barrier_remove. */
   void barrier_set(const std::string &path) { detail::must(zkc_barrier_set(get(), path.c_str())); }
   void barrier_remove(const std::string &path) {
     detail::must(zkc_barrier_remove(get(), path.c_str()));
@@ -382,7 +402,8 @@ class Client {
                                                        count, detail::wait_ms(wait));
   }
 
-  /* Opens a cache of a subtree, which need not exist yet. Cache::wait_ready waits for it. */
+  /* Starts caching a subtree, which does not need to exist yet. Use Cache::wait_ready to wait
+   * for the initial load. */
   [[nodiscard]]
   Cache cache(const std::string &path, Cache::Listener listener = {}) {
     const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path, void *data) {
@@ -420,7 +441,7 @@ class Client {
     raw.kerberos_principal = detail::or_null(options.kerberos_principal);
     if (options.watcher) {
       raw.watcher = detail::told;
-      /* The library owns it from here on, and drops it even if opening fails. */
+      /* The library takes ownership of the watcher, and frees it even if opening fails. */
       raw.user_data = new Watcher(options.watcher);
       raw.drop = detail::drop<Watcher>;
     }
@@ -443,7 +464,8 @@ class Client {
     return static_cast<std::uint64_t>(limit.count());
   }
 
-  /* Calls a recipe that writes an object, or returns ZKC_NOTHING. */
+  /* Calls a C recipe function and wraps the object that it creates. Returns std::nullopt for
+   * ZKC_NOTHING. */
   template <typename Object, typename Raw, typename Function, typename... Arguments>
   std::optional<Object> obtain(Function function, Arguments... arguments) {
     Raw *raw = nullptr;
@@ -451,7 +473,8 @@ class Client {
     return Object(raw);
   }
 
-  /* The library owns the watcher once it gets this struct, even if it refuses the call. */
+  /* Builds the C call options. Passing them to the library transfers ownership of the watcher,
+   * even if the call is rejected. */
   zkc_call_t prepare(Watcher watcher) const {
     zkc_call_t call;
     detail::must(zkc_call_init(&call, sizeof call));
@@ -480,14 +503,14 @@ class Client {
     call.completion = detail::fulfil;
     call.drop = detail::drop<detail::Pending>;
     call.ticket = call_.ticket;
-    /* The library owns it from here on, and drops it even if it refuses the call. */
+    /* The library takes ownership of this state, and frees it even if it rejects the call. */
     call.user_data = pending.release();
     zkc_result_t *raw = nullptr;
     const std::int32_t code = function(get(), arguments..., &call, &raw);
     return code == ZKC_OK ? std::move(future) : refused(code, raw);
   }
 
-  /* A future with the error of a call that returned `code`; frees the result. */
+  /* Returns a future that holds the error of a rejected call, and frees `raw`. */
   static Future refused(std::int32_t code, zkc_result_t *raw) {
     std::promise<Result> promise;
     try {

@@ -1,5 +1,5 @@
-/* zkclient/recipes.hpp - the objects that the recipes of a Client return.
- * A part of zkclient.hpp; programs include that file.
+/* zkclient/recipes.hpp - the locks, claims, barriers and caches that a Client returns.
+ * Include zkclient.hpp instead of including this file directly.
  * SPDX-License-Identifier: Apache-2.0
  */
 #ifndef ZKCLIENT_RECIPES_HPP
@@ -9,16 +9,17 @@
 
 namespace zkc {
 
-/* A lock, a permit or the leadership: released when it goes out of scope. */
+/* An acquired lock, semaphore permit or leadership, which is released when it goes out of scope. */
 class Held {
  public:
-  /* Gets the new state. It runs on the thread of the watchers and must not block or throw. */
+  /* A callback that receives the new state. It runs on the same thread as watchers, and must not
+   * block or throw. */
   using Listener = std::function<void(std::int32_t state)>;
 
   explicit Held(zkc_held_t *held) : held_(held) {}
-  /* The fencing token: larger for every later holder. */
+  /* Returns the fencing token, which increases with each new holder. */
   std::int64_t token() const { return zkc_held_token(held_.get()); }
-  /* ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
+  /* Returns ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
   std::int32_t state() const { return zkc_held_state(held_.get()); }
   /* Calls `listener` when state() changes, in place of any previous listener. Stop exclusive work
    * at ZKC_SUSPECT. Outside a callback, this function, release() and the destructor wait for a
@@ -30,44 +31,46 @@ class Held {
     detail::must(zkc_held_on_change(held_.get(), forward, new Listener(std::move(listener)),
                                     detail::drop<Listener>));
   }
-  /* Releases it; throws if that fails. */
+  /* Releases the lock now, and throws on failure. */
   void release() { detail::must(zkc_release(held_.release())); }
 
  private:
   std::unique_ptr<zkc_held_t, detail::Free<zkc_release>> held_;
 };
 
-/* The leader of an election. The term is larger for every later leader. */
+/* The leader of an election. The term increases with each new leader. */
 struct Leader {
   std::string name;
   std::int64_t term;
 };
 
-/* An item of a queue that this worker has claimed. It returns to the queue if the claim goes out
- * of scope before done(), or if the session ends. */
+/* A queue item that this worker has claimed. The item returns to the queue if the session ends,
+ * or if the claim goes out of scope before you call done(). */
 class Claim {
  public:
   explicit Claim(zkc_claim_t *claim) : claim_(claim) {}
-  /* The item; "" after done(). */
+  /* Returns the item's data, or "" after done() has been called. */
   std::string data() const {
     std::size_t length = 0;
     const void *bytes = zkc_claim_data(claim_.get(), &length);
     return length == 0 ? std::string() : std::string(static_cast<const char *>(bytes), length);
   }
-  /* The fencing token: larger for every later claim. */
+  /* Returns the fencing token, which increases with each new claim. */
   std::int64_t token() const { return zkc_claim_token(claim_.get()); }
-  /* Removes the item. Throws ZKC_NO_NODE if the claim was lost: another worker gets the item. */
+  /* Removes the item from the queue. Throws an Error with the code ZKC_NO_NODE if the claim was
+   * lost, in which case another worker gets the item. */
   void done() { detail::must(zkc_claim_done(claim_.release())); }
 
  private:
   std::unique_ptr<zkc_claim_t, detail::Free<zkc_claim_drop>> claim_;
 };
 
-/* A participant inside a double barrier. Without leave() it stays until the session ends. */
+/* A participant in a double barrier. It stays inside until you call leave() or the session ends. */
 class DoubleBarrier {
  public:
   explicit DoubleBarrier(zkc_double_barrier_t *barrier) : barrier_(barrier) {}
-  /* Leaves, and waits until all have left. Returns false on timeout; it may be called again. */
+  /* Leaves the barrier and waits until all participants have left. Returns false on timeout,
+   * after which you can retry. */
   bool leave(Wait wait = forever) {
     return detail::in_time(zkc_double_barrier_leave(barrier_.get(), detail::wait_ms(wait)));
   }
@@ -76,20 +79,22 @@ class DoubleBarrier {
   std::unique_ptr<zkc_double_barrier_t, detail::Free<zkc_double_barrier_free>> barrier_;
 };
 
-/* A copy of a subtree in memory that follows the server. Any thread may read it. */
+/* An in-memory copy of a subtree that is kept up to date. Any thread may read it. */
 class Cache {
  public:
-  /* Gets ZKC_EVENT_CHANGED or ZKC_EVENT_DELETED with a path, or ZKC_EVENT_SESSION with "" when
-   * the whole subtree was read. It runs on the thread of the watchers and must not throw. */
+  /* A callback for cache updates. It receives ZKC_EVENT_CHANGED or ZKC_EVENT_DELETED with the
+   * znode's path, or ZKC_EVENT_SESSION with an empty path once the entire subtree has been
+   * loaded. It runs on the same thread as watchers, and must not throw. */
   using Listener = std::function<void(std::int32_t kind, const std::string &path)>;
 
   explicit Cache(zkc_cache_t *cache) : cache_(cache) {}
-  /* Waits until the whole subtree was read on this connection. Returns false on timeout. */
+  /* Waits until the entire subtree has been loaded over the current connection. Returns false on
+   * timeout. */
   bool wait_ready(Wait wait = forever) const {
     return detail::in_time(zkc_cache_wait(cache_.get(), detail::wait_ms(wait)));
   }
-  /* Data, stat and the sorted names of the children (`strings`) of a znode, or nothing if the copy
-   * has none at this path. Sends no request. */
+  /* Returns a znode's data, stat and sorted child names (in `strings`) without contacting the
+   * server. Returns std::nullopt if the znode is not in the cache. */
   std::optional<Result> get(const std::string &path) const {
     zkc_result_t *raw = nullptr;
     const std::int32_t code = zkc_cache_get(cache_.get(), path.c_str(), &raw);

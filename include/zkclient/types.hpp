@@ -1,5 +1,5 @@
 /* zkclient/types.hpp - errors, results, events and options.
- * A part of zkclient.hpp; programs include that file.
+ * Include zkclient.hpp instead of including this file directly.
  * SPDX-License-Identifier: Apache-2.0
  */
 #ifndef ZKCLIENT_TYPES_HPP
@@ -26,14 +26,14 @@
 
 namespace zkc {
 
-/* A call that failed. */
+/* The exception that a failed call throws. */
 class Error : public std::runtime_error {
  public:
   Error(std::int32_t code, const std::string &what, bool maybe_executed = false)
       : std::runtime_error(what), code_(code), maybe_executed_(maybe_executed) {}
-  /* ZKC_NO_NODE or another. */
+  /* Returns the result code, such as ZKC_NO_NODE. */
   std::int32_t code() const noexcept { return code_; }
-  /* Whether it may have been executed all the same. */
+  /* Returns whether the server may have executed the request despite the error. */
   bool maybe_executed() const noexcept { return maybe_executed_; }
 
  private:
@@ -41,19 +41,20 @@ class Error : public std::runtime_error {
   bool maybe_executed_;
 };
 
-/* Throws unless `code` is ZKC_OK. The text is zkc_strerror's; zkc_last_error has the reason. */
+/* Throws an Error unless `code` is ZKC_OK. The message comes from zkc_strerror, so call
+ * zkc_last_error if you need the details. */
 inline void check(std::int32_t code) {
   if (code != ZKC_OK) throw Error(code, zkc_strerror(code));
 }
 
-/* The version of the library that runs, as major.minor.patch. */
+/* Returns the version of the loaded library as major.minor.patch. */
 inline std::string version() { return zkc_version(); }
 
-/* As a version argument: the znode may have any version. */
+/* A version argument that matches any version of the znode. */
 inline constexpr std::int32_t any_version = -1;
 
-/* How long a recipe waits: `forever`, `no_wait` or a duration. As in C, -1 ms means no limit, and
- * a smaller duration is refused. */
+/* The timeout of a recipe, which is `forever`, `no_wait` or a duration. As in the C API, -1 ms
+ * means no limit, and other negative durations are rejected. */
 using Wait = std::optional<std::chrono::milliseconds>;
 inline constexpr Wait forever = std::nullopt;
 inline constexpr Wait no_wait = std::chrono::milliseconds(0);
@@ -61,7 +62,8 @@ inline constexpr Wait no_wait = std::chrono::milliseconds(0);
 /* Data that may be null (std::nullopt), which ZooKeeper distinguishes from empty data. */
 using Bytes = std::optional<std::string_view>;
 
-/* An entry of an ACL: {ZKC_PERM_READ, "world", "anyone"}. As an identity, its perms are 0. */
+/* An ACL entry, such as {ZKC_PERM_READ, "world", "anyone"}. In the identities that who_am_i
+ * returns, `perms` is 0. */
 struct Acl {
   std::int32_t perms;
   std::string scheme;
@@ -73,7 +75,7 @@ struct Acl {
   bool operator!=(const Acl &other) const { return !(*this == other); }
 };
 
-/* The ACL that lets everybody do everything. */
+/* Returns the ACL that gives everyone full access. */
 inline std::vector<Acl> open_acl() { return {{ZKC_PERM_ALL, "world", "anyone"}}; }
 
 /* The result of a call, copied out of the C result. */
@@ -89,7 +91,7 @@ struct Result {
   std::vector<Result> items;
   std::vector<Acl> acl{};
 
-  /* The data; "" for null data. `std::cout << result` prints the same. */
+  /* Returns the data, or "" if it is null. `std::cout << result` prints the same text. */
   std::string text() const { return data.value_or(""); }
 
   static Result of(const zkc_result_t *from) {
@@ -117,11 +119,11 @@ struct Result {
     return to;
   }
 
-  /* This result, or an exception when the call failed. */
+  /* Returns this result if the call succeeded, and throws otherwise. */
   Result checked() &&;
 };
 
-/* A multi that the server has refused; none of its operations was executed. */
+/* The exception for a multi that the server rejected. None of its operations took effect. */
 class MultiError : public Error {
  public:
   MultiError(std::int32_t code, std::size_t index) : MultiError(code, index, zkc_strerror(code)) {}
@@ -130,7 +132,7 @@ class MultiError : public Error {
       : Error(code, "the operation at index " + std::to_string(index) +
                         " of the multi failed: " + reason),
         index_(index) {}
-  /* The position of the operation that failed, from 0. */
+  /* Returns the zero-based index of the operation that failed. */
   std::size_t index() const noexcept { return index_; }
 
  private:
@@ -160,7 +162,7 @@ struct Op {
   std::int32_t mode = ZKC_PERSISTENT;
   std::int64_t ttl_ms = 0;
 
-  /* For multi. */
+  /* The following operations are for Client::multi. */
   static Op create(std::string path, Bytes data = "", std::int32_t mode = ZKC_PERSISTENT,
                    std::vector<Acl> acl = open_acl(), std::int64_t ttl_ms = 0) {
     return {ZKC_OP_CREATE, std::move(path), any_version, own(data), std::move(acl), mode, ttl_ms};
@@ -174,7 +176,7 @@ struct Op {
   static Op check(std::string path, std::int32_t version = any_version) {
     return {ZKC_OP_CHECK, std::move(path), version};
   }
-  /* For multi_read. */
+  /* The following operations are for Client::multi_read. */
   static Op get(std::string path) { return {ZKC_OP_GET, std::move(path)}; }
   static Op children(std::string path) { return {ZKC_OP_CHILDREN, std::move(path)}; }
 
@@ -182,14 +184,15 @@ struct Op {
   static std::optional<std::string> own(Bytes data) { return std::optional<std::string>(data); }
 };
 
-/* A change of the ensemble's members: `joining` (server.N=... lines) and `leaving` (ids), each
- * separated by commas, or `members` as a whole. `version` -1 matches any. */
+/* A change to the ensemble's membership. For an incremental change, set `joining` (server.N=...
+ * entries) and `leaving` (server IDs) to comma-separated lists. To replace the membership, set
+ * `members` instead. A `version` of -1 matches any configuration version. */
 struct Reconfig {
   std::string joining{}, leaving{}, members{};
   std::int64_t version = any_version;
 };
 
-/* What another client needs to resume a session, and the timeout that the server has granted. */
+/* The credentials needed to resume a session, along with its negotiated timeout. */
 struct Session {
   std::int64_t id = 0;
   std::array<std::uint8_t, 16> password{};
@@ -206,33 +209,34 @@ struct Event {
 
 using Watcher = std::function<void(const Event &)>;
 
-/* How calls are made; see Client::with. */
+/* The options for individual calls. See Client::with. */
 struct Call {
-  /* How long to wait for the answer; 0 for the client's call_timeout. */
+  /* The time to wait for the reply, or 0 to use the client's call_timeout. */
   std::chrono::milliseconds timeout{0};
-  /* For async_* calls: gets the result, good or bad, before the future is ready. It runs on the
-   * thread of the watchers, and not at all for a call that is refused at once. */
+  /* A callback that receives the result or error of an async_* call before the future becomes
+   * ready. It runs on the same thread as watchers. It is not called if the call is rejected
+   * immediately. */
   std::function<void(const Result &)> completion{};
-  /* For async_* calls: where the number of the call is written, for Client::cancel. */
+  /* An optional output that receives the ticket of an async_* call, for Client::cancel. */
   std::uint64_t *ticket = nullptr;
 };
 
-/* The settings of a client: the C options, and a watcher of the session's states. */
+/* The options for opening a client. They mirror zkc_options_t, including the session watcher. */
 struct Options {
   std::string servers = "localhost:2181";
   std::chrono::milliseconds session_timeout{30000};
-  /* How long connecting and each call may take; 0 for no limit. */
+  /* The timeout for connecting and for each call, or 0 for no limit. */
   std::chrono::milliseconds call_timeout{30000};
-  /* ZKC_OPEN_*, combined with |. */
+  /* A bitwise OR of ZKC_OPEN_* flags. */
   std::uint32_t flags = 0;
   Watcher watcher;
-  /* TLS and SASL, as the members of zkc_options_t with these names. An empty string is NULL. */
+  /* The TLS and SASL options, as documented in zkc_options_t. An empty string means NULL. */
   std::string tls_ca{}, tls_certificate{}, tls_key{}, tls_password{}, tls_ca_password{};
   std::string sasl_user{}, sasl_password{};
   std::string kerberos_service{}, kerberos_keytab{}, kerberos_principal{};
-  /* Limits of unanswered calls and of unsent bytes; 0 for the defaults of zkc_options_t. */
+  /* The limits on outstanding calls and unsent bytes, or 0 for the defaults in zkc_options_t. */
   std::uint64_t pending_max = 0, queued_bytes_max = 0;
-  /* A session to resume, from Client::session; by default a new one is opened. */
+  /* A session to resume, as returned by Client::session. By default, a new session is created. */
   Session session{};
 };
 
@@ -256,28 +260,28 @@ struct Free {
   }
 };
 
-/* Throws with the reason of the call that has just returned `code` in this thread. */
+/* Throws an Error with this thread's last error message, unless `code` is ZKC_OK. */
 inline void must(std::int32_t code) {
   if (code == ZKC_OK) return;
-  /* Without a result it is unknown whether the request was sent, so it may have been. */
+  /* Without a result object, assume that the request may have reached the server. */
   const bool lost = code == ZKC_CONNECTION_LOSS || code == ZKC_OPERATION_TIMEOUT ||
                     code == ZKC_SESSION_EXPIRED || code == ZKC_CLOSING;
   throw Error(code, zkc_last_error(), lost);
 }
 
-/* As `must`, and false for ZKC_NOTHING. */
+/* Returns true for ZKC_OK and false for ZKC_NOTHING, and throws for any other code. */
 inline bool in_time(std::int32_t code) {
   if (code != ZKC_NOTHING) must(code);
   return code == ZKC_OK;
 }
 
-/* Copies a result of a call that returned `code`, and frees it. */
+/* Copies and frees a C result. If there is none, throws the error for `code`. */
 inline Result take(std::int32_t code, zkc_result_t *raw) {
   if (raw == nullptr) must(code);
   return Result::of(std::unique_ptr<zkc_result_t, Free<zkc_result_free>>(raw).get());
 }
 
-/* As Result::checked, but a read of a multi_read may fail without failing the whole. */
+/* Works like Result::checked, except that a failed read in a multi_read does not throw. */
 inline Result checked(Result result, bool reads) {
   if (!reads || result.items.empty()) return std::move(result).checked();
   return result;
@@ -311,12 +315,12 @@ inline std::size_t length(Bytes data) { return data ? data->size() : 0; }
 
 inline std::int64_t wait_ms(Wait wait) { return wait ? wait->count() : -1; }
 
-/* An ACL as the C API takes it. It borrows the strings. */
+/* An ACL in the format of the C API. It borrows the original strings. */
 struct RawAcl {
   explicit RawAcl(const std::vector<Acl> &acl) {
     for (const Acl &it : acl) entries.push_back({it.perms, it.scheme.c_str(), it.id.c_str()});
   }
-  /* Never NULL, which would turn an empty ACL into the open one instead of an error. */
+  /* Never returns NULL, which the C API would treat as the open ACL instead of rejecting it. */
   const zkc_acl_t *data() const {
     static const zkc_acl_t none{};
     return entries.empty() ? &none : entries.data();
@@ -324,7 +328,7 @@ struct RawAcl {
   std::vector<zkc_acl_t> entries;
 };
 
-/* Operations as the C API takes them. They borrow from the originals. */
+/* A list of operations in the format of the C API. It borrows from the original operations. */
 struct RawOps {
   explicit RawOps(const std::vector<Op> &from) {
     acls.reserve(from.size());
@@ -341,11 +345,11 @@ struct RawOps {
 
 }  // namespace detail
 
-/* Gets a line of the library's log: its level (ZKC_LOG_*), the library's module, and the text.
- * It runs on any thread, and must neither throw nor call the library. */
+/* A callback that receives a log message's level (ZKC_LOG_*), module name and text. It can run
+ * on any thread, and must not throw or call the library. */
 using Logger = std::function<void(std::int32_t, std::string_view, std::string_view)>;
 
-/* Sets the logger of all clients of this process; an empty one turns logging off. */
+/* Sets the logger for all clients in this process. An empty logger disables logging. */
 inline void set_log(std::int32_t level, Logger logger) {
   if (!logger) return detail::must(zkc_set_log(level, nullptr, nullptr, nullptr));
   const zkc_log_fn told = [](std::int32_t of, const char *part, const char *line, void *data) {

@@ -1,11 +1,11 @@
-/* Operation numbers of the protocol, by the names of Apache's C client. Licence: Apache-2.0. */
+/* The protocol's opcodes, named as in ZooKeeper's C client. License: Apache-2.0. */
 #ifndef PROTO_H_
 #define PROTO_H_
 
-/* Server to client: a watch event. */
+/* A watch event, which the server sends to the client. */
 #define ZOO_NOTIFY_OP 0
 
-/* Znodes. */
+/* Znode operations. */
 #define ZOO_CREATE_OP 1
 #define ZOO_DELETE_OP 2
 #define ZOO_EXISTS_OP 3
@@ -23,15 +23,15 @@
 #define ZOO_DELETE_CONTAINER_OP 20
 #define ZOO_CREATE_TTL_OP 21
 
-/* The ensemble. */
+/* Membership changes. */
 #define ZOO_RECONFIG_OP 16
 
-/* Watches. */
+/* Watch management. */
 #define ZOO_CHECK_WATCHES 17
 #define ZOO_REMOVE_WATCHES 18
 #define ZOO_SETWATCHES_OP 101
 
-/* The session. */
+/* Session management. */
 #define ZOO_PING_OP 11
 #define ZOO_SETAUTH_OP 100
 #define ZOO_SASL_OP 102

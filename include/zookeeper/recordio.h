@@ -1,8 +1,8 @@
 /*
- * Archives of jute records, by the names of Apache's C client. Licence: Apache-2.0.
+ * The jute serialization interface, named as in ZooKeeper's C client. License: Apache-2.0.
  *
- * As in Apache's library only deallocate_String, deallocate_Buffer and zoo_htonll can be linked;
- * the rest is declared so that programs which name these types compile.
+ * As in ZooKeeper's library, only deallocate_String, deallocate_Buffer and zoo_htonll are exported.
+ * The other declarations exist so that programs that refer to them still compile.
  */
 #ifndef __RECORDIO_H__
 #define __RECORDIO_H__
@@ -14,7 +14,7 @@
 extern "C" {
 #endif
 
-/* Bytes: len -1 is null. The bytes come from malloc. */
+/* A byte buffer allocated with malloc. A len of -1 means null data. */
 struct buffer {
     int32_t len;
     char *buff;
@@ -24,7 +24,7 @@ void deallocate_String(char **s);
 void deallocate_Buffer(struct buffer *b);
 void deallocate_vector(void *d);
 
-/* Reads records; each function returns 0 or a negative errno. */
+/* A record deserializer. Each function returns 0 or a negative errno value. */
 struct iarchive {
     int (*start_record)(struct iarchive *ia, const char *tag);
     int (*end_record)(struct iarchive *ia, const char *tag);
@@ -38,7 +38,7 @@ struct iarchive {
     void *priv;
 };
 
-/* Writes records. */
+/* A record serializer. */
 struct oarchive {
     int (*start_record)(struct oarchive *oa, const char *tag);
     int (*end_record)(struct oarchive *oa, const char *tag);
@@ -59,7 +59,7 @@ void close_buffer_iarchive(struct iarchive **ia);
 char *get_buffer(struct oarchive *oa);
 int get_buffer_len(struct oarchive *oa);
 
-/* To network byte order. */
+/* Converts a 64-bit integer to network byte order. */
 int64_t zoo_htonll(int64_t v);
 
 #ifdef __cplusplus

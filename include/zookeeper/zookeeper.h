@@ -1,16 +1,19 @@
 /*
- * The interface of Apache's C client, release 3.10, for libzookeeper_mt.so.2 and
- * libzookeeper_st.so.2 of zk-agent. Licence: Apache-2.0.
+ * The API of ZooKeeper's C client, version 3.10, as provided by zk-agent's libzookeeper_mt.so.2 and
+ * libzookeeper_st.so.2. License: Apache-2.0.
  *
- * An independent implementation of the interface: programs made for Apache's header compile with
- * this one and run with either library. Compile with -DTHREADED and link -lzookeeper_mt, or without
- * it and link -lzookeeper_st; what each of them lacks is not declared.
+ * This is an independent implementation. Programs written for ZooKeeper's header compile with this
+ * one, and run with either implementation. For the multithreaded library, compile with -DTHREADED
+ * and link with -lzookeeper_mt. For the single-threaded library, omit -DTHREADED and link with
+ * -lzookeeper_st. The THREADED macro also selects which functions are declared.
  *
- * Strings end with NUL and are UTF-8. The library copies every argument before a call returns,
- * unless noted otherwise. In the mt library all calls may be made from any thread, callbacks
- * included; callbacks of a handle run one at a time, on a thread of the library. In the st library
- * a handle belongs to one thread, and callbacks run inside zookeeper_interest, zookeeper_process
- * and zookeeper_close.
+ * Strings are NUL-terminated UTF-8. Unless noted otherwise, the library copies every argument
+ * before a call returns.
+ *
+ * In the multithreaded library, you can call any function from any thread, including from
+ * callbacks. A handle's callbacks run one at a time on a library thread. In the single-threaded
+ * library, a handle belongs to one thread, and callbacks run inside zookeeper_interest,
+ * zookeeper_process and zookeeper_close.
  */
 #ifndef ZOOKEEPER_H_
 #define ZOOKEEPER_H_
@@ -37,29 +40,29 @@
 #define ZOOAPI
 #endif
 
-/* Results of calls and of completions. Text for each: zerror. */
+/* The result codes of calls and completions. zerror returns a description of each. */
 enum ZOO_ERRORS {
     ZOK = 0,
 
-    /* Errors of the system, the connection and the library: -1 to -15 */
+    /* System, connection and library errors range from -1 to -15. */
     ZSYSTEMERROR = -1,            /* a system call failed; see errno */
-    ZRUNTIMEINCONSISTENCY = -2,   /* a reply out of order; in a multi: not tried */
-    ZDATAINCONSISTENCY = -3,      /* the server's data contradict themselves */
+    ZRUNTIMEINCONSISTENCY = -2,   /* a reply was out of order, or a multi skipped the operation */
+    ZDATAINCONSISTENCY = -3,      /* the server's data is inconsistent */
     ZCONNECTIONLOSS = -4,         /* the connection broke; the request may have been executed */
-    ZMARSHALLINGERROR = -5,       /* the handle is being closed, or a record does not decode */
-    ZUNIMPLEMENTED = -6,          /* not known to this server, or not allowed in a multi */
-    ZOPERATIONTIMEOUT = -7,       /* the server was silent for too long */
-    ZBADARGUMENTS = -8,           /* an argument is wrong */
+    ZMARSHALLINGERROR = -5,       /* the handle is closing, or a reply could not be decoded */
+    ZUNIMPLEMENTED = -6,          /* the operation is unsupported, or not allowed in a multi */
+    ZOPERATIONTIMEOUT = -7,       /* the server did not respond in time */
+    ZBADARGUMENTS = -8,           /* an argument is invalid */
     ZINVALIDSTATE = -9,           /* the session has expired or its authentication failed */
-    ZNEWCONFIGNOQUORUM = -13,     /* reconfig: too few of the new servers are up to date */
-    ZRECONFIGINPROGRESS = -14,    /* reconfig: another one is under way */
+    ZNEWCONFIGNOQUORUM = -13,     /* too few servers in the new configuration are up to date */
+    ZRECONFIGINPROGRESS = -14,    /* another reconfiguration is in progress */
     ZSSLCONNECTIONERROR = -15,    /* the TLS handshake failed */
 
-    /* Errors of the server: -100 and below */
+    /* Server errors are -100 and below. */
     ZAPIERROR = -100,
     ZNONODE = -101,
-    ZNOAUTH = -102,               /* the ACL does not allow it */
-    ZBADVERSION = -103,           /* the version is not the one that was given */
+    ZNOAUTH = -102,               /* the ACL does not allow the operation */
+    ZBADVERSION = -103,           /* the znode does not have the expected version */
     ZNOCHILDRENFOREPHEMERALS = -108,
     ZNODEEXISTS = -110,
     ZNOTEMPTY = -111,             /* the znode has children */
@@ -67,12 +70,12 @@ enum ZOO_ERRORS {
     ZINVALIDCALLBACK = -113,
     ZINVALIDACL = -114,
     ZAUTHFAILED = -115,
-    ZCLOSING = -116,              /* the handle was closed before the answer came */
-    ZNOTHING = -117,              /* no error: zookeeper_process found nothing to process */
-    ZSESSIONMOVED = -118,         /* the session is at another server now */
-    ZNOTREADONLY = -119,          /* a write at a read-only server */
+    ZCLOSING = -116,              /* the handle was closed before the reply arrived */
+    ZNOTHING = -117,              /* zookeeper_process had nothing to do (not an error) */
+    ZSESSIONMOVED = -118,         /* the session has moved to another server */
+    ZNOTREADONLY = -119,          /* a write was sent to a read-only server */
     ZEPHEMERALONLOCALSESSION = -120,
-    ZNOWATCHER = -121,            /* no such watch */
+    ZNOWATCHER = -121,            /* the watch does not exist */
     ZRECONFIGDISABLED = -123,
     ZSESSIONCLOSEDREQUIRESASLAUTH = -124,
     ZTHROTTLEDOP = -127           /* the server is overloaded */
@@ -82,7 +85,7 @@ enum ZOO_ERRORS {
 extern "C" {
 #endif
 
-/* Level 0, which has no name, turns logging off. */
+/* The log levels. Level 0, which has no name, disables logging. */
 typedef enum {
     ZOO_LOG_LEVEL_ERROR = 1,
     ZOO_LOG_LEVEL_WARN = 2,
@@ -90,7 +93,7 @@ typedef enum {
     ZOO_LOG_LEVEL_DEBUG = 4
 } ZooLogLevel;
 
-/* Permissions of an ACL entry. */
+/* The permission flags of an ACL entry. */
 extern ZOOAPI const int ZOO_PERM_READ;
 extern ZOOAPI const int ZOO_PERM_WRITE;
 extern ZOOAPI const int ZOO_PERM_CREATE;
@@ -98,14 +101,17 @@ extern ZOOAPI const int ZOO_PERM_DELETE;
 extern ZOOAPI const int ZOO_PERM_ADMIN;
 extern ZOOAPI const int ZOO_PERM_ALL;
 
-/* Where the ensemble keeps its configuration. */
+/* The znode that holds the ensemble's configuration. */
 #define ZOO_CONFIG_NODE "/zookeeper/config"
 
-/* Flags of zookeeper_init: accept a read-only server; do not log host and user. */
+/*
+ * The flags for zookeeper_init. ZOO_READONLY allows connections to a read-only server.
+ * ZOO_NO_LOG_CLIENTENV keeps details of the host and user out of the log.
+ */
 #define ZOO_READONLY 1
 #define ZOO_NO_LOG_CLIENTENV 2
 
-/* Every client; and the identities that the session has authenticated as. */
+/* Predefined IDs that stand for any client, and for the session's authenticated identities. */
 extern ZOOAPI struct Id ZOO_ANYONE_ID_UNSAFE;
 extern ZOOAPI struct Id ZOO_AUTH_IDS;
 
@@ -118,7 +124,7 @@ extern ZOOAPI struct ACL_vector ZOO_CREATOR_ALL_ACL;
 extern ZOOAPI const int ZOOKEEPER_WRITE;
 extern ZOOAPI const int ZOOKEEPER_READ;
 
-/* Modes of creation. ZOO_SEQUENCE is the bit that older programs combine with ZOO_EPHEMERAL. */
+/* The create modes. ZOO_SEQUENCE is a flag that older programs combine with ZOO_EPHEMERAL. */
 extern ZOOAPI const int ZOO_PERSISTENT;
 extern ZOOAPI const int ZOO_EPHEMERAL;
 extern ZOOAPI const int ZOO_PERSISTENT_SEQUENTIAL;
@@ -128,7 +134,10 @@ extern ZOOAPI const int ZOO_PERSISTENT_WITH_TTL;
 extern ZOOAPI const int ZOO_PERSISTENT_SEQUENTIAL_WITH_TTL;
 extern ZOOAPI const int ZOO_SEQUENCE;
 
-/* States of a handle. States below 0 are final. 0, which has no name: between two connections. */
+/*
+ * The connection states. Negative states are final. State 0, which has no name, means that the
+ * client is waiting before its next connection attempt.
+ */
 extern ZOOAPI const int ZOO_EXPIRED_SESSION_STATE;
 extern ZOOAPI const int ZOO_AUTH_FAILED_STATE;
 extern ZOOAPI const int ZOO_CONNECTING_STATE;
@@ -137,7 +146,7 @@ extern ZOOAPI const int ZOO_CONNECTED_STATE;
 extern ZOOAPI const int ZOO_READONLY_STATE;
 extern ZOOAPI const int ZOO_NOTCONNECTED_STATE;
 
-/* Types of events. */
+/* The event types that are passed to watchers. */
 extern ZOOAPI const int ZOO_CREATED_EVENT;
 extern ZOOAPI const int ZOO_DELETED_EVENT;
 extern ZOOAPI const int ZOO_CHANGED_EVENT;
@@ -145,10 +154,10 @@ extern ZOOAPI const int ZOO_CHILD_EVENT;
 extern ZOOAPI const int ZOO_SESSION_EVENT;
 extern ZOOAPI const int ZOO_NOTWATCHING_EVENT;
 
-/* A session with its connection. Created by zookeeper_init, freed by zookeeper_close. */
+/* A client handle, created by zookeeper_init and freed by zookeeper_close. */
 typedef struct _zhandle zhandle_t;
 
-/* Names of the files for TLS, as zookeeper_init_ssl's argument lists them. */
+/* The TLS file names and password from the cert argument of zookeeper_init_ssl. */
 typedef struct _zcert {
     char *certstr;
     char *ca;
@@ -157,7 +166,7 @@ typedef struct _zcert {
     char *passwd;
 } zcert_t;
 
-/* A connection; here for programs that name the type. */
+/* A connection. This type is declared only so that programs that refer to it still compile. */
 typedef struct _zsock {
     int sock;
     zcert_t *cert;
@@ -167,13 +176,13 @@ typedef struct _zsock {
 #endif
 } zsock_t;
 
-/* The data needed to resume a session. passwd is 16 bytes, not text. */
+/* The credentials needed to resume a session. passwd holds 16 raw bytes, not a string. */
 typedef struct {
     int64_t client_id;
     char passwd[16];
 } clientid_t;
 
-/* One operation of a multi; fill it with zoo_*_op_init. */
+/* One operation in a multi. Initialize it with one of the zoo_*_op_init functions. */
 typedef struct zoo_op {
     int type;
 #ifdef __GNUC__
@@ -209,8 +218,9 @@ typedef struct zoo_op {
 } zoo_op_t;
 
 /*
- * The result of one operation of a multi: err, and for a create value (the path buffer of its op,
- * valuelen its size), for a set stat (that of its op). NULL where the multi failed.
+ * The result of one operation in a multi, where err is the result code. After a create, value and
+ * valuelen describe the operation's path buffer. After a set, stat points to the operation's stat.
+ * Both pointers are NULL if the multi failed.
  */
 typedef struct zoo_op_result {
     int err;
@@ -220,9 +230,9 @@ typedef struct zoo_op_result {
 } zoo_op_result_t;
 
 /*
- * Operations of a multi. Arguments are as those of zoo_create, zoo_delete and zoo_set. Nothing is
- * copied here; zoo_multi and zoo_amulti copy paths, data and ACLs. path_buffer and stat must live
- * until the multi is done.
+ * These functions initialize the operations of a multi, and take the same arguments as zoo_create,
+ * zoo_delete and zoo_set. Paths, data and ACLs are not copied until you call zoo_multi or
+ * zoo_amulti. path_buffer and stat must remain valid until the multi completes.
  */
 ZOOAPI void zoo_create_op_init(zoo_op_t *op, const char *path, const char *value, int valuelen,
                                const struct ACL_vector *acl, int mode, char *path_buffer,
@@ -233,51 +243,60 @@ ZOOAPI void zoo_set_op_init(zoo_op_t *op, const char *path, const char *buffer, 
 ZOOAPI void zoo_check_op_init(zoo_op_t *op, const char *path, int version);
 
 /*
- * Callback for an event: type and state as above, the path of the znode, or "" for an event of the
- * session. path is valid during the call. A watch fires once; session events do not remove it.
+ * A callback that receives an event type, the connection state and the znode's path. The path is
+ * empty for a session event, and is valid only until the callback returns. A watch fires once, but
+ * session events do not remove it.
  */
 typedef void (*watcher_fn)(zhandle_t *zh, int type, int state, const char *path, void *watcherCtx);
 
-/* Callback for a log line, without a line break. May be called from any thread. */
+/* A callback that receives a log line without a trailing newline. It can run on any thread. */
 typedef void (*log_callback_fn)(const char *message);
 
 /* ---- Handles ------------------------------------------------------------------------------- */
 
 /*
- * Creates a handle and returns at once; fn is called when it is connected. host is
- * "host:port[,host:port...][/chroot]"; recv_timeout the session timeout to ask for, in ms; clientid
- * a session to resume, or NULL; context the argument for watchers, see zoo_set_context; flags 0 or
- * a sum of ZOO_READONLY and ZOO_NO_LOG_CLIENTENV. Returns NULL and sets errno on failure: EINVAL
- * for host, ENOENT when none of the names resolves, ENOMEM, EAGAIN, EMFILE.
+ * Creates a handle without waiting for a connection.
+ *
+ * - host is the connection string, "host:port[,host:port...][/chroot]".
+ * - fn is the default watcher, which is called when the handle connects.
+ * - recv_timeout is the requested session timeout in milliseconds.
+ * - clientid identifies a session to resume, or is NULL.
+ * - context is passed to the default watcher. See zoo_set_context.
+ * - flags is 0, or a bitwise OR of ZOO_READONLY and ZOO_NO_LOG_CLIENTENV.
+ *
+ * On failure, returns NULL and sets errno. EINVAL means that host is invalid, and ENOENT means that
+ * no hostname could be resolved. ENOMEM, EAGAIN and EMFILE indicate a lack of resources.
  */
 ZOOAPI zhandle_t *zookeeper_init(const char *host, watcher_fn fn, int recv_timeout,
                                  const clientid_t *clientid, void *context, int flags);
 
-/* The same with a log callback for this handle, from its first line on. */
+/* Works like zookeeper_init, but sends all of the handle's log messages to log_callback. */
 ZOOAPI zhandle_t *zookeeper_init2(const char *host, watcher_fn fn, int recv_timeout,
                                   const clientid_t *clientid, void *context, int flags,
                                   log_callback_fn log_callback);
 
 #ifdef HAVE_OPENSSL_H
 /*
- * Over TLS. cert names files in PEM, with commas between them: "ca", or "ca,certificate,key" with the
- * client's own certificate, or "ca,certificate,key,password". The server's certificate must come from
- * that CA; it may be for any host, as with Apache's library. Files that cannot be used give NULL and
- * EINVAL.
+ * Works like zookeeper_init, but connects over TLS.
+ *
+ * cert is a comma-separated list of PEM files. Use "ca" alone, "ca,certificate,key" to present a
+ * client certificate, or "ca,certificate,key,password" if the key is encrypted. The server's
+ * certificate must be issued by that CA. As in ZooKeeper's library, its hostname is not verified.
+ * Returns NULL and sets errno to EINVAL if a file cannot be used.
  */
 ZOOAPI zhandle_t *zookeeper_init_ssl(const char *host, const char *cert, watcher_fn fn,
                                      int recv_timeout, const clientid_t *clientid, void *context,
                                      int flags);
 #endif
 
-/* Declared for old programs; no library has it. */
+/* This function is declared for old programs, but neither library exports it. */
 ZOOAPI void close_zsock(zsock_t *zsock);
 
 #ifdef HAVE_CYRUS_SASL_H
 /*
- * SASL. mechlist names DIGEST-MD5 or GSSAPI; service is "zookeeper" when it is NULL; host is for
- * GSSAPI and defaults to the server's name. callbacks are called by zookeeper_init_sasl and not
- * later.
+ * The SASL parameters. mechlist must include DIGEST-MD5 or GSSAPI. service defaults to "zookeeper".
+ * host is used only by GSSAPI, and defaults to the server's hostname. The callbacks are called only
+ * during zookeeper_init_sasl.
  */
 typedef struct zoo_sasl_params {
     const char *service;
@@ -305,48 +324,60 @@ ZOOAPI sasl_callback_t *zoo_sasl_make_password_callbacks(const char *user, const
                                                          zoo_sasl_password_t *password);
 #endif
 
-/* The release whose interface this is: ZOO_VERSION of the library. */
+/* Returns the ZOO_VERSION that the loaded library was built with. */
 ZOOAPI const char *zoo_version_str(void);
 
 /*
- * Ends the session and releases the handle. Pending completions are called with ZCLOSING first.
- * From a callback of the handle it returns at once, and the handle ends after the callback; from
- * elsewhere it waits for a running callback.
+ * Ends the session and frees the handle. Pending completions are first called with ZCLOSING.
+ *
+ * If you call this function from one of the handle's callbacks, it returns immediately, and the
+ * handle is freed after the callback. Otherwise, it waits for any running callback to return.
  */
 ZOOAPI int zookeeper_close(zhandle_t *zh);
 
 /*
- * Sets a new list of servers, without chroot. The handle moves to one of them when its own is not
- * among them, or at random when that spreads clients evenly. ZBADARGUMENTS leaves the old list.
+ * Replaces the server list, which must not include a chroot. The handle reconnects if its current
+ * server is not in the new list, and may also reconnect to balance the load. If the call returns
+ * ZBADARGUMENTS, the old list remains in use.
  */
 ZOOAPI int zoo_set_servers(zhandle_t *zh, const char *hosts);
 
-/* The minimum time between two resolutions of the names, in ms; 0: as needed; -1: never. */
+/*
+ * In ZooKeeper's library, sets the minimum interval between hostname lookups (0 for no minimum, -1
+ * to disable them). This library only validates the value, because it repeats a lookup only after
+ * losing a connection.
+ */
 ZOOAPI int zoo_set_servers_resolution_delay(zhandle_t *zh, int delay_ms);
 
-/* The next connection skips one server of the list. */
+/* Makes the next connection attempt skip one server in the list. */
 ZOOAPI void zoo_cycle_next_server(zhandle_t *zh);
 
-/* "address:port" of the server in use; valid until this thread asks again. */
+/*
+ * Returns the current server as "address:port". The string is valid until the same thread calls
+ * this function again.
+ */
 ZOOAPI const char *zoo_get_current_server(zhandle_t *zh);
 
 /*
- * The data needed to resume this session; valid as long as the handle. client_id is 0 before it is
- * connected.
+ * Returns the credentials needed to resume this session. The pointer is valid for as long as the
+ * handle. client_id is 0 until a session is established.
  */
 ZOOAPI const clientid_t *zoo_client_id(zhandle_t *zh);
 
-/* The session timeout that the server granted, in ms; before that the one that was asked for. */
+/*
+ * Returns the negotiated session timeout in milliseconds, or the requested timeout if no session
+ * has been established yet.
+ */
 ZOOAPI int zoo_recv_timeout(zhandle_t *zh);
 
 /*
- * The context of the default watcher, for watches set from now on. The library never dereferences
- * it.
+ * These functions get and set the default watcher's context. A change applies only to watches that
+ * are set afterward. The library never dereferences the pointer.
  */
 ZOOAPI const void *zoo_get_context(zhandle_t *zh);
 ZOOAPI void zoo_set_context(zhandle_t *zh, void *context);
 
-/* Sets the default watcher, or none (NULL). Returns the previous one. */
+/* Replaces the default watcher and returns the previous one. Pass NULL to remove it. */
 ZOOAPI watcher_fn zoo_set_watcher(zhandle_t *zh, watcher_fn newFn);
 
 /* Writes the server's address to addr. Returns NULL if not connected, or if *addr_len is too
@@ -354,17 +385,17 @@ ZOOAPI watcher_fn zoo_set_watcher(zhandle_t *zh, watcher_fn newFn);
 ZOOAPI struct sockaddr *zookeeper_get_connected_host(zhandle_t *zh, struct sockaddr *addr,
                                                      socklen_t *addr_len);
 
-/* The state of the handle. */
+/* Returns the handle's connection state. */
 ZOOAPI int zoo_state(zhandle_t *zh);
 
-/* ZINVALIDSTATE when the handle can only be closed, else ZOK. */
+/* Returns ZINVALIDSTATE if the handle has failed permanently, and ZOK otherwise. */
 ZOOAPI int is_unrecoverable(zhandle_t *zh);
 
 #ifndef THREADED
 /*
- * The event loop of the st library. zookeeper_interest returns what to wait for: *fd (-1: nothing)
- * and *interest, for at most *tv; zookeeper_process takes the events that occurred. Both can be
- * called again after errors other than ZINVALIDSTATE.
+ * These functions drive the single-threaded library. Call zookeeper_interest, and wait up to *tv
+ * for the events in *interest on *fd, which is -1 if there is nothing to poll. Then pass the events
+ * that occurred to zookeeper_process. You can retry after any error except ZINVALIDSTATE.
  */
 ZOOAPI int zookeeper_interest(zhandle_t *zh, int *fd, int *interest, struct timeval *tv);
 ZOOAPI int zookeeper_process(zhandle_t *zh, int events);
@@ -373,8 +404,9 @@ ZOOAPI int zookeeper_process(zhandle_t *zh, int events);
 /* ---- Asynchronous calls -------------------------------------------------------------------- */
 
 /*
- * Completions: rc is the result; the other arguments are NULL unless rc is ZOK, are valid during
- * the call, and belong to the library. data is the pointer that was given with the call.
+ * The completion callbacks. rc is the result code, and data is the pointer that you passed to the
+ * call. The other pointers are NULL unless rc is ZOK. They belong to the library, and are valid
+ * only until the callback returns.
  */
 typedef void (*void_completion_t)(int rc, const void *data);
 typedef void (*stat_completion_t)(int rc, const struct Stat *stat, const void *data);
@@ -392,15 +424,18 @@ typedef void (*acl_completion_t)(int rc, struct ACL_vector *acl, struct Stat *st
                                  const void *data);
 
 /*
- * Each call returns ZOK when the request is queued, and its completion is called exactly once; or
- * ZBADARGUMENTS, ZINVALIDSTATE, ZMARSHALLINGERROR, and it never is. value NULL with length -1 is no
- * data; version -1 is any version. A watch other than 0 sets a watch for the default watcher; the
- * zoo_aw* calls take their own watcher (NULL: none).
+ * Each function returns ZOK if it queued the request, in which case the completion is called
+ * exactly once. Otherwise, it returns ZBADARGUMENTS, ZINVALIDSTATE or ZMARSHALLINGERROR, and the
+ * completion is never called.
+ *
+ * A NULL value with a length of -1 means null data. A version of -1 matches any version. A nonzero
+ * watch argument sets a watch with the default watcher. The zoo_aw* functions take a custom watcher
+ * instead, and set no watch if it is NULL.
  */
 ZOOAPI int zoo_acreate(zhandle_t *zh, const char *path, const char *value, int valuelen,
                        const struct ACL_vector *acl, int mode, string_completion_t completion,
                        const void *data);
-/* ttl in ms, 1 to 0xffffffffff, for the modes with TTL; -1 for the others. */
+/* ttl must be 1 to 0xffffffffff milliseconds for the TTL modes, and -1 for all other modes. */
 ZOOAPI int zoo_acreate_ttl(zhandle_t *zh, const char *path, const char *value, int valuelen,
                            const struct ACL_vector *acl, int mode, int64_t ttl,
                            string_completion_t completion, const void *data);
@@ -421,12 +456,15 @@ ZOOAPI int zoo_aget(zhandle_t *zh, const char *path, int watch, data_completion_
                     const void *data);
 ZOOAPI int zoo_awget(zhandle_t *zh, const char *path, watcher_fn watcher, void *watcherCtx,
                      data_completion_t completion, const void *data);
-/* The configuration of the ensemble. */
+/* Reads the ensemble's configuration. */
 ZOOAPI int zoo_agetconfig(zhandle_t *zh, int watch, data_completion_t completion,
                           const void *data);
 ZOOAPI int zoo_awgetconfig(zhandle_t *zh, watcher_fn watcher, void *watcherCtx,
                            data_completion_t completion, const void *data);
-/* joining and leaving, or members; NULL for what is not given. version -1: any. */
+/*
+ * Changes the ensemble's membership. Pass either joining and leaving, or members, and use NULL for
+ * the other arguments. A version of -1 matches any configuration version.
+ */
 ZOOAPI int zoo_areconfig(zhandle_t *zh, const char *joining, const char *leaving,
                          const char *members, int64_t version, data_completion_t dc,
                          const void *data);
@@ -449,53 +487,56 @@ ZOOAPI int zoo_aget_acl(zhandle_t *zh, const char *path, acl_completion_t comple
                         const void *data);
 ZOOAPI int zoo_aset_acl(zhandle_t *zh, const char *path, int version, struct ACL_vector *acl,
                         void_completion_t completion, const void *data);
-/* results is an array of count that must live until the completion is called. */
+/* results must have count elements, and must remain valid until the completion is called. */
 ZOOAPI int zoo_amulti(zhandle_t *zh, int count, const zoo_op_t *ops, zoo_op_result_t *results,
                       void_completion_t completion, const void *data);
-/* Adds an identity for the life of the handle. completion may be NULL. */
+/* Adds credentials for the lifetime of the handle. completion may be NULL. */
 ZOOAPI int zoo_add_auth(zhandle_t *zh, const char *scheme, const char *cert, int certLen,
                         void_completion_t completion, const void *data);
 
-/* Kinds of watches. */
+/* The kinds of watches that can be removed. */
 typedef enum { ZWATCHTYPE_CHILD = 1, ZWATCHTYPE_DATA = 2, ZWATCHTYPE_ANY = 3 } ZooWatcherType;
 
 /*
- * Removes one watch, or all of a path; with local also when the server cannot be reached.
- * completion is a void_completion_t that is cast: Apache's header has the type wrong, and programs
- * rely on it.
+ * These functions remove one watcher or all watchers from a path. If local is nonzero, they work
+ * even when the server is unreachable.
+ *
+ * For completion, cast the function itself to void_completion_t *. ZooKeeper's header declares the
+ * wrong type, and existing programs depend on it.
  */
 ZOOAPI int zoo_aremove_watches(zhandle_t *zh, const char *path, ZooWatcherType wtype,
                                watcher_fn watcher, void *watcherCtx, int local,
                                void_completion_t *completion, const void *data);
 ZOOAPI int zoo_aremove_all_watches(zhandle_t *zh, const char *path, ZooWatcherType wtype,
                                    int local, void_completion_t *completion, const void *data);
-/* Waits; in the mt library only. */
+/* This function blocks, and is available only in the multithreaded library. */
 ZOOAPI int zoo_remove_all_watches(zhandle_t *zh, const char *path, ZooWatcherType wtype,
                                   int local);
 
-/* ---- The process --------------------------------------------------------------------------- */
+/* ---- Error messages, logging and global settings ------------------------------------------- */
 
-/* Text for a result. Never NULL; for a number above 0 that of strerror. */
+/* Describes a result code, using strerror for positive values. Never returns NULL. */
 ZOOAPI const char *zerror(int c);
 
-/* The log level, 0 for nothing; and the log stream (NULL: stderr). */
+/* These functions set the log level (0 disables logging) and the stream (NULL selects stderr). */
 ZOOAPI void zoo_set_debug_level(ZooLogLevel logLevel);
 ZOOAPI void zoo_set_log_stream(FILE *logStream);
 
-/* The log callback of a handle, which is used instead of the stream. */
+/* These functions get and set a handle's log callback, which is used instead of the stream. */
 ZOOAPI log_callback_fn zoo_get_log_callback(const zhandle_t *zh);
 ZOOAPI void zoo_set_log_callback(zhandle_t *zh, log_callback_fn callback);
 
-/* Other than 0: handles made from now on try their servers in the order of the list. */
+/* If yesOrNo is nonzero, new handles try their servers in the given order. */
 ZOOAPI void zoo_deterministic_conn_order(int yesOrNo);
 
 #ifdef THREADED
-/* ---- Calls that wait ----------------------------------------------------------------------- */
+/* ---- Blocking calls ------------------------------------------------------------------------ */
 
 /*
- * They return the result, and write to output arguments only on ZOK. path_buffer gets the path that
- * was created, cut to path_buffer_len - 1 bytes and a NUL. stat, strings and acl may be NULL.
- * strings is released with deallocate_String_vector, acl with deallocate_ACL_vector.
+ * These functions return the result code, and write to their output arguments only on success.
+ * path_buffer receives the created path, truncated to path_buffer_len - 1 bytes and terminated with
+ * a NUL. The stat, strings and acl outputs may be NULL. Free strings with deallocate_String_vector,
+ * and acl with deallocate_ACL_vector.
  */
 ZOOAPI int zoo_create(zhandle_t *zh, const char *path, const char *value, int valuelen,
                       const struct ACL_vector *acl, int mode, char *path_buffer,
@@ -514,8 +555,9 @@ ZOOAPI int zoo_exists(zhandle_t *zh, const char *path, int watch, struct Stat *s
 ZOOAPI int zoo_wexists(zhandle_t *zh, const char *path, watcher_fn watcher, void *watcherCtx,
                        struct Stat *stat);
 /*
- * *buffer_len is the size of buffer, and after ZOK how many bytes were put there, -1 for a znode
- * without data. Longer data is truncated: compare with stat->dataLength.
+ * Set *buffer_len to the size of buffer. On success, it receives the number of bytes written, or -1
+ * for null data. Data that does not fit is truncated, which you can detect by comparing the length
+ * with stat->dataLength.
  */
 ZOOAPI int zoo_get(zhandle_t *zh, const char *path, int watch, char *buffer, int *buffer_len,
                    struct Stat *stat);
@@ -544,7 +586,7 @@ ZOOAPI int zoo_get_acl(zhandle_t *zh, const char *path, struct ACL_vector *acl,
                        struct Stat *stat);
 ZOOAPI int zoo_set_acl(zhandle_t *zh, const char *path, int version,
                        const struct ACL_vector *acl);
-/* The first error of an operation, or ZOK; results is an array of count. */
+/* Returns ZOK, or the error of the first failed operation. results must have count elements. */
 ZOOAPI int zoo_multi(zhandle_t *zh, int count, const zoo_op_t *ops, zoo_op_result_t *results);
 ZOOAPI int zoo_remove_watches(zhandle_t *zh, const char *path, ZooWatcherType wtype,
                               watcher_fn watcher, void *watcherCtx, int local);

@@ -1,9 +1,9 @@
 /*
- * The records of the protocol as C structs, by the names of Apache's C client. Licence:
- * Apache-2.0.
+ * The protocol's records as C structs, named as in ZooKeeper's C client. License: Apache-2.0.
  *
- * Of the functions only deallocate_* and allocate_* can be linked, as with Apache's library.
- * Strings and vectors come from malloc: deallocate_* releases them, or free() piece by piece.
+ * As in ZooKeeper's library, only the deallocate_* and allocate_* functions are exported. Strings
+ * and vectors are allocated with malloc. Release them with deallocate_*, or call free() on each
+ * part.
  */
 #ifndef __ZOOKEEPER_JUTE__
 #define __ZOOKEEPER_JUTE__
@@ -14,15 +14,15 @@
 extern "C" {
 #endif
 
-/* The functions of every record. deallocate_ frees its members, not the record itself. */
+/* Declares a record's functions. deallocate_* frees the members, but not the record itself. */
 #define ZOO_JUTE_RECORD(name) \
     int serialize_##name(struct oarchive *out, const char *tag, struct name *v); \
     int deserialize_##name(struct iarchive *in, const char *tag, struct name *v); \
     void deallocate_##name(struct name *v);
 
 /*
- * A vector. allocate_ gives it len elements of zeros, deallocate_ releases them and what they hold
- * and sets data to NULL; both return 0.
+ * Declares a vector and its functions. allocate_* creates len zeroed elements. deallocate_* frees
+ * the elements and their contents, and sets data to NULL. Both functions return 0.
  */
 #define ZOO_JUTE_VECTOR(name, type) \
     struct name { \

@@ -1,4 +1,4 @@
-/* Log lines in the form of the library's own, for programs that use it. Licence: Apache-2.0. */
+/* Lets applications write log messages in the library's format. License: Apache-2.0. */
 #ifndef ZK_LOG_H_
 #define ZK_LOG_H_
 
@@ -8,10 +8,10 @@
 extern "C" {
 #endif
 
-/* The log level, 0 for nothing; zoo_set_debug_level changes it. */
+/* The current log level, or 0 if logging is disabled. Change it with zoo_set_debug_level. */
 extern ZOOAPI ZooLogLevel logLevel;
 
-/* Where the lines of a handle go: its callback, or NULL for the stream of the process. */
+/* The destinations for the LOG_* macros: a handle's callback, or the process-wide log stream. */
 #define LOGCALLBACK(_zh) zoo_get_log_callback(_zh)
 #define LOGSTREAM NULL
 
@@ -29,13 +29,13 @@ extern ZOOAPI ZooLogLevel logLevel;
         log_message(_cb, ZOO_LOG_LEVEL_DEBUG, __LINE__, __func__, __VA_ARGS__)
 
 /*
- * One line: to callback unless it is NULL, else to the stream of the process with time, process and
- * thread before it. format is printf's; lines are cut at 4 KiB.
+ * Formats a message like printf, and prefixes it with the time, process ID and thread ID. The line
+ * goes to callback, or to the log stream if callback is NULL. Messages are truncated at 4 KiB.
  */
 ZOOAPI void log_message(log_callback_fn callback, ZooLogLevel curLevel, int line,
                         const char *funcName, const char *format, ...);
 
-/* The stream that zoo_set_log_stream set, or stderr. */
+/* Returns the stream set by zoo_set_log_stream, or stderr by default. */
 FILE *zoo_get_log_stream(void);
 
 #ifdef __cplusplus

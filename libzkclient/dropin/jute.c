@@ -1,8 +1,8 @@
 /*
- * Memory of the public records: allocate_* and deallocate_*.
+ * Implements the allocate_* and deallocate_* functions for the public jute records.
  *
- * In C, so that programs and these functions are compiled with the same definition of the records,
- * that of the header. All memory comes from malloc.
+ * They are written in C so that they use the same record definitions as applications, which come
+ * from the header. All memory is allocated with malloc.
  */
 #include <stdlib.h>
 
@@ -24,7 +24,7 @@
         return 0; \
     }
 
-/* A record without memory of its own. */
+/* Defines the deallocator for a record that owns no memory. */
 #define PLAIN(name) \
     void deallocate_##name(struct name *v) { (void)v; }
 

@@ -1,9 +1,10 @@
 /*
- * The parts of the drop-in that Rust cannot express: a variadic function, the public data objects,
- * and whether this is the library with threads (ZKD_THREADED is 1) or the one without (0).
+ * Defines the parts of the drop-in library that cannot be written in Rust: a variadic function, the
+ * exported variables, and the threading mode. ZKD_THREADED is 1 in the multithreaded library and 0
+ * in the single-threaded library. All of the logic is in Rust.
  *
- * The data objects are copied into the executables of programs (COPY relocations), so their sizes
- * are part of the ABI. All logic is in Rust.
+ * Copy relocations move the exported variables into an application's executable, so their sizes are
+ * part of the ABI.
  */
 #define _GNU_SOURCE
 #include <endian.h>
@@ -29,7 +30,7 @@ INT(ZOO_CONNECTING_STATE, 1)
 INT(ZOO_ASSOCIATING_STATE, 2)
 INT(ZOO_CONNECTED_STATE, 3)
 INT(ZOO_READONLY_STATE, 5)
-/* In no header, but exported by Apache's library. */
+/* ZooKeeper's library exports this constant, although no header declares it. */
 extern const int ZOO_SSL_CONNECTING_STATE;
 INT(ZOO_SSL_CONNECTING_STATE, 7)
 INT(ZOO_NOTCONNECTED_STATE, 999)
@@ -56,7 +57,7 @@ struct ACL_vector ZOO_OPEN_ACL_UNSAFE = {1, open_acl};
 struct ACL_vector ZOO_READ_ACL_UNSAFE = {1, read_acl};
 struct ACL_vector ZOO_CREATOR_ALL_ACL = {1, creator_acl};
 
-/* The other side, in Rust. */
+/* These functions are implemented in Rust. */
 zhandle_t *zkd_init(int threaded, const char *host, watcher_fn fn, int recv_timeout,
                     const clientid_t *clientid, void *context, int flags,
                     log_callback_fn log_callback, const char *cert, const void *sasl_params);
@@ -76,7 +77,7 @@ zhandle_t *zookeeper_init2(const char *host, watcher_fn fn, int recv_timeout,
                     NULL, NULL);
 }
 
-/* The header shows these to programs that have the headers of OpenSSL and of Cyrus SASL. */
+/* The header declares these functions only if HAVE_OPENSSL_H or HAVE_CYRUS_SASL_H is defined. */
 zhandle_t *zookeeper_init_ssl(const char *host, const char *cert, watcher_fn fn, int recv_timeout,
                               const clientid_t *clientid, void *context, int flags);
 zhandle_t *zookeeper_init_sasl(const char *host, watcher_fn fn, int recv_timeout,
@@ -85,7 +86,7 @@ zhandle_t *zookeeper_init_sasl(const char *host, watcher_fn fn, int recv_timeout
 
 zhandle_t *zookeeper_init_ssl(const char *host, const char *cert, watcher_fn fn, int recv_timeout,
                               const clientid_t *clientid, void *context, int flags) {
-    /* Without a list of files the connection must not become one in plain text. */
+    /* Turn NULL into an empty file list, which is rejected. NULL itself would disable TLS. */
     return zkd_init(ZKD_THREADED, host, fn, recv_timeout, clientid, context, flags, NULL,
                     cert ? cert : "", NULL);
 }
@@ -119,7 +120,7 @@ int64_t zoo_htonll(int64_t v) {
     return (int64_t)htobe64((uint64_t)v);
 }
 
-/* The operation number follows the mode, as in zoo_create. */
+/* Initializes a create operation. The caller derives the opcode from the mode, like zoo_create. */
 static void create_op(zoo_op_t *op, int type, const char *path, const char *value, int valuelen,
                       const struct ACL_vector *acl, int mode, char *path_buffer,
                       int path_buffer_len) {
@@ -144,8 +145,10 @@ void zoo_create_op_init(zoo_op_t *op, const char *path, const char *value, int v
     create_op(op, type, path, value, valuelen, acl, mode, path_buffer, path_buffer_len);
 }
 
-/* In no header, but exported by Apache's library; zoo_multi answers such an op with
- * ZUNIMPLEMENTED. */
+/*
+ * ZooKeeper's library exports this function, although no header declares it. zoo_multi rejects the
+ * resulting operation with ZUNIMPLEMENTED.
+ */
 void zoo_create2_op_init(zoo_op_t *op, const char *path, const char *value, int valuelen,
                          const struct ACL_vector *acl, int mode, char *path_buffer,
                          int path_buffer_len);
@@ -181,7 +184,10 @@ void zoo_check_op_init(zoo_op_t *op, const char *path, int version) {
     op->check_op.version = version;
 }
 
-/* Locks of Apache's that leaked into its symbols, without a use from outside. */
+/*
+ * ZooKeeper's library accidentally exports these internal lock functions, which applications have
+ * no use for.
+ */
 int zoo_lock_auth(zhandle_t *zh);
 int zoo_unlock_auth(zhandle_t *zh);
 

@@ -1,4 +1,4 @@
-//! The C API as a static library: the code is in `zkclient::ffi`; `cargo xtask capi` links it.
+//! Builds `zkclient::ffi` as a static library, from which `cargo xtask capi` links the C library.
 #![forbid(unsafe_code)]
 
 pub use zkclient::ffi;

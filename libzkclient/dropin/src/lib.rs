@@ -1,6 +1,6 @@
-//! The drop-in for Apache's C client as a static library, from which `cargo xtask dropin` links
-//! `libzookeeper_mt.so.2` and `libzookeeper_st.so.2` together with `shim.c` and `jute.c`.
+//! Builds `zkclient::compat`, the replacement for ZooKeeper's C client, as a static library.
 //!
-//! Holds nothing of its own: the code is `zkclient::compat`.
+//! `cargo xtask dropin` links it with `shim.c` and `jute.c` to produce `libzookeeper_mt.so.2` and
+//! `libzookeeper_st.so.2`.
 
 pub use zkclient::compat;

@@ -1,60 +1,60 @@
-//! The types and constants of `include/zookeeper/`, in Rust.
+//! Rust definitions of the types and constants in `include/zookeeper/`.
 //!
-//! Sizes and offsets are the ABI; the tests compare them with Apache's header. C enums are integers
-//! here, because callers may pass any number.
+//! Sizes and offsets are part of the ABI, and the tests compare them with ZooKeeper's header. C
+//! enums are represented as integers, because callers can pass any value.
 
 use std::ffi::{c_char, c_int, c_void};
 
-/// `zhandle_t` as C sees it: opaque. The address is that of a `zoo::Zoo`.
+/// The opaque C type `zhandle_t`. A pointer to it actually points to a `zoo::Zoo`.
 #[repr(C)]
 pub struct ZHandle([u8; 0]);
 
-/// `watcher_fn`.
+/// A callback for watch events and session events (`watcher_fn`).
 pub type WatcherFn = extern "C" fn(*const ZHandle, c_int, c_int, *const c_char, *mut c_void);
-/// `log_callback_fn`.
+/// A callback for log messages (`log_callback_fn`).
 pub type LogFn = extern "C" fn(*const c_char);
-/// `void_completion_t`.
+/// A completion that receives only the result code (`void_completion_t`).
 pub type VoidFn = extern "C" fn(c_int, *const c_void);
-/// `stat_completion_t`.
+/// A completion that receives a stat (`stat_completion_t`).
 pub type StatFn = extern "C" fn(c_int, *const Stat, *const c_void);
-/// `data_completion_t`.
+/// A completion that receives a znode's data and stat (`data_completion_t`).
 pub type DataFn = extern "C" fn(c_int, *const c_char, c_int, *const Stat, *const c_void);
-/// `strings_completion_t`.
+/// A completion that receives a child list (`strings_completion_t`).
 pub type StringsFn = extern "C" fn(c_int, *const StringVector, *const c_void);
-/// `strings_stat_completion_t`.
+/// A completion that receives a child list and a stat (`strings_stat_completion_t`).
 pub type StringsStatFn = extern "C" fn(c_int, *const StringVector, *const Stat, *const c_void);
-/// `string_completion_t`.
+/// A completion that receives a path (`string_completion_t`).
 pub type StringFn = extern "C" fn(c_int, *const c_char, *const c_void);
-/// `string_stat_completion_t`.
+/// A completion that receives a path and a stat (`string_stat_completion_t`).
 pub type StringStatFn = extern "C" fn(c_int, *const c_char, *const Stat, *const c_void);
-/// `acl_completion_t`.
+/// A completion that receives an ACL and a stat (`acl_completion_t`).
 pub type AclFn = extern "C" fn(c_int, *mut AclVector, *mut Stat, *const c_void);
 
-/// `struct Stat`.
+/// A znode's metadata (`struct Stat`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stat {
-    /// Zxid of the creation.
+    /// The zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// Zxid of the last change of the data.
+    /// The zxid of the last change to the znode's data.
     pub mzxid: i64,
-    /// Wall clock of the creation, in ms since 1970.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub ctime: i64,
-    /// Wall clock of the last change of the data, in ms since 1970.
+    /// The time of the last change to the data, in milliseconds since the Unix epoch.
     pub mtime: i64,
-    /// Changes of the data.
+    /// The number of changes to the znode's data.
     pub version: i32,
-    /// Changes of the children.
+    /// The number of changes to the znode's child list.
     pub cversion: i32,
-    /// Changes of the ACL.
+    /// The number of changes to the znode's ACL.
     pub aversion: i32,
-    /// The session that owns an ephemeral znode.
+    /// The ID of the owning session, if the znode is ephemeral.
     pub ephemeral_owner: i64,
-    /// Bytes of data.
+    /// The size of the znode's data in bytes.
     pub data_length: i32,
-    /// Number of children.
+    /// The number of direct children.
     pub num_children: i32,
-    /// Zxid of the last change of the children.
+    /// The zxid of the last change to the znode's child list.
     pub pzxid: i64,
 }
 
@@ -76,137 +76,137 @@ impl From<zk_wire::Stat> for Stat {
     }
 }
 
-/// `struct String_vector`.
+/// An array of C strings (`struct String_vector`).
 #[repr(C)]
 #[derive(Debug)]
 pub struct StringVector {
-    /// Number of strings.
+    /// The number of strings in `data`.
     pub count: i32,
-    /// The strings, allocated by malloc.
+    /// The strings, allocated with `malloc`.
     pub data: *mut *mut c_char,
 }
 
-/// `struct Id`.
+/// The identity that an ACL entry applies to (`struct Id`).
 #[repr(C)]
 #[derive(Debug)]
 pub struct Id {
     /// The authentication scheme.
     pub scheme: *mut c_char,
-    /// The id within the scheme.
+    /// The identity, in the format that the scheme defines.
     pub id: *mut c_char,
 }
 
-/// `struct ACL`.
+/// An ACL entry (`struct ACL`).
 #[repr(C)]
 #[derive(Debug)]
 pub struct Acl {
-    /// What is allowed, as bits.
+    /// A bitwise OR of `ZOO_PERM_*` flags.
     pub perms: i32,
     /// The identity that has the permissions.
     pub id: Id,
 }
 
-/// `struct ACL_vector`.
+/// An array of ACL entries (`struct ACL_vector`).
 #[repr(C)]
 #[derive(Debug)]
 pub struct AclVector {
-    /// Number of entries.
+    /// The number of entries in `data`.
     pub count: i32,
-    /// The entries, allocated by malloc.
+    /// The entries, allocated with `malloc`.
     pub data: *mut Acl,
 }
 
-/// `clientid_t`.
+/// The credentials needed to resume a session (`clientid_t`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClientId {
-    /// The session; 0 before there is one.
+    /// The session ID, or 0 until a session is established.
     pub client_id: i64,
-    /// Its password.
+    /// The session password.
     pub passwd: [u8; 16],
 }
 
-/// The branch `create_op` of `zoo_op_t`, the largest one.
+/// The `create_op` member of the union in `zoo_op_t`, which determines the union's size.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct CreateOp {
-    /// The path.
+    /// The path of the znode to create.
     pub path: *const c_char,
-    /// The data.
+    /// The znode's initial data.
     pub data: *const c_char,
-    /// Bytes of data, -1 for none.
+    /// The size of `data` in bytes, or -1 for null data.
     pub datalen: c_int,
-    /// Where the created path goes.
+    /// The buffer that receives the path of the created znode.
     pub buf: *mut c_char,
-    /// Size of `buf`.
+    /// The size of `buf` in bytes.
     pub buflen: c_int,
-    /// The ACL.
+    /// The ACL of the new znode.
     pub acl: *const AclVector,
-    /// The mode.
+    /// The create mode, such as `ZOO_EPHEMERAL`.
     pub flags: c_int,
-    /// Time to live in ms.
+    /// The time to live in milliseconds.
     pub ttl: i64,
 }
 
-/// The branches `delete_op` and `check_op`.
+/// The `delete_op` and `check_op` members of the union in `zoo_op_t`.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct VersionOp {
-    /// The path.
+    /// The path of the znode to delete or check.
     pub path: *const c_char,
-    /// The version, -1 for any.
+    /// The expected version, or -1 to match any version.
     pub version: c_int,
 }
 
-/// The branch `set_op`.
+/// The `set_op` member of the union in `zoo_op_t`.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct SetOp {
-    /// The path.
+    /// The path of the znode to update.
     pub path: *const c_char,
-    /// The data.
+    /// The znode's new data.
     pub data: *const c_char,
-    /// Bytes of data, -1 for none.
+    /// The size of `data` in bytes, or -1 for null data.
     pub datalen: c_int,
-    /// The version, -1 for any.
+    /// The expected version, or -1 to match any version.
     pub version: c_int,
-    /// Where the stat goes.
+    /// An optional output that receives the znode's new stat.
     pub stat: *mut Stat,
 }
 
-/// The branches.
+/// The union in `zoo_op_t` that holds an operation's arguments.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub union OpBranch {
-    /// For types 1, 15, 19 and 21.
+    /// The arguments of a create operation (opcodes 1, 15, 19 and 21).
     pub create: CreateOp,
-    /// For types 2 and 13.
+    /// The arguments of a delete or check operation (opcodes 2 and 13).
     pub version: VersionOp,
-    /// For type 5.
+    /// The arguments of a `setData` operation (opcode 5).
     pub set: SetOp,
 }
 
-/// `zoo_op_t`.
+/// One operation in a multi (`zoo_op_t`).
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ZooOp {
-    /// Which branch.
+    /// The opcode, which determines the active member of `branch`.
     pub kind: c_int,
-    /// Its arguments.
+    /// The operation's arguments.
     pub branch: OpBranch,
 }
 
-/// `zoo_op_result_t`.
+/// The result of one operation in a multi (`zoo_op_result_t`).
 #[repr(C)]
 #[derive(Debug)]
 pub struct ZooOpResult {
-    /// The operation's result.
+    /// The operation's result code.
     pub err: c_int,
-    /// The buffer of a create.
+    /// The buffer that holds the new path after a create operation.
     pub value: *mut c_char,
-    /// Its size.
+    /// The size of the `value` buffer in bytes.
     pub valuelen: c_int,
-    /// The stat of a set.
+    /// The znode's new stat after a `setData` operation.
     pub stat: *mut Stat,
 }
 
@@ -221,67 +221,67 @@ const _: () = {
 pub mod rc {
     use std::ffi::c_int;
 
-    /// `ZOK`.
+    /// The call succeeded (`ZOK`).
     pub const OK: c_int = 0;
-    /// `ZSYSTEMERROR`.
+    /// A system call failed, or the library panicked (`ZSYSTEMERROR`).
     pub const SYSTEM_ERROR: c_int = -1;
-    /// `ZRUNTIMEINCONSISTENCY`.
+    /// A reply was out of order, or an operation in a multi was skipped (`ZRUNTIMEINCONSISTENCY`).
     pub const RUNTIME_INCONSISTENCY: c_int = -2;
-    /// `ZCONNECTIONLOSS`.
+    /// The connection was lost before the reply arrived (`ZCONNECTIONLOSS`).
     pub const CONNECTION_LOSS: c_int = -4;
-    /// `ZMARSHALLINGERROR`.
+    /// A request could not be queued, or a reply could not be decoded (`ZMARSHALLINGERROR`).
     pub const MARSHALLING_ERROR: c_int = -5;
-    /// `ZUNIMPLEMENTED`.
+    /// The operation is not supported (`ZUNIMPLEMENTED`).
     pub const UNIMPLEMENTED: c_int = -6;
-    /// `ZOPERATIONTIMEOUT`.
+    /// The server did not respond in time (`ZOPERATIONTIMEOUT`).
     pub const OPERATION_TIMEOUT: c_int = -7;
-    /// `ZBADARGUMENTS`.
+    /// An argument is invalid (`ZBADARGUMENTS`).
     pub const BAD_ARGUMENTS: c_int = -8;
-    /// `ZINVALIDSTATE`.
+    /// The handle can no longer be used (`ZINVALIDSTATE`).
     pub const INVALID_STATE: c_int = -9;
-    /// `ZNONODE`.
+    /// The znode does not exist (`ZNONODE`).
     pub const NO_NODE: c_int = -101;
-    /// `ZSESSIONEXPIRED`.
+    /// The session has expired (`ZSESSIONEXPIRED`).
     pub const SESSION_EXPIRED: c_int = -112;
-    /// `ZAUTHFAILED`.
+    /// The server rejected the client's credentials (`ZAUTHFAILED`).
     pub const AUTH_FAILED: c_int = -115;
-    /// `ZCLOSING`.
+    /// The handle was closed before the reply arrived (`ZCLOSING`).
     pub const CLOSING: c_int = -116;
-    /// `ZNOTHING`.
+    /// `zookeeper_process` had nothing to do (`ZNOTHING`).
     pub const NOTHING: c_int = -117;
-    /// `ZNOWATCHER`.
+    /// The watch does not exist (`ZNOWATCHER`).
     pub const NO_WATCHER: c_int = -121;
 }
 
-/// States of a handle.
+/// The connection states that `zoo_state` returns.
 pub mod state {
     use std::ffi::c_int;
 
-    /// The session has expired. Final.
+    /// The session has expired. This state is final.
     pub const EXPIRED: c_int = -112;
-    /// An identity was refused. Final.
+    /// The server rejected the client's credentials. This state is final.
     pub const AUTH_FAILED: c_int = -113;
-    /// Between two connections.
+    /// The client is waiting before its next connection attempt.
     pub const DISCONNECTED: c_int = 0;
-    /// A connection is being made; watchers also get this state when one is lost.
+    /// The client is connecting. Watchers also receive this state when a connection is lost.
     pub const CONNECTING: c_int = 1;
-    /// The handshake is under way.
+    /// The session handshake is in progress.
     pub const ASSOCIATING: c_int = 2;
-    /// Connected.
+    /// The session is established.
     pub const CONNECTED: c_int = 3;
-    /// Connected to a read-only server.
+    /// The session is established on a read-only server.
     pub const READ_ONLY: c_int = 5;
-    /// Before the first connection.
+    /// The client has not tried to connect yet.
     pub const NOT_CONNECTED: c_int = 999;
 }
 
-/// `ZOO_SESSION_EVENT`.
+/// The event type for changes in the session state (`ZOO_SESSION_EVENT`).
 pub const SESSION_EVENT: c_int = -1;
-/// `ZOO_READONLY`, a flag of `zookeeper_init`.
+/// The `zookeeper_init` flag that allows read-only servers (`ZOO_READONLY`).
 pub const FLAG_READ_ONLY: c_int = 1;
-/// `ZOO_NO_LOG_CLIENTENV`, a flag of `zookeeper_init`.
+/// The `zookeeper_init` flag that keeps the environment out of the log (`ZOO_NO_LOG_CLIENTENV`).
 pub const FLAG_NO_LOG_CLIENTENV: c_int = 2;
-/// `ZOOKEEPER_WRITE`.
+/// The event flag for a writable descriptor (`ZOOKEEPER_WRITE`).
 pub const INTEREST_WRITE: c_int = 1;
-/// `ZOOKEEPER_READ`.
+/// The event flag for a readable descriptor (`ZOOKEEPER_READ`).
 pub const INTEREST_READ: c_int = 2;

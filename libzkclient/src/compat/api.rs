@@ -1,4 +1,4 @@
-//! The functions of `zookeeper.h` about handles, servers, identities and the log.
+//! The functions in `zookeeper.h` that manage handles, server lists, authentication and logging.
 
 use std::cell::RefCell;
 use std::ffi::{CString, c_char, c_int, c_uint, c_void};
@@ -14,19 +14,19 @@ use super::secure::{self, Callback, Parameters, PasswordSource};
 use super::zoo::{self, Zoo};
 use super::{errors, log, memory};
 
-/// Returns the handle if it is usable in this process, or else the error code.
+/// Returns the handle that `zh` points to. Fails if it is NULL or was inherited through a fork.
 pub fn alive(zh: *const Zoo) -> Result<Arc<Zoo>, c_int> {
     let zoo = Zoo::enter(zh).ok_or(rc::BAD_ARGUMENTS)?;
     if zoo.is_foreign() { Err(rc::INVALID_STATE) } else { Ok(zoo) }
 }
 
-/// Flattens a result into its code.
+/// Returns the result code from either variant of `result`.
 pub fn code(result: Result<c_int, c_int>) -> c_int {
     result.unwrap_or_else(|rc| rc)
 }
 
 export! {
-    /// `zookeeper_init` and its variants, for a library with or without threads.
+    /// Implements `zookeeper_init` and its variants, which are defined in `shim.c`.
     fn zkd_init(
         threaded: c_int,
         host: *const c_char,
@@ -60,7 +60,7 @@ export! {
         }
     }
 
-    /// Callbacks with a password from a file or from the terminal.
+    /// Creates SASL callbacks that read the password from a file, or prompt for it on the terminal.
     fn zoo_sasl_make_basic_callbacks(
         user: *const c_char,
         realm: *const c_char,
@@ -70,8 +70,7 @@ export! {
         secure::make_callbacks(user, realm, password)
     }
 
-    /// Like the above, with a function of the program that derives the password from the file's
-    /// content.
+    /// Creates SASL callbacks that let the application derive the password from a file's contents.
     fn zoo_sasl_make_password_callbacks(
         user: *const c_char,
         realm: *const c_char,
@@ -86,44 +85,45 @@ export! {
         Zoo::close(zh)
     }
 
-    /// The state.
+    /// Returns the connection state, or 0 if the handle is unusable.
     fn zoo_state(zh: *const Zoo) -> c_int [0] {
         alive(zh).map_or(0, |zoo| zoo.state())
     }
 
-    /// Whether the handle can only be closed.
+    /// Returns `ZINVALIDSTATE` if the handle has failed permanently and must be closed.
     fn is_unrecoverable(zh: *const Zoo) -> c_int [rc::INVALID_STATE] {
         code(alive(zh).map(|zoo| if zoo.state() < 0 { rc::INVALID_STATE } else { rc::OK }))
     }
 
-    /// The id and password for resuming the session.
+    /// Returns the ID and password that are needed to resume the session.
     fn zoo_client_id(zh: *const Zoo) -> *const ClientId [std::ptr::null()] {
         Zoo::enter(zh).map_or(std::ptr::null(), |zoo| zoo.client_id())
     }
 
-    /// The session timeout in ms.
+    /// Returns the session timeout in milliseconds.
     fn zoo_recv_timeout(zh: *const Zoo) -> c_int [rc::SYSTEM_ERROR] {
         code(alive(zh).map(|zoo| zoo.core().with(|session| session.timeout_ms())))
     }
 
-    /// The context that is passed to watchers.
+    /// Returns the context that is passed to the default watcher.
     fn zoo_get_context(zh: *const Zoo) -> *const c_void [std::ptr::null()] {
         Zoo::enter(zh).map_or(std::ptr::null(), |zoo| zoo.context().cast_const())
     }
 
-    /// Sets the context that is passed to watchers.
+    /// Sets the context that is passed to the default watcher.
     fn zoo_set_context(zh: *const Zoo, context: *mut c_void) -> () [()] {
         if let Some(zoo) = Zoo::enter(zh) {
             zoo.set_context(context);
         }
     }
 
-    /// Sets the default watcher; returns the old one.
+    /// Replaces the default watcher and returns the previous one.
     fn zoo_set_watcher(zh: *const Zoo, watcher: Option<WatcherFn>) -> Option<WatcherFn> [None] {
         Zoo::enter(zh).map(|zoo| zoo.set_watcher(watcher.unwrap_or(zoo::nobody)))
     }
 
-    /// The address of the server, once connected.
+    /// Writes the server's address to `out`. Returns NULL if the client is not connected or the
+    /// buffer is too small.
     fn zookeeper_get_connected_host(
         zh: *const Zoo,
         out: *mut libc::sockaddr,
@@ -140,7 +140,7 @@ export! {
         }
     }
 
-    /// Replaces the list of servers.
+    /// Replaces the server list with a comma-separated list of `host:port` pairs.
     fn zoo_set_servers(zh: *const Zoo, hosts: *const c_char) -> c_int [rc::SYSTEM_ERROR] {
         code(alive(zh).map(|zoo| match memory::text(hosts) {
             Some(hosts) => zoo.set_servers(hosts),
@@ -148,8 +148,10 @@ export! {
         }))
     }
 
-    /// Limits how often names are looked up. This library looks them up only after a lost
-    /// connection, so it only checks the arguments.
+    /// Validates its arguments, but has no other effect.
+    ///
+    /// In ZooKeeper's client, this function limits how often hostnames are resolved. This library
+    /// only resolves them again after losing a connection.
     fn zoo_set_servers_resolution_delay(zh: *const Zoo, delay_ms: c_int) -> c_int
         [rc::SYSTEM_ERROR]
     {
@@ -160,14 +162,15 @@ export! {
         }
     }
 
-    /// The next connection goes one server further.
+    /// Makes the next connection attempt skip one server in the list.
     fn zoo_cycle_next_server(zh: *const Zoo) -> () [()] {
         if let Ok(zoo) = alive(zh) {
             zoo.core().change(|_, session| session.skip_server());
         }
     }
 
-    /// The server in use.
+    /// Returns the current server's address, which is valid until this thread's next call to this
+    /// function.
     fn zoo_get_current_server(zh: *const Zoo) -> *const c_char [std::ptr::null()] {
         thread_local! {
             static ADDRESS_BUFFER: RefCell<CString> = RefCell::default();
@@ -180,12 +183,12 @@ export! {
         })
     }
 
-    /// Whether handles try their servers in the order of the list.
+    /// Sets whether new handles try their servers in the given order instead of in random order.
     fn zoo_deterministic_conn_order(enabled: c_int) -> () [()] {
         IN_ORDER.store(enabled != 0, Ordering::Relaxed);
     }
 
-    /// Adds an identity.
+    /// Adds credentials to the session.
     fn zoo_add_auth(
         zh: *const Zoo,
         scheme: *const c_char,
@@ -209,7 +212,8 @@ export! {
         if added.is_ok() { rc::OK } else { rc::INVALID_STATE }
     }
 
-    /// What to wait for, in a library without threads.
+    /// Reports the descriptor, events and timeout that the application's event loop should wait
+    /// for. Only the single-threaded library provides this function.
     fn zookeeper_interest(
         zh: *const Zoo,
         fd: *mut c_int,
@@ -237,7 +241,7 @@ export! {
         if result == rc::NOTHING { rc::OK } else { result }
     }
 
-    /// Does the pending work, in a library without threads.
+    /// Performs pending I/O and runs callbacks in the single-threaded library.
     fn zookeeper_process(zh: *const Zoo, events: c_int) -> c_int [rc::SYSTEM_ERROR] {
         let result = alive(zh).map(|zoo| zoo.turn().map_or(rc::INVALID_STATE, |turn| turn.2));
         match code(result) {
@@ -246,39 +250,39 @@ export! {
         }
     }
 
-    /// The text of a result.
+    /// Returns the description of a result code.
     fn zerror(number: c_int) -> *const c_char [c"".as_ptr()] {
         errors::zerror(number)
     }
 
-    /// Sets the log level.
+    /// Sets the process-wide log level.
     fn zoo_set_debug_level(level: c_uint) -> () [()] {
         log::set_level(level);
     }
 
-    /// Sets the log stream of the process.
+    /// Sets the process-wide log stream.
     fn zoo_set_log_stream(stream: *mut libc::FILE) -> () [()] {
         log::set_stream(stream);
     }
 
-    /// Where the log of the process goes.
+    /// Returns the process-wide log stream, which defaults to stderr.
     fn zoo_get_log_stream() -> *mut libc::FILE [null_mut()] {
         log::stream()
     }
 
-    /// Where the log of a handle goes.
+    /// Returns the handle's log callback, if it has one.
     fn zoo_get_log_callback(zh: *const Zoo) -> Option<LogFn> [None] {
         Zoo::enter(zh).and_then(|zoo| zoo.log())
     }
 
-    /// Sets where the log of a handle goes.
+    /// Sets a callback that receives the handle's log messages instead of the log stream.
     fn zoo_set_log_callback(zh: *const Zoo, callback: Option<LogFn>) -> () [()] {
         if let Some(zoo) = Zoo::enter(zh) {
             zoo.set_log(callback);
         }
     }
 
-    /// Logs a line of the program in the library's format.
+    /// Logs a message from the application in the library's format.
     fn zkd_log(
         threaded: c_int,
         callback: Option<LogFn>,
@@ -294,7 +298,8 @@ export! {
     }
 }
 
-/// Writes an address as the system's functions do. Returns false if the buffer is too small.
+/// Writes `address` as a `sockaddr`, along with its length. Returns false if the buffer is too
+/// small.
 fn write_address(
     address: SocketAddr,
     out: *mut libc::sockaddr,

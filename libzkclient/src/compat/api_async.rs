@@ -1,4 +1,4 @@
-//! The functions of `zookeeper.h` that answer with a completion.
+//! The asynchronous functions in `zookeeper.h`, which pass their result to a completion callback.
 //!
 //! The return code only reports whether the request was accepted. If it was, the completion is
 //! called exactly once.
@@ -14,7 +14,7 @@ use super::request::{self, Create, Made, Removal, default_watcher, watcher};
 use super::zoo::Zoo;
 use crate::session::WatchWish;
 
-/// Sends the request that `make` builds. A NULL completion is an error.
+/// Builds and sends an asynchronous request. Returns `ZBADARGUMENTS` if `completion` is NULL.
 fn call<F>(
     zh: *const Zoo,
     completion: Option<F>,
@@ -29,7 +29,7 @@ fn call<F>(
 }
 
 export! {
-    /// Creates a znode.
+    /// Creates a znode, and passes its path to the completion.
     fn zoo_acreate(
         zh: *const Zoo,
         path: *const c_char,
@@ -45,7 +45,7 @@ export! {
         call(zh, completion, data, Shape::String, |zoo| request::create(zoo, &create))
     }
 
-    /// Creates a znode, with a time to live.
+    /// Creates a znode with a time to live, and passes its path to the completion.
     fn zoo_acreate_ttl(
         zh: *const Zoo,
         path: *const c_char,
@@ -62,7 +62,7 @@ export! {
         call(zh, completion, data, Shape::String, |zoo| request::create(zoo, &create))
     }
 
-    /// Creates a znode; the completion gets its stat.
+    /// Creates a znode, and passes its path and stat to the completion.
     fn zoo_acreate2(
         zh: *const Zoo,
         path: *const c_char,
@@ -78,7 +78,7 @@ export! {
         call(zh, completion, data, Shape::StringStat, |zoo| request::create(zoo, &create))
     }
 
-    /// Creates a znode, with a time to live; the completion gets its stat.
+    /// Creates a znode with a time to live, and passes its path and stat to the completion.
     fn zoo_acreate2_ttl(
         zh: *const Zoo,
         path: *const c_char,
@@ -122,7 +122,7 @@ export! {
         })
     }
 
-    /// Checks whether a znode exists; sets a watch.
+    /// Checks whether a znode exists, and sets a watch with a custom watcher.
     fn zoo_awexists(
         zh: *const Zoo,
         path: *const c_char,
@@ -137,7 +137,7 @@ export! {
         })
     }
 
-    /// Reads data.
+    /// Reads a znode's data and stat.
     fn zoo_aget(
         zh: *const Zoo,
         path: *const c_char,
@@ -151,7 +151,7 @@ export! {
         })
     }
 
-    /// Reads data; sets a watch.
+    /// Reads a znode's data and stat, and sets a watch with a custom watcher.
     fn zoo_awget(
         zh: *const Zoo,
         path: *const c_char,
@@ -166,7 +166,7 @@ export! {
         })
     }
 
-    /// Lists children.
+    /// Lists a znode's children.
     fn zoo_aget_children(
         zh: *const Zoo,
         path: *const c_char,
@@ -180,7 +180,7 @@ export! {
         })
     }
 
-    /// Lists children; sets a watch.
+    /// Lists a znode's children, and sets a watch with a custom watcher.
     fn zoo_awget_children(
         zh: *const Zoo,
         path: *const c_char,
@@ -195,7 +195,7 @@ export! {
         })
     }
 
-    /// Lists children, with the stat of their parent.
+    /// Reads a znode's child list and stat.
     fn zoo_aget_children2(
         zh: *const Zoo,
         path: *const c_char,
@@ -209,7 +209,7 @@ export! {
         })
     }
 
-    /// Lists children, with the stat of their parent; sets a watch.
+    /// Reads a znode's child list and stat, and sets a watch with a custom watcher.
     fn zoo_awget_children2(
         zh: *const Zoo,
         path: *const c_char,
@@ -224,7 +224,7 @@ export! {
         })
     }
 
-    /// Reads the configuration of the ensemble.
+    /// Reads the ensemble's configuration.
     fn zoo_agetconfig(
         zh: *const Zoo,
         watch: c_int,
@@ -234,7 +234,7 @@ export! {
         call(zh, completion, data, Shape::Data, |zoo| request::config(default_watcher(zoo, watch)))
     }
 
-    /// Reads the configuration of the ensemble; sets a watch.
+    /// Reads the ensemble's configuration, and sets a watch with a custom watcher.
     fn zoo_awgetconfig(
         zh: *const Zoo,
         function: Option<WatcherFn>,
@@ -245,7 +245,7 @@ export! {
         call(zh, completion, data, Shape::Data, |_| request::config(watcher(function, context)))
     }
 
-    /// Changes the ensemble.
+    /// Changes the ensemble's membership.
     fn zoo_areconfig(
         zh: *const Zoo,
         joining: *const c_char,
@@ -260,7 +260,7 @@ export! {
         })
     }
 
-    /// Writes data.
+    /// Sets a znode's data.
     fn zoo_aset(
         zh: *const Zoo,
         path: *const c_char,
@@ -275,7 +275,7 @@ export! {
         })
     }
 
-    /// Brings the server up to date.
+    /// Makes the connected server catch up with the leader.
     fn zoo_async(
         zh: *const Zoo,
         path: *const c_char,
@@ -285,7 +285,7 @@ export! {
         call(zh, completion, data, Shape::String, |zoo| request::of_path(zoo, Op::SYNC, path))
     }
 
-    /// Reads an ACL.
+    /// Reads a znode's ACL and stat.
     fn zoo_aget_acl(
         zh: *const Zoo,
         path: *const c_char,
@@ -295,7 +295,7 @@ export! {
         call(zh, completion, data, Shape::Acl, |zoo| request::of_path(zoo, Op::GET_ACL, path))
     }
 
-    /// Writes an ACL.
+    /// Replaces a znode's ACL.
     fn zoo_aset_acl(
         zh: *const Zoo,
         path: *const c_char,
@@ -309,7 +309,7 @@ export! {
         })
     }
 
-    /// Runs all operations or none.
+    /// Executes several operations atomically.
     fn zoo_amulti(
         zh: *const Zoo,
         count: c_int,
@@ -325,7 +325,10 @@ export! {
         }))
     }
 
-    /// Removes a watch. The header's `void_completion_t *` is the function itself.
+    /// Removes one watcher from a path.
+    ///
+    /// The header declares `completion` as `void_completion_t *`, but callers pass the function
+    /// itself.
     fn zoo_aremove_watches(
         zh: *const Zoo,
         path: *const c_char,
@@ -341,7 +344,10 @@ export! {
         remove(zh, &removal, completion, data)
     }
 
-    /// Removes all watches of a path. The header's `void_completion_t *` is the function itself.
+    /// Removes all watchers from a path.
+    ///
+    /// The header declares `completion` as `void_completion_t *`, but callers pass the function
+    /// itself.
     fn zoo_aremove_all_watches(
         zh: *const Zoo,
         path: *const c_char,

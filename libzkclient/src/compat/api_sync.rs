@@ -1,4 +1,4 @@
-//! The functions of `zookeeper.h` that wait for the answer; in the library with threads only.
+//! The blocking functions in `zookeeper.h`, which only the multithreaded library provides.
 //!
 //! Output arguments are written only if the result is `ZOK`.
 
@@ -14,7 +14,7 @@ use super::zoo::Zoo;
 use super::{memory, multi, paths};
 use crate::session::WatchWish;
 
-/// Sends the request that `make` builds, waits, and passes the reply's record to `take`.
+/// Builds and sends a request, waits for the reply, and passes its body to `read_reply`.
 fn wait(
     zh: *const Zoo,
     build_request: impl FnOnce(&Zoo) -> Made,
@@ -45,7 +45,7 @@ fn create(zh: *const Zoo, create: &Create, buffer: (*mut c_char, c_int), stat: *
     )
 }
 
-/// Copies data and stat to the caller's buffers.
+/// Copies a znode's data and stat to the caller's buffers, truncating data that does not fit.
 fn copy_data(
     reader: &mut Reader<'_>,
     buffer: *mut c_char,
@@ -105,7 +105,7 @@ fn remove(zh: *const Zoo, removal: &Removal) -> c_int {
 }
 
 export! {
-    /// Creates a znode.
+    /// Creates a znode, and writes its path to `buffer`.
     fn zoo_create(
         zh: *const Zoo,
         path: *const c_char,
@@ -121,7 +121,7 @@ export! {
         create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
-    /// Creates a znode, with a time to live.
+    /// Creates a znode with a time to live, and writes its path to `buffer`.
     fn zoo_create_ttl(
         zh: *const Zoo,
         path: *const c_char,
@@ -138,7 +138,7 @@ export! {
         create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
-    /// Creates a znode; returns its stat.
+    /// Creates a znode, and retrieves its path and stat.
     fn zoo_create2(
         zh: *const Zoo,
         path: *const c_char,
@@ -155,7 +155,7 @@ export! {
         create(zh, &args, (buffer, size), stat)
     }
 
-    /// Creates a znode, with a time to live; returns its stat.
+    /// Creates a znode with a time to live, and retrieves its path and stat.
     fn zoo_create2_ttl(
         zh: *const Zoo,
         path: *const c_char,
@@ -202,7 +202,7 @@ export! {
         )
     }
 
-    /// Reads data.
+    /// Reads a znode's data and stat.
     fn zoo_get(
         zh: *const Zoo,
         path: *const c_char,
@@ -217,7 +217,7 @@ export! {
         })
     }
 
-    /// Reads the configuration of the ensemble.
+    /// Reads the ensemble's configuration.
     fn zoo_getconfig(
         zh: *const Zoo,
         watch: c_int,
@@ -228,7 +228,7 @@ export! {
         get(zh, buffer, length, stat, |zoo| request::config(default_watcher(zoo, watch)))
     }
 
-    /// Lists children.
+    /// Lists a znode's children.
     fn zoo_get_children(
         zh: *const Zoo,
         path: *const c_char,
@@ -241,7 +241,7 @@ export! {
         })
     }
 
-    /// Lists children, with the stat of their parent.
+    /// Reads a znode's child list and stat.
     fn zoo_get_children2(
         zh: *const Zoo,
         path: *const c_char,
@@ -255,7 +255,7 @@ export! {
         })
     }
 
-    /// Checks whether a znode exists; sets a watch.
+    /// Checks whether a znode exists, and sets a watch with a custom watcher.
     fn zoo_wexists(
         zh: *const Zoo,
         path: *const c_char,
@@ -276,7 +276,7 @@ export! {
         )
     }
 
-    /// Reads data; sets a watch.
+    /// Reads a znode's data and stat, and sets a watch with a custom watcher.
     fn zoo_wget(
         zh: *const Zoo,
         path: *const c_char,
@@ -292,7 +292,7 @@ export! {
         })
     }
 
-    /// Reads the configuration of the ensemble; sets a watch.
+    /// Reads the ensemble's configuration, and sets a watch with a custom watcher.
     fn zoo_wgetconfig(
         zh: *const Zoo,
         function: Option<WatcherFn>,
@@ -304,7 +304,7 @@ export! {
         get(zh, buffer, length, stat, |_| request::config(watcher(function, context)))
     }
 
-    /// Lists children; sets a watch.
+    /// Lists a znode's children, and sets a watch with a custom watcher.
     fn zoo_wget_children(
         zh: *const Zoo,
         path: *const c_char,
@@ -318,7 +318,7 @@ export! {
         })
     }
 
-    /// Lists children, with the stat of their parent; sets a watch.
+    /// Reads a znode's child list and stat, and sets a watch with a custom watcher.
     fn zoo_wget_children2(
         zh: *const Zoo,
         path: *const c_char,
@@ -333,7 +333,7 @@ export! {
         })
     }
 
-    /// Changes the ensemble; returns its new configuration.
+    /// Changes the ensemble's membership, and writes the new configuration to `buffer`.
     fn zoo_reconfig(
         zh: *const Zoo,
         joining: *const c_char,
@@ -349,7 +349,7 @@ export! {
         })
     }
 
-    /// Writes data.
+    /// Sets a znode's data.
     fn zoo_set(
         zh: *const Zoo,
         path: *const c_char,
@@ -360,7 +360,7 @@ export! {
         wait(zh, |zoo| request::set(zoo, path, (value, length), version), ignore_reply)
     }
 
-    /// Writes data; returns the stat.
+    /// Sets a znode's data, and retrieves its new stat.
     fn zoo_set2(
         zh: *const Zoo,
         path: *const c_char,
@@ -379,7 +379,7 @@ export! {
         )
     }
 
-    /// Reads an ACL.
+    /// Reads a znode's ACL and stat.
     fn zoo_get_acl(
         zh: *const Zoo,
         path: *const c_char,
@@ -406,7 +406,7 @@ export! {
         )
     }
 
-    /// Writes an ACL.
+    /// Replaces a znode's ACL.
     fn zoo_set_acl(
         zh: *const Zoo,
         path: *const c_char,
@@ -416,7 +416,7 @@ export! {
         wait(zh, |zoo| request::set_acl(zoo, path, version, acl), ignore_reply)
     }
 
-    /// Runs all operations or none.
+    /// Executes several operations atomically.
     fn zoo_multi(
         zh: *const Zoo,
         count: c_int,
@@ -430,7 +430,7 @@ export! {
         }))
     }
 
-    /// Removes a watch.
+    /// Removes one watcher from a path.
     fn zoo_remove_watches(
         zh: *const Zoo,
         path: *const c_char,
@@ -443,7 +443,7 @@ export! {
         remove(zh, &Removal { path, kind, watcher, all: false, local: local != 0 })
     }
 
-    /// Removes all watches of a path.
+    /// Removes all watchers from a path.
     fn zoo_remove_all_watches(
         zh: *const Zoo,
         path: *const c_char,

@@ -1,8 +1,8 @@
-//! The completion of a request: how its caller gets the result, and which watches it removes.
+//! Delivers replies and watch events to the application.
 //!
-//! A blocking caller gets the result in a [`Slot`], from the thread that reads the socket. A
-//! completion becomes a [`Job`] and is called by [`deliver`], on the callback thread or in the
-//! caller's own loop.
+//! The I/O thread passes a reply to a blocking caller through a [`ReplySlot`]. For an asynchronous
+//! call, it queues a [`CallbackJob`], which [`deliver`] runs on the callback thread or in the
+//! application's event loop.
 
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::hash::{Hash, Hasher};
@@ -17,7 +17,7 @@ use super::multi::{self, Multi};
 use super::paths;
 use crate::runtime::sync::{Condvar, Mutex};
 
-/// Where a waiting caller finds its answer.
+/// A slot through which the I/O thread passes a reply to a blocked caller.
 #[derive(Debug, Default)]
 pub struct Slot {
     reply: Mutex<Option<(c_int, Vec<u8>)>>,
@@ -25,14 +25,14 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// Stores the answer: the result code and the record.
+    /// Stores a reply's result code and body, and wakes the caller.
     pub fn set(&self, rc: c_int, body: &[u8]) {
         let mut reply = self.reply.lock().unwrap_or_else(PoisonError::into_inner);
         *reply = Some((rc, body.to_vec()));
         self.ready.notify_one();
     }
 
-    /// Waits for the answer and takes it.
+    /// Blocks until a reply arrives, and removes it from the slot.
     pub fn wait(&self) -> (c_int, Vec<u8>) {
         let mut reply = self.reply.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
@@ -44,80 +44,67 @@ impl Slot {
     }
 }
 
-/// A completion and the shape of its result.
+/// A completion callback, tagged with its C signature.
 #[derive(Debug)]
 pub enum Shape {
-    /// The result only.
     Void(VoidFn),
-    /// A stat.
     Stat(StatFn),
-    /// Data and a stat.
     Data(DataFn),
-    /// Strings.
     Strings(StringsFn),
-    /// Strings and a stat.
     StringsStat(StringsStatFn),
-    /// A path.
     String(StringFn),
-    /// A path and a stat.
     StringStat(StringStatFn),
-    /// An ACL and a stat.
     Acl(AclFn),
-    /// The results of a multi.
+    /// The callback of a multi, along with the buffers that receive the individual results.
     Multi(VoidFn, Multi),
 }
 
-/// A completion with the pointer that it is given.
+/// A completion callback and the user data to pass to it.
 #[derive(Debug)]
 pub struct Call {
-    /// The function to call.
     pub shape: Shape,
-    /// The program's user data.
     pub data: *const c_void,
 }
 
-// SAFETY: the program owns the pointer; the library only passes it back, on the callback thread.
+// SAFETY: the application owns the pointer. The library only passes it back, on the callback
+// thread.
 unsafe impl Send for Call {}
 
-/// How a caller gets its result.
+/// The way in which a result reaches the caller, which either blocks or provides a callback.
 #[derive(Debug)]
 pub enum Completion {
-    /// The caller blocks.
     Sync(Arc<Slot>),
-    /// The caller's completion is called.
     Call(Call),
 }
 
-/// Watches that a successful reply removes.
+/// A selection of watches to remove from the client.
 #[derive(Debug)]
 pub struct Unwatch {
-    /// `ZooWatcherType`.
+    /// The kind of watch, as a `ZooWatcherType` value.
     pub kind: c_int,
-    /// The server's path.
+    /// The watched path, including the chroot.
     pub path: String,
-    /// The watcher to remove; `None` for all.
+    /// The watcher to remove, or `None` to remove all watchers.
     pub watcher: Option<Watcher>,
 }
 
-/// What to do when a request completes.
+/// The actions to take when a request completes.
 #[derive(Debug)]
 pub struct Done {
-    /// How the caller gets its result.
     pub completion: Completion,
     /// The watches to remove on success.
     pub unwatch: Option<Box<Unwatch>>,
 }
 
-/// A function with its context. The same function with the same context is the same watcher.
+/// A watcher callback and its context. Two watchers are equal if both pointers are equal.
 #[derive(Clone, Copy, Debug)]
 pub struct Watcher {
-    /// The callback.
     pub function: WatcherFn,
-    /// Its context argument.
     pub context: *mut c_void,
 }
 
-// SAFETY: the program owns the context; the library only passes it back, on the callback thread.
+// SAFETY: the application owns the context. The library only passes it back, on the callback
+// thread.
 unsafe impl Send for Watcher {}
 
 impl PartialEq for Watcher {
@@ -135,32 +122,30 @@ impl Hash for Watcher {
     }
 }
 
-/// A pending callback.
+/// A callback invocation that is waiting to run.
 #[derive(Debug)]
 pub enum Job {
-    /// A completion.
+    /// The result of a request, to be passed to its completion.
     Done {
-        /// The function to call.
         call: Call,
-        /// The result.
         rc: c_int,
-        /// The record of the reply; empty unless the result is `ZOK`, except for a multi.
+        /// The reply body. It is empty if the request failed, unless the request was a multi.
         body: Vec<u8>,
     },
-    /// Watchers.
+    /// An event to be passed to one or more watchers.
     Event {
-        /// The type of the event.
+        /// The event type, as a `ZOO_*_EVENT` value.
         kind: c_int,
-        /// The state.
+        /// The connection state, as a `ZOO_*_STATE` value.
         state: c_int,
-        /// The program's path; empty for an event of the session.
+        /// The path relative to the chroot, or an empty string for a session event.
         path: CString,
         /// The watchers to call, in this order.
         watchers: Vec<Watcher>,
     },
 }
 
-/// Calls the program.
+/// Invokes the application's callbacks for `job`.
 pub fn deliver(handle: *const ZHandle, chroot: &[u8], job: Job) {
     match job {
         Job::Event { kind, state, path, watchers } => {
@@ -211,7 +196,7 @@ fn complete(chroot: &[u8], call: Call, rc: c_int, body: &[u8]) {
     }
 }
 
-/// Completions with vectors, which are freed after the call.
+/// Invokes a completion that takes a string vector or an ACL vector, and then frees the vector.
 fn complete_vector(call: Call, rc: c_int, reader: &mut Reader<'_>) {
     let data = call.data;
     match call.shape {
@@ -246,7 +231,8 @@ fn complete_vector(call: Call, rc: c_int, reader: &mut Reader<'_>) {
     }
 }
 
-/// What a reply holds when the result is `ZOK`; the result otherwise, or `ZMARSHALLINGERROR`.
+/// Decodes a successful reply with `read`. Fails with `rc` if the request failed, and with
+/// `ZMARSHALLINGERROR` if the reply is malformed.
 pub fn parsed<T>(rc: c_int, read: impl FnOnce() -> Option<T>) -> Result<T, c_int> {
     match rc {
         rc::OK => read().ok_or(rc::MARSHALLING_ERROR),
@@ -254,7 +240,7 @@ pub fn parsed<T>(rc: c_int, read: impl FnOnce() -> Option<T>) -> Result<T, c_int
     }
 }
 
-/// The record of getData.
+/// Decodes the body of a `getData` reply.
 pub fn data_stat<'a>(reader: &mut Reader<'a>) -> Option<(Option<&'a [u8]>, Stat)> {
     Some((reader.buffer("data").ok()?, memory::stat(reader)?))
 }

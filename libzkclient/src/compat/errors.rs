@@ -1,8 +1,9 @@
-//! `zerror`: a text for each result.
+//! The descriptions of result codes that `zerror` returns.
 
 use std::ffi::{CStr, c_char, c_int};
 
-/// The text of a result. Wording is Apache's where programs print and compare it.
+/// Returns the description of a result code. The wording matches ZooKeeper's C client, because
+/// applications print and compare these strings.
 pub fn text(code: c_int) -> &'static CStr {
     match code {
         0 => c"ok",
@@ -50,11 +51,11 @@ const DISABLED: &CStr =
 const SASL_REQUIRED: &CStr =
     c"session closed by server because client is required to do SASL authentication";
 
-/// `zerror`.
+/// Implements `zerror`, which treats a positive code as an `errno` value.
 pub fn zerror(code: c_int) -> *const c_char {
     if code <= 0 {
         return text(code).as_ptr();
     }
-    // SAFETY: strerror takes any number and returns a string that libc owns.
+    // SAFETY: `strerror` accepts any value, and returns a string that libc owns.
     unsafe { libc::strerror(code) }
 }

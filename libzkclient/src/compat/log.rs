@@ -1,7 +1,7 @@
-//! The log: lines as Apache's client writes them, to a callback or to a stream of C's.
+//! Writes log lines to a callback or a C stream, in the format of ZooKeeper's C client.
 //!
-//! Programs and tests match these lines, so their format is fixed; the texts are ours. No data of
-//! znodes and no secret is ever logged.
+//! Applications and tests parse these lines, so the format must not change, although the messages
+//! may differ from ZooKeeper's. Znode data and secrets are never logged.
 
 use std::ffi::{CString, c_char, c_int, c_uint};
 use std::sync::OnceLock;
@@ -10,80 +10,84 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
 use super::abi::LogFn;
 use super::memory;
 
-/// `ZOO_LOG_LEVEL_ERROR`.
+/// The log level for errors (`ZOO_LOG_LEVEL_ERROR`).
 pub const ERROR: c_int = 1;
-/// `ZOO_LOG_LEVEL_WARN`.
+/// The log level for warnings (`ZOO_LOG_LEVEL_WARN`).
 pub const WARN: c_int = 2;
-/// `ZOO_LOG_LEVEL_INFO`.
+/// The default log level (`ZOO_LOG_LEVEL_INFO`).
 pub const INFO: c_int = 3;
-/// `ZOO_LOG_LEVEL_DEBUG`.
+/// The most verbose log level (`ZOO_LOG_LEVEL_DEBUG`).
 pub const DEBUG: c_int = 4;
 
-/// Longest text of a line, in bytes.
+/// The size at which a log message is truncated.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// The log level. Programs read it in their macros, and may hold it in their own memory (a COPY
-/// relocation), so it is reached by its name only.
-// SAFETY: the one object of this name in the library; C has it as a plain 4-byte enum.
+/// The current log level, which applications read directly through the `LOG_*` macros.
+///
+/// A copy relocation can move this variable into the application's executable, so it must only be
+/// accessed through its symbol.
+// SAFETY: no other symbol in the library has this name, and the layout matches C's 4-byte enum.
 #[allow(non_upper_case_globals)]
 #[unsafe(no_mangle)]
 pub static logLevel: AtomicU32 = AtomicU32::new(INFO as u32);
 
-/// Whether this is the library with threads: its lines name the thread.
+/// Whether this is the multithreaded library, whose log lines include the thread ID.
 static THREADED: AtomicBool = AtomicBool::new(true);
 
 static STREAM: AtomicPtr<libc::FILE> = AtomicPtr::new(std::ptr::null_mut());
 
-// SAFETY: libc's stream, an object of every process.
+// SAFETY: libc defines `stderr` with this type in every process.
 unsafe extern "C" {
     static mut stderr: *mut libc::FILE;
 }
 
-/// Whether lines of that level are written.
+/// Returns whether messages at `level` should be logged.
 pub fn enabled(level: c_int) -> bool {
     let limit = logLevel.load(Ordering::Relaxed);
     limit <= DEBUG as u32 && level <= limit as c_int
 }
 
-/// `zoo_set_debug_level`.
+/// Sets the log level, treating any value above [`DEBUG`] as `DEBUG`.
 pub fn set_level(level: c_uint) {
     logLevel.store(level.min(DEBUG as u32), Ordering::Relaxed);
 }
 
-/// Which library this is.
+/// Records whether this is the multithreaded library, whose log lines include the thread ID.
 pub fn set_threaded(threaded: bool) {
     THREADED.store(threaded, Ordering::Relaxed);
 }
 
-/// `zoo_set_log_stream`; null is stderr.
+/// Sets the log stream. A null pointer selects stderr.
 pub fn set_stream(stream: *mut libc::FILE) {
     STREAM.store(stream, Ordering::Release);
 }
 
-/// `zoo_get_log_stream`.
+/// Returns the log stream, which defaults to stderr.
 pub fn stream() -> *mut libc::FILE {
     let stream = STREAM.load(Ordering::Acquire);
     if !stream.is_null() {
         return stream;
     }
-    // SAFETY: libc sets it before anything of the program runs; a copy of the pointer is taken.
+    // SAFETY: libc initializes `stderr` before the application starts, and this only copies the
+    // pointer.
     unsafe { stderr }
 }
 
-/// A line that is written once no lock is held, because a log callback may call the library.
+/// A log message that is deferred until no lock is held, because a log callback may call back into
+/// the library.
 #[derive(Debug)]
 pub struct Line {
-    /// See [`ERROR`] and the others.
+    /// The log level, such as [`ERROR`].
     pub level: c_int,
-    /// Where in the source.
+    /// The source line that produced the message.
     pub line: u32,
-    /// The function, by its name in C where it has one.
+    /// The function that produced the message, using its C name if it has one.
     pub function: &'static str,
-    /// The message.
+    /// The message, without the timestamp and other prefixes.
     pub text: String,
 }
 
-/// Writes deferred lines.
+/// Writes deferred messages to `callback`, or to the log stream if there is no callback.
 pub fn write_all(callback: Option<LogFn>, lines: Vec<Line>) {
     for line in lines {
         let text = line.text.as_bytes();
@@ -114,9 +118,9 @@ fn write_stream(line: Vec<u8>) {
     if stream.is_null() {
         return;
     }
-    // SAFETY: the program guarantees that the stream is open; the bytes are ours.
+    // SAFETY: the application guarantees that the stream is open, and `line` is a valid buffer.
     unsafe { libc::fwrite(line.as_ptr().cast(), 1, line.len(), stream) };
-    // SAFETY: as above.
+    // SAFETY: the application guarantees that the stream is open.
     unsafe { libc::fflush(stream) };
 }
 
@@ -126,9 +130,9 @@ fn write_prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let now = now.unwrap_or_default();
     let seconds = now.as_secs() as libc::time_t;
-    // SAFETY: a tm of zeros is a valid one.
+    // SAFETY: an all-zero `tm` is valid.
     let mut time: libc::tm = unsafe { std::mem::zeroed() };
-    // SAFETY: both point to values of this frame.
+    // SAFETY: both arguments point to local variables.
     unsafe { libc::localtime_r(&seconds, &mut time) };
 
     let name = match level {
@@ -149,7 +153,7 @@ fn write_prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
         time.tm_mday, time.tm_hour, time.tm_min, time.tm_sec
     );
     if THREADED.load(Ordering::Relaxed) {
-        // SAFETY: pthread_self has no conditions.
+        // SAFETY: `pthread_self` has no preconditions.
         let thread = unsafe { libc::pthread_self() };
         let _ = write!(out, "(0x{thread:x})");
     }
@@ -158,7 +162,7 @@ fn write_prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
     let _ = write!(out, "@{line}: ");
 }
 
-/// The lines about the host that are logged when a handle is created.
+/// Returns the description of the host and user that is logged when a handle is created.
 pub fn environment() -> &'static [String] {
     static LINES: OnceLock<Vec<String>> = OnceLock::new();
     LINES.get_or_init(|| {
@@ -188,11 +192,11 @@ pub fn environment() -> &'static [String] {
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// System, node, release and version of the kernel.
+/// Returns the OS name, hostname, kernel release and kernel version, or an empty list on failure.
 fn uname_fields() -> Vec<String> {
-    // SAFETY: a utsname of zeros is a valid one.
+    // SAFETY: an all-zero `utsname` is valid.
     let mut names: libc::utsname = unsafe { std::mem::zeroed() };
-    // SAFETY: it points to a value of this frame.
+    // SAFETY: the argument points to a local variable.
     if unsafe { libc::uname(&mut names) } != 0 {
         return Vec::new();
     }

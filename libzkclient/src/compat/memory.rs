@@ -1,7 +1,7 @@
-//! The boundary between C's memory and ours: the only functions that dereference callers' pointers.
+//! Reads and writes the application's memory. All access to its buffers goes through this module.
 //!
-//! Memory that the caller keeps comes from malloc, each string separately, because programs release
-//! it with `free`. Null pointers are never dereferenced.
+//! Memory that is handed to the application comes from `malloc`, with a separate allocation for
+//! each string, because applications release it with `free`. Null pointers are never dereferenced.
 
 use std::ffi::{CStr, c_char, c_int};
 
@@ -9,36 +9,38 @@ use zk_wire::{Reader, Writer, jute};
 
 use super::abi::{Acl, AclVector, Id, Stat, StringVector};
 
-/// A string of the caller; `None` for NULL. It must not outlive the call.
+/// Borrows a C string, or returns `None` for NULL. The slice must not outlive the current C call.
 pub fn text<'a>(pointer: *const c_char) -> Option<&'a [u8]> {
     if pointer.is_null() {
         return None;
     }
-    // SAFETY: not null, and the interface requires that strings end with NUL and live during the
-    // call.
+    // SAFETY: the pointer is not null, so the C API requires a NUL-terminated string that stays
+    // valid during the call.
     Some(unsafe { CStr::from_ptr(pointer) }.to_bytes())
 }
 
-/// Bytes of the caller; `None` for NULL or a negative length, which both mean no data.
+/// Borrows a byte buffer. Returns `None` for NULL or a negative length, which both mean null data.
 pub fn bytes<'a>(pointer: *const c_char, length: c_int) -> Option<&'a [u8]> {
     if pointer.is_null() || length < 0 {
         return None;
     }
-    // SAFETY: not null, and the interface requires `length` valid bytes during the call.
+    // SAFETY: the pointer is not null, so the C API requires `length` valid bytes during the call.
     Some(unsafe { std::slice::from_raw_parts(pointer.cast::<u8>(), length as usize) })
 }
 
-/// An array of the caller; `None` for NULL or a negative count, empty for a count of 0.
+/// Borrows a C array. A count of 0 always gives an empty slice. Otherwise, returns `None` if the
+/// pointer is NULL or the count is negative.
 pub fn array<'a, T>(pointer: *const T, count: c_int) -> Option<&'a [T]> {
     match count {
         0 => Some(&[]),
         count if pointer.is_null() || count < 0 => None,
-        // SAFETY: not null, and the interface requires `count` valid elements during the call.
+        // SAFETY: the pointer is not null, so the C API requires `count` valid elements during the
+        // call.
         count => Some(unsafe { std::slice::from_raw_parts(pointer, count as usize) }),
     }
 }
 
-/// Reads through a pointer of the caller; `None` for NULL.
+/// Reads the value at `pointer`, or returns `None` if the pointer is NULL.
 pub fn get<T: Copy>(pointer: *const T) -> Option<T> {
     if pointer.is_null() {
         return None;
@@ -47,27 +49,27 @@ pub fn get<T: Copy>(pointer: *const T) -> Option<T> {
     Some(unsafe { pointer.read() })
 }
 
-/// Writes through a pointer of the caller, unless it is NULL.
+/// Writes `value` to an output argument, unless the pointer is NULL.
 pub fn put<T>(pointer: *mut T, value: T) {
     if !pointer.is_null() {
-        // SAFETY: not null, and the interface requires space for a T.
+        // SAFETY: the pointer is not null, so the C API requires it to have space for a `T`.
         unsafe { pointer.write(value) };
     }
 }
 
-/// Copies as many bytes as fit to the caller. Returns how many.
+/// Copies as much of `source` as fits into a C buffer, and returns the number of bytes copied.
 pub fn put_bytes(target: *mut c_char, size: c_int, source: &[u8]) -> usize {
     if target.is_null() || size <= 0 {
         return 0;
     }
     let count = source.len().min(size as usize);
-    // SAFETY: not null, and the interface requires space for `size` bytes, of which no more are
-    // written; `from` is ours and does not overlap it.
+    // SAFETY: `target` is not null, so the C API requires it to have space for `size` bytes, and
+    // `count` is no larger. `source` does not overlap it.
     unsafe { std::ptr::copy_nonoverlapping(source.as_ptr(), target.cast::<u8>(), count) };
     count
 }
 
-/// Copies a string to the caller: cut to `size` - 1 bytes, with its NUL.
+/// Copies a string into a C buffer, truncating it to `size - 1` bytes and adding a NUL terminator.
 pub fn put_text(target: *mut c_char, size: c_int, source: &[u8]) {
     if size > 0 {
         let count = put_bytes(target, size - 1, source);
@@ -75,27 +77,29 @@ pub fn put_text(target: *mut c_char, size: c_int, source: &[u8]) {
     }
 }
 
-/// Releases what this module allocated.
+/// Frees memory that this module allocated.
 fn free<T>(pointer: *mut T) {
-    // SAFETY: only called with pointers from malloc and calloc below, or NULL.
+    // SAFETY: the pointer is NULL, or came from one of the `malloc` and `calloc` calls below.
     unsafe { libc::free(pointer.cast()) };
 }
 
-/// A copy in libc's memory, with a NUL; NULL when there is no memory.
+/// Copies `source` into a new C string from `malloc`. Returns NULL if the allocation fails.
 pub fn alloc_string(source: &[u8]) -> *mut c_char {
-    // SAFETY: malloc may be called with any size.
+    // SAFETY: `malloc` accepts any size.
     let target = unsafe { libc::malloc(source.len() + 1) }.cast::<c_char>();
     put_text(target, source.len().saturating_add(1).try_into().unwrap_or(0), source);
     target
 }
 
-/// Zeroed elements in libc's memory; never NULL for a count of 0 while there is memory.
+/// Allocates a zeroed array with `calloc`. Returns NULL only if memory runs out, even when `count`
+/// is 0.
 fn alloc_zeroed<T>(count: usize) -> *mut T {
-    // SAFETY: calloc may be called with any sizes; it checks their product.
+    // SAFETY: `calloc` accepts any sizes, and checks their product for overflow.
     unsafe { libc::calloc(count, size_of::<T>()) }.cast()
 }
 
-/// Decodes a vector of strings into libc's memory. `None` if it is malformed or memory runs out.
+/// Decodes a string vector into memory that C can free. Returns `None` if the input is malformed or
+/// memory runs out.
 pub fn string_vector(reader: &mut Reader<'_>) -> Option<StringVector> {
     let count = reader.count("strings").ok()?.unwrap_or(0);
     if count > reader.rest().len() / 4 {
@@ -118,7 +122,7 @@ pub fn string_vector(reader: &mut Reader<'_>) -> Option<StringVector> {
     Some(vector)
 }
 
-/// Releases a vector of [`string_vector`].
+/// Frees a vector returned by [`decode_string_vector`].
 pub fn free_strings(vector: &mut StringVector) {
     for item in array(vector.data.cast_const(), vector.count).unwrap_or(&[]) {
         free(*item);
@@ -127,7 +131,8 @@ pub fn free_strings(vector: &mut StringVector) {
     vector.data = std::ptr::null_mut();
 }
 
-/// Decodes an ACL into libc's memory.
+/// Decodes an ACL into memory that C can free. Returns `None` if the input is malformed or memory
+/// runs out.
 pub fn acl_vector(reader: &mut Reader<'_>) -> Option<AclVector> {
     let count = reader.count("acl").ok()?.unwrap_or(0);
     if count > reader.rest().len() / 12 {
@@ -156,7 +161,7 @@ fn decode_acl_entry(reader: &mut Reader<'_>) -> jute::Result<Acl> {
     Ok(Acl { perms, id: Id { scheme: alloc_string(scheme), id: alloc_string(id) } })
 }
 
-/// Releases a vector of [`acl_vector`].
+/// Frees a vector returned by [`decode_acl_vector`].
 pub fn free_acl(vector: &mut AclVector) {
     for entry in array(vector.data.cast_const(), vector.count).unwrap_or(&[]) {
         free(entry.id.scheme);
@@ -166,9 +171,9 @@ pub fn free_acl(vector: &mut AclVector) {
     vector.data = std::ptr::null_mut();
 }
 
-/// Encodes the caller's ACL; NULL is an empty one, which servers refuse.
+/// Encodes the application's ACL. NULL is encoded as an empty ACL, which servers reject.
 pub fn encode_acl(acl: *const AclVector, out: &mut Vec<u8>) {
-    // SAFETY: `as_ref` checks for null, and the interface requires a valid ACL there.
+    // SAFETY: the C API requires `acl` to be valid or NULL.
     let vector = unsafe { acl.as_ref() };
     let entries =
         vector.and_then(|vector| array(vector.data.cast_const(), vector.count)).unwrap_or(&[]);
@@ -180,13 +185,12 @@ pub fn encode_acl(acl: *const AclVector, out: &mut Vec<u8>) {
     }
 }
 
-/// Decodes a stat.
 pub fn stat(reader: &mut Reader<'_>) -> Option<Stat> {
     zk_wire::Stat::decode(reader).ok().map(Stat::from)
 }
 
-/// Sets errno of this thread.
+/// Sets the calling thread's `errno`.
 pub fn set_errno(code: c_int) {
-    // SAFETY: glibc gives each thread its errno.
+    // SAFETY: `__errno_location` returns a valid pointer to this thread's `errno`.
     unsafe { *libc::__errno_location() = code };
 }

@@ -1,24 +1,30 @@
-//! The drop-in for Apache's C client: `libzookeeper_mt.so.2` and `libzookeeper_st.so.2`.
+//! Implements `libzookeeper_mt.so.2` and `libzookeeper_st.so.2`, the drop-in replacements for
+//! ZooKeeper's C client.
 //!
-//! Uses the same handles as the other APIs of this library. Everything that programs can observe is
-//! as in Apache's client: names, layouts, the order of callbacks, when outputs are written. Its
-//! crashes and hangs are not copied; `libzkclient/dropin/README.md` lists every difference. This module trusts
-//! callers' pointers as far as the interface requires; panics never unwind into C.
+//! This module is built on the same runtime as the library's other APIs. Its observable behavior
+//! matches ZooKeeper's client, including names, struct layouts, callback order and when outputs are
+//! written. It does not reproduce that client's crashes and hangs. `libzkclient/dropin/README.md`
+//! lists every difference.
 //!
-//! The library with threads and the one without are the same code; `libzkclient/dropin` selects one
-//! when it creates a handle.
+//! Pointers from the application are trusted to meet the requirements in the header. Panics never
+//! unwind into C.
+//!
+//! The multithreaded and single-threaded libraries share this code. The shim in
+//! `libzkclient/dropin` selects the mode when it creates a handle.
 #![allow(unsafe_code)]
-// The callers are C programs, to which `unsafe` means nothing.
+// These functions are only called from C, where marking them as unsafe would have no effect.
 #![allow(clippy::not_unsafe_ptr_arg_deref)]
 
-/// Defines exported C functions. After a panic they return the value in brackets.
+/// Defines exported C functions. If a function panics, it returns the fallback value that is given
+/// in square brackets after its return type.
 macro_rules! export {
     ($(
         $(#[$meta:meta])*
         fn $name:ident($($arg:ident: $type:ty),* $(,)?) -> $ret:ty [$fallback:expr] $body:block
     )*) => { $(
         $(#[$meta])*
-        // SAFETY: the name is Apache's, and this is the one function of that name in the library.
+        // SAFETY: each name belongs to the drop-in's C interface, and the library defines it only
+        // once.
         #[unsafe(no_mangle)]
         pub extern "C" fn $name($($arg: $type),*) -> $ret {
             let body = std::panic::AssertUnwindSafe(move || $body);

@@ -1,6 +1,6 @@
-//! Multi: encodes the operations, and decodes the reply into the caller's results.
+//! Encodes multi requests, and decodes their replies into the application's result array.
 //!
-//! The caller's buffers are written only when the result is delivered, as the interface requires.
+//! As the C API requires, the application's buffers are not written until the result is delivered.
 
 use std::ffi::{c_char, c_int};
 use std::ptr::null_mut;
@@ -18,25 +18,23 @@ const CHECK: c_int = 13;
 const CREATE2: c_int = 15;
 const CREATE_CONTAINER: c_int = 19;
 
-/// Where the result of one operation goes.
+/// The application's output buffer for one operation.
 #[derive(Clone, Copy, Debug)]
 enum OpOutput {
-    /// A created path: the caller's buffer and its size.
+    /// A buffer for the created path, and the buffer's size.
     Path(*mut c_char, c_int),
-    /// A stat.
     Stat(*mut Stat),
-    /// Nowhere.
     Nothing,
 }
 
-/// Where the results of a multi go.
+/// The application's output buffers for all operations in a multi.
 #[derive(Debug)]
 pub struct Multi {
     targets: Vec<OpOutput>,
     results: *mut ZooOpResult,
 }
 
-/// Appends the request to `out`. The error is the call's return code.
+/// Appends the encoded request to `out`. On failure, returns the error code for the C caller.
 pub fn encode(
     chroot: &[u8],
     ops: &[ZooOp],
@@ -64,7 +62,7 @@ pub fn encode(
 fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOutput, c_int> {
     match op.kind {
         CREATE | CREATE_CONTAINER => {
-            // SAFETY: the type names the branch; each bit pattern of it is valid.
+            // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.create };
             let path = paths::full(chroot, memory::text(op.path), is_sequential(op.flags))?;
             out.put_buffer(Some(&path));
@@ -74,14 +72,14 @@ fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOu
             Ok(OpOutput::Path(op.buf, op.buflen))
         }
         DELETE | CHECK => {
-            // SAFETY: as above.
+            // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.version };
             out.put_buffer(Some(&paths::full(chroot, memory::text(op.path), false)?));
             out.put_int(op.version);
             Ok(OpOutput::Nothing)
         }
         SET_DATA => {
-            // SAFETY: as above.
+            // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.set };
             out.put_buffer(Some(&paths::full(chroot, memory::text(op.path), false)?));
             out.put_buffer(memory::bytes(op.data, op.datalen));
@@ -92,12 +90,13 @@ fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOu
     }
 }
 
-/// Whether a mode makes the server add a number to the path.
+/// Returns whether a create mode makes the server append a sequence number to the path.
 pub fn is_sequential(mode: c_int) -> bool {
     matches!(mode, 2 | 3 | 6)
 }
 
-/// Writes the results; returns the code of the whole multi.
+/// Writes each operation's result to the application's buffers, and returns the overall result
+/// code.
 pub fn finish(multi: &Multi, chroot: &[u8], rc: c_int, body: &[u8]) -> c_int {
     let code = match rc {
         rc::OK => write_results(multi, chroot, body).unwrap_or(rc::MARSHALLING_ERROR),
@@ -117,7 +116,8 @@ fn write_error(multi: &Multi, index: usize, err: c_int) {
     memory::put(multi.results.wrapping_add(index), result);
 }
 
-/// The error of the operation that failed, or `ZOK`; `None` when the answer does not decode.
+/// Decodes the reply into the application's buffers. Returns the code of the first failed
+/// operation, `ZOK` if none failed, or `None` if the reply is malformed.
 fn write_results(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
     let mut reader = Reader::new(body);
     let mut first_error = rc::OK;
@@ -143,7 +143,7 @@ fn write_results(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
                 result.value = *buffer;
                 result.valuelen = *size;
             }
-            // Servers answer a container as a create2.
+            // Servers reply to `createContainer` with a `create2` result.
             (CREATE2, OpOutput::Path(buffer, size)) => {
                 let path = paths::decode(chroot, &mut reader)?;
                 memory::stat(&mut reader)?;

@@ -1,4 +1,5 @@
-//! The parts of a new handle: settings, servers, and its first log lines.
+//! Prepares a new handle by converting its settings, resolving its servers and logging its startup
+//! messages.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::io;
@@ -14,40 +15,41 @@ use crate::runtime::security::Security;
 use crate::session::hosts::HostPort;
 use crate::session::{Config, Identity};
 
-/// Most outstanding requests, and most bytes of unsent ones. Apache's client has no bound and can
-/// run out of memory.
+/// The limits on outstanding requests and unsent bytes. ZooKeeper's client has no such limits, and
+/// can run out of memory.
 const PENDING_MAX: usize = 16 << 20;
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 
-/// `zoo_deterministic_conn_order`.
+/// Whether new handles try their servers in order, as set by `zoo_deterministic_conn_order`.
 pub static IN_ORDER: AtomicBool = AtomicBool::new(false);
 
-/// What `zookeeper_init` is given.
+/// The arguments of `zookeeper_init` and its variants.
 pub struct Settings<'a> {
-    /// Whether the library has threads.
+    /// Whether the application is linked with the multithreaded library.
     pub threaded: bool,
     /// The connection string.
     pub host: Option<&'a [u8]>,
     /// The default watcher.
     pub watcher: Option<WatcherFn>,
-    /// The session timeout to ask for, in ms.
+    /// The requested session timeout.
     pub timeout_ms: c_int,
     /// A session to resume.
     pub id: Option<ClientId>,
     /// The context that is passed to watchers.
     pub context: *mut c_void,
-    /// `ZOO_READONLY` and others.
+    /// A bitwise OR of flags such as `ZOO_READONLY`.
     pub flags: c_int,
-    /// The log of this handle.
+    /// The handle's log callback.
     pub log: Option<LogFn>,
-    /// The files for TLS, as `zookeeper_init_ssl` is given them.
+    /// The comma-separated list of TLS files that was passed to `zookeeper_init_ssl`.
     pub tls: Option<&'a [u8]>,
-    /// What `zookeeper_init_sasl` is given.
+    /// The SASL parameters that were passed to `zookeeper_init_sasl`.
     pub sasl: Option<Parameters>,
 }
 
-/// Opens TLS and SASL. A problem is logged and returned as an errno; Apache's library notices it
-/// only when it connects.
+/// Loads the TLS and SASL credentials. On failure, logs the reason and returns an `errno` value.
+///
+/// ZooKeeper's client does not detect these errors until it connects.
 pub fn security(settings: &Settings<'_>) -> Result<Security, c_int> {
     let tls = settings.tls.map(secure::tls).transpose();
     let sasl = settings.sasl.as_ref().map(secure::sasl).transpose();
@@ -63,7 +65,7 @@ pub fn security(settings: &Settings<'_>) -> Result<Security, c_int> {
     })
 }
 
-/// How the session behaves.
+/// Builds the session configuration for a new handle.
 pub fn config(settings: &Settings<'_>) -> Config {
     let identity = match settings.id {
         None => Identity::new(),
@@ -87,7 +89,7 @@ pub fn config(settings: &Settings<'_>) -> Config {
     }
 }
 
-/// Looks up the servers. If none has an address, returns the errno of the last failure.
+/// Resolves the servers' hostnames. If none resolves, returns the `errno` of the last failure.
 pub fn look_up(servers: Vec<(String, u16)>) -> Result<Vec<Server>, c_int> {
     let hosts = servers.into_iter().map(|(host, port)| HostPort { host, port });
     let mut servers: Vec<Server> = hosts.map(Server::new).collect();
@@ -101,12 +103,12 @@ pub fn look_up(servers: Vec<(String, u16)>) -> Result<Vec<Server>, c_int> {
     }
 }
 
-/// The errno that Apache's library sets for an error of `getaddrinfo`.
+/// Returns the `errno` that ZooKeeper's client sets for a `getaddrinfo` error.
 fn resolver_errno(error: &io::Error) -> c_int {
-    // The standard library keeps only the text of the error's code.
+    // The standard library discards the error code, so only the message can identify the error.
     let message = error.to_string();
     let has_code = |code| {
-        // SAFETY: `gai_strerror` takes any code, and returns a static string that ends with NUL.
+        // SAFETY: `gai_strerror` accepts any code, and returns a static NUL-terminated string.
         let text = unsafe { CStr::from_ptr(libc::gai_strerror(code)) };
         message.ends_with(&*text.to_string_lossy())
     };

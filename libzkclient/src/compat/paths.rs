@@ -1,6 +1,7 @@
-//! Paths and connection strings by the rules of Apache's C client, as bytes.
+//! Validates paths and parses connection strings in the same way as ZooKeeper's C client.
 //!
-//! They differ from those of the protocol: the client accepts some paths that its server refuses.
+//! These rules operate on bytes and differ from the server's, so the client accepts some paths that
+//! the server rejects.
 
 use std::ffi::CString;
 
@@ -8,7 +9,7 @@ use zk_wire::Reader;
 
 use super::abi::rc;
 
-/// Prefixes a path with the chroot and validates it. `sequential` lets it end with `/`.
+/// Prepends the chroot to a path and validates the result. A sequential path may end with `/`.
 pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<u8>, i32> {
     let path = path.ok_or(rc::BAD_ARGUMENTS)?;
     let mut full = Vec::with_capacity(chroot.len() + path.len() + 1);
@@ -30,7 +31,7 @@ pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<
     if valid { Ok(full) } else { Err(rc::BAD_ARGUMENTS) }
 }
 
-/// Whether the C client accepts a path.
+/// Returns whether ZooKeeper's C client would accept `path`.
 pub fn is_valid(path: &[u8]) -> bool {
     let Some(rest) = path.strip_prefix(b"/") else { return false };
     let is_valid_name = |part: &[u8]| !matches!(part, b"" | b"." | b"..");
@@ -39,7 +40,7 @@ pub fn is_valid(path: &[u8]) -> bool {
         || (rest.split(|byte| *byte == b'/').all(is_valid_name) && rest.iter().all(is_allowed_byte))
 }
 
-/// Removes the chroot from a path of the server.
+/// Removes the chroot prefix from a path that the server sent.
 pub fn strip<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
     match path.strip_prefix(chroot) {
         _ if chroot.is_empty() => path,
@@ -55,7 +56,7 @@ pub fn decode(chroot: &[u8], reader: &mut Reader<'_>) -> Option<CString> {
     CString::new(strip(chroot, path)).ok()
 }
 
-/// A parsed connection string: name and port of each server, and the chroot.
+/// A parsed connection string, consisting of each server's host and port, and the chroot.
 pub type Servers = (Vec<(String, u16)>, Vec<u8>);
 
 /// Parses `host:port[,host:port...][/chroot]`. The port follows the last colon and is required;
@@ -87,7 +88,7 @@ pub fn servers(text: &[u8]) -> Option<Servers> {
     Some((hosts, chroot.to_owned()))
 }
 
-/// A port: decimal, or octal when it begins with 0, as strtol reads it with base 0.
+/// Parses a port number. As with `strtol` in base 0, a leading zero makes the number octal.
 fn parse_port(text: &str) -> Option<u16> {
     if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;

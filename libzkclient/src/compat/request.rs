@@ -17,13 +17,13 @@ use super::zoo::Zoo;
 use crate::error::Error;
 use crate::session::{Extra, WatchWish};
 
-/// Largest time to live, in ms: 40 bits of the znode's owner hold it.
+/// The maximum time to live, which must fit in 40 bits of the znode's `ephemeralOwner` field.
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 
-/// Where the ensemble keeps its configuration; the chroot does not apply.
+/// The znode that holds the ensemble's configuration. The chroot does not apply to it.
 const CONFIG_PATH: &[u8] = b"/zookeeper/config";
 
-/// A request, ready to be sent.
+/// An encoded request that is ready to be sent.
 pub struct Request {
     op: Op,
     body: Vec<u8>,
@@ -31,7 +31,7 @@ pub struct Request {
     unwatch: Option<Box<Unwatch>>,
 }
 
-/// A request, or the call's error code.
+/// An encoded request, or the error code to return to the C caller.
 pub type Made = Result<Request, c_int>;
 
 impl Request {
@@ -45,7 +45,7 @@ impl Request {
         Request::new(op, body)
     }
 
-    /// Sends it; a completion is called with the answer.
+    /// Sends the request without waiting. The completion callback receives the reply.
     pub fn call(self, zoo: &Zoo, shape: Shape, data: *const c_void) -> c_int {
         match self.send(zoo, Completion::Call(Call { shape, data })) {
             Ok(()) => rc::OK,
@@ -53,18 +53,19 @@ impl Request {
         }
     }
 
-    /// Sends it and waits for the answer: the result and the record.
+    /// Sends the request and blocks until the reply arrives. Returns its result code and body.
     pub fn wait(self, zoo: &Zoo) -> (c_int, Vec<u8>) {
         thread_local! {
             static SLOT: Arc<Slot> = Arc::default();
         }
-        // A thread waits for one answer at a time. While it exits, its slot may already be gone.
+        // A thread waits for only one reply at a time, so it can reuse its slot. If the thread is
+        // exiting, the slot may already have been destroyed.
         let slot = SLOT.try_with(Arc::clone).unwrap_or_default();
         if let Err(rc) = self.send(zoo, Completion::Sync(slot.clone())) {
             return (rc, Vec::new());
         }
         if zoo.in_callback() {
-            // Requests from callbacks are held back until the callbacks end, so flush before
+            // Requests made in callbacks are buffered until the callbacks return, so flush before
             // waiting.
             zoo.core().flush();
         }
@@ -92,7 +93,8 @@ impl Request {
     }
 }
 
-/// The function of Apache's client that sends such a request; programs look for it in the log.
+/// Returns the name of the function that sends `op` in ZooKeeper's C client. Applications search
+/// the log for these names.
 fn c_function_name(op: Op) -> &'static str {
     match op {
         Op::CREATE | Op::CREATE_CONTAINER => "zoo_acreate",
@@ -113,33 +115,32 @@ fn c_function_name(op: Op) -> &'static str {
     }
 }
 
-/// A watcher that a call was given; `None` for none.
+/// Pairs a watcher callback with its context, or returns `None` if the callback is NULL.
 pub fn watcher(function: Option<WatcherFn>, context: *mut c_void) -> Option<Watcher> {
     function.map(|function| Watcher { function, context })
 }
 
-/// The default watcher, when a call asks for it.
+/// Returns the handle's default watcher if the call's `watch` flag is set.
 pub fn default_watcher(zoo: &Zoo, watch: c_int) -> Option<Watcher> {
     if watch == 0 { None } else { Some(zoo.default_watcher()) }
 }
 
-/// The arguments of a create.
+/// The arguments that all variants of `zoo_create` share.
 pub struct Create {
-    /// The path.
     pub path: *const c_char,
-    /// The data and how many bytes, -1 for none.
+    /// The data and its size in bytes. A size of -1 means null data.
     pub value: (*const c_char, c_int),
-    /// The ACL.
     pub acl: *const AclVector,
-    /// The mode.
+    /// The create mode, such as `ZOO_EPHEMERAL`.
     pub mode: c_int,
-    /// Time to live in ms, -1 for none.
+    /// The time to live in milliseconds, or -1 if the mode has no TTL.
     pub ttl: i64,
-    /// Whether the stat is wanted too.
+    /// Whether the caller also wants the new znode's stat.
     pub stat: bool,
 }
 
-/// create, create2, createContainer, createTTL.
+/// Builds a `create`, `create2`, `createContainer` or `createTTL` request, depending on the
+/// arguments.
 pub fn create(zoo: &Zoo, create: &Create) -> Made {
     let has_ttl = matches!(create.mode, 5 | 6);
     let is_ttl_valid =
@@ -167,19 +168,19 @@ pub fn create(zoo: &Zoo, create: &Create) -> Made {
     Ok(request)
 }
 
-/// A request that holds a path.
+/// Builds a request whose body is a path.
 pub fn of_path(zoo: &Zoo, op: Op, path: *const c_char) -> Made {
     Ok(Request::of_path(op, &paths::full(zoo.chroot(), memory::text(path), false)?))
 }
 
-/// A request that holds a path and a number.
+/// Builds a request whose body is a path followed by an integer.
 pub fn of_path_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) -> Made {
     let mut request = of_path(zoo, op, path)?;
     request.body.put_int(number);
     Ok(request)
 }
 
-/// A read that may set a watch.
+/// Builds a read request, which sets a watch if `watcher` is given.
 pub fn read(
     zoo: &Zoo,
     op: Op,
@@ -191,7 +192,7 @@ pub fn read(
     Ok(read_request(op, watch_kind, &path, watcher))
 }
 
-/// getData of the ensemble's configuration.
+/// Builds a `getData` request for the ensemble's configuration.
 pub fn config(watcher: Option<Watcher>) -> Made {
     Ok(read_request(Op::GET_DATA, WatchWish::Data, CONFIG_PATH, watcher))
 }
@@ -204,7 +205,6 @@ fn read_request(op: Op, watch_kind: WatchWish, path: &[u8], watcher: Option<Watc
     request
 }
 
-/// setData.
 pub fn set(zoo: &Zoo, path: *const c_char, value: (*const c_char, c_int), version: c_int) -> Made {
     let mut request = of_path(zoo, Op::SET_DATA, path)?;
     request.body.put_buffer(memory::bytes(value.0, value.1));
@@ -212,7 +212,6 @@ pub fn set(zoo: &Zoo, path: *const c_char, value: (*const c_char, c_int), versio
     Ok(request)
 }
 
-/// setACL.
 pub fn set_acl(zoo: &Zoo, path: *const c_char, version: c_int, acl: *const AclVector) -> Made {
     let mut request = of_path(zoo, Op::SET_ACL, path)?;
     memory::encode_acl(acl, &mut request.body);
@@ -220,7 +219,6 @@ pub fn set_acl(zoo: &Zoo, path: *const c_char, version: c_int, acl: *const AclVe
     Ok(request)
 }
 
-/// reconfig.
 pub fn reconfig(
     joining: *const c_char,
     leaving: *const c_char,
@@ -235,7 +233,7 @@ pub fn reconfig(
     Ok(Request::new(Op::RECONFIG, body))
 }
 
-/// multi.
+/// Builds a `multi` request, and returns it with the buffers that will receive its results.
 pub fn multi(
     zoo: &Zoo,
     count: c_int,
@@ -248,21 +246,20 @@ pub fn multi(
     Ok((Request::new(Op::MULTI, body), multi))
 }
 
-/// Which watches to remove: those of one watcher, or with `all` of every watcher.
+/// The arguments that all variants of `zoo_remove_watches` share.
 pub struct Removal {
-    /// Of this path.
     pub path: *const c_char,
-    /// `ZooWatcherType`.
+    /// The kind of watch, as a `ZooWatcherType` value.
     pub kind: c_int,
-    /// Of this watcher.
     pub watcher: Option<Watcher>,
-    /// Whether to remove all watchers.
+    /// Whether to remove every watcher on the path instead of only `watcher`.
     pub all: bool,
-    /// Whether the server is not asked.
+    /// Whether to remove the watches from the client only, without contacting the server.
     pub local: bool,
 }
 
-/// checkWatches or removeWatches; `None` when everything is done already.
+/// Builds a `checkWatches` or `removeWatches` request. A local removal takes effect immediately and
+/// returns `None`.
 pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
     if !(1..=3).contains(&removal.kind) {
         return Err(rc::BAD_ARGUMENTS);

@@ -1,8 +1,8 @@
 //! Converts the arguments of `zookeeper_init_ssl` and `zookeeper_init_sasl` into settings.
 //!
-//! Cyrus SASL is not needed: the types of its interface that Apache's header uses are declared
-//! here, and the mechanisms are our own. The program's callbacks are called once, in the thread
-//! that creates the handle, and their results are stored.
+//! The library implements the SASL mechanisms without Cyrus SASL, so this module declares the Cyrus
+//! types that `zookeeper.h` uses. The application's callbacks are called once, on the thread that
+//! creates the handle, and their results are stored.
 
 use std::ffi::{c_char, c_int, c_uint, c_ulong, c_void};
 use std::io::Read;
@@ -11,41 +11,34 @@ use std::os::unix::ffi::OsStrExt;
 use super::memory;
 use crate::runtime::security::{Sasl, Tls};
 
-/// `SASL_CB_GETREALM`.
+// These callback IDs and result codes come from Cyrus SASL's `sasl.h`.
 const SASL_CB_GETREALM: c_ulong = 0x4008;
-/// `SASL_CB_USER`.
 const SASL_CB_USER: c_ulong = 0x4001;
-/// `SASL_CB_AUTHNAME`.
 const SASL_CB_AUTHNAME: c_ulong = 0x4002;
-/// `SASL_CB_PASS`.
 const SASL_CB_PASS: c_ulong = 0x4004;
-/// `SASL_CB_LIST_END`.
 const SASL_CB_LIST_END: c_ulong = 0;
-/// `SASL_OK`.
 const SASL_OK: c_int = 0;
-/// `SASL_FAIL`.
 const SASL_FAIL: c_int = -1;
-/// `SASL_BADPARAM`.
 const SASL_BADPARAM: c_int = -7;
 
-/// Most callbacks that are read, in case the array has no terminator.
+/// The maximum number of callbacks to read, in case the array has no terminator.
 const CALLBACKS_MAX: usize = 64;
-/// Longest password, and longest content of its file, in bytes (Apache's).
+/// The maximum size of a password or password file, which matches ZooKeeper's C client.
 const PASSWORD_BYTES_MAX: usize = 1023;
 
-/// `sasl_callback_t`.
+/// An entry in an array of SASL callbacks (`sasl_callback_t`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Callback {
-    /// The `SASL_CB_*` id; 0 ends the array.
+    /// The callback's `SASL_CB_*` ID. An ID of 0 terminates the array.
     pub id: c_ulong,
     /// The function, whose type depends on `id`.
     pub function: *const c_void,
-    /// Its first argument.
+    /// The context pointer that is passed to `function`.
     pub context: *mut c_void,
 }
 
-/// `sasl_secret_t`, without its bytes.
+/// The header of a `sasl_secret_t`. The secret's bytes follow it in memory.
 #[repr(C)]
 #[derive(Clone, Copy)]
 struct SaslSecret {
@@ -53,15 +46,15 @@ struct SaslSecret {
     bytes: [u8; 0],
 }
 
-/// `zoo_sasl_params_t`.
+/// The SASL parameters of `zookeeper_init_sasl` (`zoo_sasl_params_t`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Parameters {
-    /// The service's name; NULL for `zookeeper`.
+    /// The Kerberos service name, or NULL to use `zookeeper`.
     pub service: *const c_char,
-    /// The server's name.
+    /// The hostname in the servers' Kerberos principal, or NULL to use each server's own name.
     pub host: *const c_char,
-    /// Mechanisms, with blanks or commas between them.
+    /// The names of the SASL mechanisms, separated by spaces or commas.
     pub mechanisms: *const c_char,
     /// The callbacks that supply the credentials.
     pub callbacks: *const Callback,
@@ -69,19 +62,19 @@ pub struct Parameters {
 
 type GetTextFn = extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut c_uint) -> c_int;
 type GetSecretFn = extern "C" fn(*mut c_void, *mut c_void, c_int, *mut *mut SaslSecret) -> c_int;
-/// `zoo_sasl_password_callback_t`.
+/// A callback that derives a password from a file's contents (`zoo_sasl_password_callback_t`).
 pub type Decrypt =
     extern "C" fn(*const c_char, usize, *mut c_void, *mut c_char, usize, *mut usize) -> c_int;
 
-/// `zoo_sasl_password_t`.
+/// A password file and the optional callback that decrypts it (`zoo_sasl_password_t`).
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct PasswordSource {
-    /// The file.
+    /// The path of the password file, or NULL to prompt on the terminal.
     pub file: *const c_char,
-    /// For the callback.
+    /// The context pointer that is passed to `decrypt`.
     pub context: *mut c_void,
-    /// Derives the password from the file's content; NULL when its first line is the password.
+    /// The callback that derives the password from the file, or NULL to use the file's first line.
     pub decrypt: Option<Decrypt>,
 }
 
@@ -90,9 +83,11 @@ const _: () = {
     assert!(size_of::<PasswordSource>() == 24 && size_of::<SaslSecret>() == 8);
 };
 
-/// The argument of `zookeeper_init_ssl`: `ca[,certificate,key[,password]]`, names of files. As with
-/// Apache's library the server's certificate may have any name, and a certificate without a key is
-/// not used.
+/// Parses the file list of `zookeeper_init_ssl`, which has the form
+/// `ca[,certificate,key[,password]]`.
+///
+/// As in ZooKeeper's C client, the server's hostname is not verified, and a certificate without a
+/// key is ignored.
 pub fn tls(text: &[u8]) -> Result<Tls, String> {
     let text = std::str::from_utf8(text).map_err(|_| "the names of files are not UTF-8")?;
     let mut parts = text.split(',').filter(|part| !part.is_empty());
@@ -106,7 +101,7 @@ pub fn tls(text: &[u8]) -> Result<Tls, String> {
     Ok(tls)
 }
 
-/// The argument of `zookeeper_init_sasl`.
+/// Converts the parameters of `zookeeper_init_sasl`, using the first supported mechanism.
 pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
     let text =
         |pointer| memory::text(pointer).map(|text| String::from_utf8_lossy(text).into_owned());
@@ -117,7 +112,7 @@ pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
         Some("DIGEST-MD5") => digest_credentials(parameters.callbacks),
         Some(_) => {
             let service = text(parameters.service).unwrap_or_else(|| "zookeeper".to_owned());
-            // Without a host the name of each server is added.
+            // If no host is given, each server's hostname is appended when the client connects.
             let service = match text(parameters.host) {
                 Some(host) => format!("{service}/{host}"),
                 None => service,
@@ -152,7 +147,7 @@ fn find_callback(callbacks: *const Callback, id: c_ulong) -> Option<Callback> {
 
 fn query_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
     let callback = find_callback(callbacks, id)?;
-    // SAFETY: the interface of Cyrus SASL defines this type for a callback of this id.
+    // SAFETY: Cyrus SASL specifies this signature for callbacks with this ID.
     let function: GetTextFn = unsafe { std::mem::transmute(callback.function) };
     let mut text = std::ptr::null();
     let mut length = 0;
@@ -164,10 +159,10 @@ fn query_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
 
 fn query_password(callbacks: *const Callback) -> Option<String> {
     let callback = find_callback(callbacks, SASL_CB_PASS)?;
-    // SAFETY: as above.
+    // SAFETY: Cyrus SASL specifies this signature for `SASL_CB_PASS` callbacks.
     let function: GetSecretFn = unsafe { std::mem::transmute(callback.function) };
 
-    // Callbacks check that there is a connection of Cyrus SASL, though few do anything with it.
+    // Pass a dummy Cyrus SASL connection. Callbacks check that it is not NULL, but rarely use it.
     let mut connection = [0u64; 512];
     let mut secret: *mut SaslSecret = std::ptr::null_mut();
     let result = function(
@@ -186,8 +181,10 @@ fn query_password(callbacks: *const Callback) -> Option<String> {
     Some(String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// What [`make_callbacks`] allocates: `free` of the program releases all of it, because the array
-/// that the program knows comes first and everything else is in the same block.
+/// The layout of the memory that [`make_callbacks`] allocates.
+///
+/// The callback array comes first, so the application releases everything by passing the array to
+/// `free`.
 #[repr(C)]
 struct CallbackAllocation {
     callbacks: [Callback; 5],
@@ -196,7 +193,8 @@ struct CallbackAllocation {
     secret_bytes: [u8; PASSWORD_BYTES_MAX + 1],
 }
 
-/// An array of callbacks that answer with these texts; NULL when there is no memory.
+/// Allocates an array of SASL callbacks that supply the given credentials. Returns NULL if the
+/// allocation fails.
 pub fn make_callbacks(
     user: *const c_char,
     realm: *const c_char,
@@ -283,10 +281,10 @@ extern "C" fn get_secret(
     SASL_OK
 }
 
-/// The password, from the file or from the terminal.
+/// Reads the password from its file, or prompts on the terminal if there is no file.
 fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
     let Some(file) = memory::text(source.file) else {
-        // The callback is for the content of a file.
+        // A decryption callback needs a file to decrypt.
         return if source.decrypt.is_some() { None } else { prompt_for_password() };
     };
 
@@ -304,7 +302,7 @@ fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
         return Some(content);
     };
 
-    // It may be read as a string of C.
+    // Add a terminator, because the callback may treat the contents as a C string.
     content.push(0);
     let mut password = [0u8; PASSWORD_BYTES_MAX + 1];
     let mut length = usize::MAX;
@@ -315,7 +313,8 @@ fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
         return None;
     }
 
-    // A callback of an older interface sets no length, and ends the password with a zero.
+    // Callbacks written for an older API do not set the length, and terminate the password with a
+    // NUL instead.
     let length = match length {
         usize::MAX => password.iter().position(|byte| *byte == 0)?,
         length => length,
@@ -324,11 +323,12 @@ fn read_password(source: &PasswordSource) -> Option<Vec<u8>> {
 }
 
 fn prompt_for_password() -> Option<Vec<u8>> {
-    // SAFETY: declared as libc's header has it.
+    // SAFETY: this declaration matches the one in libc's header.
     unsafe extern "C" {
         fn getpass(prompt: *const c_char) -> *mut c_char;
     }
-    // SAFETY: libc's; the prompt is a string, and the answer is copied before the next call.
+    // SAFETY: the prompt is a valid C string, and the result is copied before `getpass` is called
+    // again.
     let answer = unsafe { getpass(c"Password: ".as_ptr()) };
     memory::text(answer).map(<[u8]>::to_vec)
 }

@@ -1,8 +1,9 @@
-//! `zhandle_t`: a handle of this library, plus the state that Apache's API needs.
+//! Implements `zhandle_t`, which wraps a runtime handle with the state that ZooKeeper's C API
+//! needs.
 //!
-//! With threads, the reactor and the callbacks of the process serve all handles; without them, each
-//! handle has a reactor of its own that the program drives. No lock is held while the program is
-//! called.
+//! In the multithreaded library, all handles share the process's I/O and callback threads. In the
+//! single-threaded library, each handle has its own reactor, which the application drives. No lock
+//! is held while an application callback runs.
 
 use std::collections::VecDeque;
 use std::ffi::{CString, c_char, c_int, c_void};
@@ -24,44 +25,47 @@ use crate::session::Outcome;
 use crate::session::watches::WatchKind;
 use crate::state::State;
 
-/// Longest wait for the server to confirm a close, in ms: Apache's 3000 to send it and 1500 for the
-/// answer.
+/// The maximum time to wait for the server to confirm a close. ZooKeeper's client allows 3000 ms to
+/// send the request and 1500 ms for the reply.
 const CLOSE_WAIT_MS: u64 = 4500;
 
-/// The number of forks that led to this process: a parent's handle is unusable in the child.
+/// The number of forks that led to this process. It is used to detect inherited handles, which a
+/// child process cannot use.
 static FORK_COUNT: AtomicU32 = AtomicU32::new(0);
 
 extern "C" fn count_fork() {
     FORK_COUNT.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The default watcher if the program gives none.
+/// Ignores all events. This is the default watcher if the application does not provide one.
 pub extern "C" fn nobody(_: *const ZHandle, _: c_int, _: c_int, _: *const c_char, _: *mut c_void) {}
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What runs the I/O and the callbacks.
+/// The mechanism that performs a handle's I/O and runs its callbacks.
 enum IoEngine {
-    /// Threads of the library.
+    /// The library's background threads.
     Threads { lane: Arc<Lane>, _lease: Lease },
-    /// The program's own loop.
+    /// The application's own event loop.
     ExternalLoop(ExternalLoop),
 }
 
+/// The state of a handle that the application's event loop drives.
 struct ExternalLoop {
     reactor: Mutex<Reactor>,
     jobs: Mutex<VecDeque<Job>>,
-    /// Whether callbacks are running further down on the stack.
+    /// Whether a callback is currently running, which prevents nested calls from running others.
     running: Arc<AtomicBool>,
-    /// Whether the last turn produced callbacks, and whether it lost the connection.
+    /// Whether the latest turn of the reactor queued any callbacks.
     has_new_jobs: AtomicBool,
+    /// Whether the connection was lost during the latest turn of the reactor.
     lost_connection: AtomicBool,
     is_closed: AtomicBool,
 }
 
-/// `clientid_t`, at a stable address.
+/// A `clientid_t` that can be updated in place while the application holds a pointer to it.
 #[repr(C)]
 #[derive(Default)]
 struct AtomicClientId {
@@ -69,7 +73,7 @@ struct AtomicClientId {
     password: [AtomicU8; 16],
 }
 
-/// The core's side of a handle.
+/// The adapter through which the runtime delivers replies and events to a [`Zoo`].
 pub struct Port {
     zoo: Weak<Zoo>,
     lane: Option<Arc<Lane>>,
@@ -102,7 +106,7 @@ impl Kind for Port {
     }
 }
 
-/// `zhandle_t`.
+/// The client that a `zhandle_t` pointer refers to.
 pub struct Zoo {
     core: OnceLock<Arc<Handle<Port>>>,
     engine: IoEngine,
@@ -112,17 +116,19 @@ pub struct Zoo {
     context: AtomicPtr<c_void>,
     log: Mutex<Option<LogFn>>,
     closing: AtomicBool,
-    /// The caller that waits for the close to finish.
+    /// The slot on which `zookeeper_close` waits for the session to end.
     close_waiter: Mutex<Option<Arc<Slot>>>,
+    /// The value of [`FORK_COUNT`] when the handle was created.
     fork_count: u32,
 }
 
 impl Zoo {
-    /// Makes a handle. The error is an errno.
+    /// Creates a handle and starts connecting. On failure, returns an `errno` value.
     pub fn open(settings: &Settings<'_>) -> Result<Arc<Zoo>, c_int> {
         static AT_FORK: Once = Once::new();
         AT_FORK.call_once(|| {
-            // SAFETY: the function is there as long as the process; it only adds to a number.
+            // SAFETY: the handler lives as long as the process, and only increments an atomic
+            // counter.
             unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
         });
 
@@ -149,7 +155,7 @@ impl Zoo {
 
         let port = zoo.port();
         let core = Handle::prepare(shared, open::config(settings), servers, true, security, port);
-        // Cannot fail: the cell is new.
+        // This cannot fail, because the cell was just created.
         let _ = zoo.core.set(core.clone());
         core.begin();
         Ok(zoo)
@@ -167,66 +173,66 @@ impl Zoo {
         }
     }
 
-    /// The handle behind a pointer of the program; `None` for NULL.
+    /// Returns a new reference to the handle at `pointer`, or `None` if the pointer is NULL.
     pub fn enter(pointer: *const Zoo) -> Option<Arc<Zoo>> {
         if pointer.is_null() {
             return None;
         }
-        // SAFETY: the interface requires a pointer from `zookeeper_init` that is not closed; a
-        // concurrent close drops only one of the two counts.
+        // SAFETY: the C API requires a pointer from `zookeeper_init` that has not been closed. A
+        // concurrent close drops only the application's reference, not the one added here.
         unsafe { Arc::increment_strong_count(pointer) };
-        // SAFETY: the count above is the one that is taken here.
+        // SAFETY: this takes ownership of the reference that was added above.
         Some(unsafe { Arc::from_raw(pointer) })
     }
 
-    /// Drops the program's reference.
+    /// Drops the application's reference to the handle.
     fn release(pointer: *const Zoo) {
-        // SAFETY: the count is the one that `zookeeper_init` handed out, given back once: `closing`
-        // lets only one close come here.
+        // SAFETY: this is the reference that `zookeeper_init` returned. The `closing` flag ensures
+        // that it is released only once.
         drop(unsafe { Arc::from_raw(pointer) });
     }
 
-    /// The core's handle.
+    /// Returns the underlying runtime handle.
     pub fn core(&self) -> &Arc<Handle<Port>> {
         self.core.get().expect("a handle has its core before anybody knows it")
     }
 
-    /// The chroot, or nothing.
+    /// Returns the chroot, which is empty if the connection string has none.
     pub fn chroot(&self) -> &[u8] {
         &self.chroot
     }
 
-    /// Where the log of this handle goes.
+    /// Returns the handle's log callback, if it has one.
     pub fn log(&self) -> Option<LogFn> {
         *locked(&self.log)
     }
 
-    /// `zoo_set_log_callback`.
+    /// Sets the handle's log callback. `None` selects the process-wide log stream.
     pub fn set_log(&self, log: Option<LogFn>) {
         *locked(&self.log) = log;
     }
 
-    /// The default watcher, with the current context.
+    /// Returns the default watcher, paired with the current context.
     pub fn default_watcher(&self) -> Watcher {
         Watcher { function: *locked(&self.watcher), context: self.context() }
     }
 
-    /// Replaces the default watcher; returns the old one.
+    /// Replaces the default watcher and returns the previous one.
     pub fn set_watcher(&self, watcher: WatcherFn) -> WatcherFn {
         std::mem::replace(&mut *locked(&self.watcher), watcher)
     }
 
-    /// The context that is passed to watchers.
+    /// Returns the context that is passed to the default watcher.
     pub fn context(&self) -> *mut c_void {
         self.context.load(Ordering::Acquire)
     }
 
-    /// `zoo_set_context`.
+    /// Sets the context that is passed to the default watcher.
     pub fn set_context(&self, context: *mut c_void) {
         self.context.store(context, Ordering::Release);
     }
 
-    /// The state by Apache's numbers.
+    /// Returns the connection state, using the values of ZooKeeper's C client.
     pub fn state(&self) -> c_int {
         match self.core().with(|session| session.state()) {
             State::Closed => abi::state::DISCONNECTED,
@@ -234,12 +240,12 @@ impl Zoo {
         }
     }
 
-    /// Whether this process is not the one that made the handle.
+    /// Returns whether the handle was inherited from a parent process through a fork.
     pub fn is_foreign(&self) -> bool {
         self.fork_count != FORK_COUNT.load(Ordering::Relaxed)
     }
 
-    /// Whether this thread runs a callback of the handle.
+    /// Returns whether the current thread is running one of this handle's callbacks.
     pub fn in_callback(&self) -> bool {
         match &self.engine {
             IoEngine::Threads { lane, .. } => lane.is_current(),
@@ -247,7 +253,8 @@ impl Zoo {
         }
     }
 
-    /// The session's id and password, at an address that is valid as long as the handle.
+    /// Returns a pointer to the session's ID and password, which is valid for as long as the
+    /// handle.
     pub fn client_id(&self) -> *const ClientId {
         if !self.is_foreign() {
             let identity = self.core().with(|session| session.identity().clone());
@@ -259,7 +266,7 @@ impl Zoo {
         std::ptr::from_ref(&self.id).cast()
     }
 
-    /// Replaces the list of servers.
+    /// Replaces the server list, which must not be empty or include a chroot.
     pub fn set_servers(&self, text: &[u8]) -> c_int {
         if text.contains(&b'/') {
             return rc::BAD_ARGUMENTS;
@@ -279,7 +286,7 @@ impl Zoo {
         rc::OK
     }
 
-    /// Forgets watches of that kind (`ZooWatcherType`).
+    /// Removes the selected watches from the client, without contacting the server.
     pub fn forget(&self, unwatch: &Unwatch) {
         self.core().change(|_, session| {
             for kind in watch_kinds(unwatch.kind) {
@@ -288,7 +295,7 @@ impl Zoo {
         });
     }
 
-    /// Whether there is such a watch.
+    /// Returns whether the client has any of the selected watches.
     pub fn has_watch(&self, unwatch: &Unwatch) -> bool {
         self.core().with(|session| {
             let watcher = unwatch.watcher.as_ref();
@@ -297,12 +304,13 @@ impl Zoo {
         })
     }
 
-    /// Writes a line of the log.
+    /// Writes a message to the handle's log, regardless of the log level.
     pub fn say(&self, level: c_int, line: u32, function: &'static str, text: String) {
         log::write_all(self.log(), vec![Line { level, line, function, text }]);
     }
 
-    /// Delivers outcomes: wakes blocking callers at once, and queues callbacks.
+    /// Delivers replies and events. Blocked callers are woken immediately, and callbacks are
+    /// queued.
     fn deliver(self: &Arc<Zoo>, bytes: &[u8], outcomes: &mut Vec<Outcome<Done, Watcher>>) {
         let mut jobs = Vec::new();
         let mut closed = false;
@@ -411,13 +419,13 @@ impl Zoo {
             }
             IoEngine::ExternalLoop(event_loop) => {
                 locked(&event_loop.jobs).push_back(job);
-                // The next round comes at once.
+                // An empty change wakes the event loop, so that the job runs promptly.
                 self.core().change(|_, _| ());
             }
         }
     }
 
-    /// Calls the program.
+    /// Runs the application's callbacks, and then sends any requests that they made.
     fn run_jobs(&self, jobs: Vec<Job>) {
         for job in jobs {
             completion::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
@@ -425,7 +433,7 @@ impl Zoo {
         self.core().flush();
     }
 
-    /// The last job of a handle with threads.
+    /// Completes a close in the multithreaded library. This is the last job that runs for a handle.
     fn finish_close(self: Arc<Zoo>) {
         let waiting = locked(&self.close_waiter).take();
         match waiting {
@@ -433,12 +441,12 @@ impl Zoo {
                 drop(self);
                 slot.set(rc::OK, &[]);
             }
-            // Closed in a callback: no caller waits, so drop the program's reference here.
+            // The handle was closed from a callback, so no caller is waiting to release it.
             None => Zoo::release(Arc::as_ptr(&self)),
         }
     }
 
-    /// `zookeeper_close`.
+    /// Implements `zookeeper_close`, which ends the session and releases the handle.
     pub fn close(pointer: *const Zoo) -> c_int {
         let Some(zoo) = Zoo::enter(pointer) else { return rc::BAD_ARGUMENTS };
         if zoo.closing.swap(true, Ordering::AcqRel) {
@@ -474,12 +482,12 @@ impl Zoo {
     fn end_session(&self) {
         self.core().change(|now_ms, session| {
             session.abandon(&Error::Closing);
-            // Cannot fail: only one close gets here.
+            // This cannot fail, because only the first close reaches this point.
             let _ = session.close(now_ms, CLOSE_WAIT_MS, None);
         });
     }
 
-    /// Ends a handle without threads; pending callbacks are called first.
+    /// Closes a single-threaded handle, and runs its remaining callbacks before releasing it.
     fn close_external_loop(&self) {
         let IoEngine::ExternalLoop(event_loop) = &self.engine else { return };
         self.end_session();
@@ -495,7 +503,7 @@ impl Zoo {
         Zoo::release(self);
     }
 
-    /// Runs the pending callbacks, in the program's loop.
+    /// Runs the queued callbacks on the application's thread, unless a callback is already running.
     fn run_queued_jobs(&self, event_loop: &ExternalLoop) {
         if event_loop.running.swap(true, Ordering::Relaxed) {
             return;
@@ -509,8 +517,10 @@ impl Zoo {
         self.core().flush();
     }
 
-    /// Runs one round of a handle without threads. Returns its descriptor, the ms until the next
-    /// round, and the result code; `None` for a handle with threads.
+    /// Performs pending I/O and runs callbacks for a single-threaded handle.
+    ///
+    /// Returns the descriptor to poll, the poll timeout in milliseconds and a result code, or
+    /// `None` if the handle is multithreaded.
     pub fn turn(&self) -> Option<(c_int, u64, c_int)> {
         let IoEngine::ExternalLoop(event_loop) = &self.engine else { return None };
         event_loop.has_new_jobs.store(false, Ordering::Relaxed);
@@ -521,7 +531,8 @@ impl Zoo {
         drop(reactor);
         self.run_queued_jobs(event_loop);
         if self.closing.load(Ordering::Acquire) && !event_loop.is_closed.load(Ordering::Relaxed) {
-            // A callback has closed the handle, so this call is its last user.
+            // A callback called `zookeeper_close`, which left it to this function to finish
+            // closing.
             self.close_external_loop();
             return Some((-1, 0, rc::OK));
         }
@@ -570,6 +581,7 @@ impl IoEngine {
     }
 }
 
+/// Returns the kinds of watches that a `ZooWatcherType` value selects.
 fn watch_kinds(kind: c_int) -> impl Iterator<Item = WatchKind> {
     const CHILD: c_int = 1;
     const DATA: c_int = 2;

@@ -1,4 +1,4 @@
-//! The entry checks of every function of the C API: catching panics, validating pointers.
+//! Guards the boundary between C and Rust by catching panics and validating pointer arguments.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,13 +7,16 @@ use super::codes::ZKC_SYSTEM_ERROR;
 use super::failure::recorded;
 use crate::error::{Error, Result};
 
-/// Runs the body of a function that returns a code, and records a failure for `zkc_last_error`.
+/// Runs the body of a C function that returns a result code. Catches panics, and records any
+/// failure for `zkc_last_error`.
 pub(super) fn border(body: impl FnOnce() -> i32) -> i32 {
     recorded(|| caught(body))
 }
 
-/// Runs the body of a function. A panic is a bug of the library: it is logged and returned as an
-/// error, and the program continues.
+/// Runs `body` without letting a panic unwind into C.
+///
+/// A panic is a bug in the library. It is logged and reported as `ZKC_SYSTEM_ERROR`, so that the
+/// application can continue.
 pub(super) fn caught(body: impl FnOnce() -> i32) -> i32 {
     catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
         log::error!("c api: a call has panicked; this is a bug of the library");
@@ -21,22 +24,22 @@ pub(super) fn caught(body: impl FnOnce() -> i32) -> i32 {
     })
 }
 
-/// A C string that must be UTF-8 and not NULL.
+/// Borrows a required string argument. Fails if it is NULL or not valid UTF-8.
 ///
 /// # Safety
-/// `text` is NULL or ends with a NUL and lives for `'a`.
+/// `text` must be NULL, or a NUL-terminated string that is valid for `'a`.
 pub(super) unsafe fn text<'a>(name: &'static str, text: *const c_char) -> Result<&'a str> {
-    // SAFETY: as promised above.
+    // SAFETY: `optional_str` has the same requirements as this function.
     match unsafe { text_or_none(name, text) }? {
         Some(text) => Ok(text),
         None => Err(Error::argument(name, "NULL")),
     }
 }
 
-/// A C string that may be NULL.
+/// Borrows a string argument that may be NULL. Fails if it is not valid UTF-8.
 ///
 /// # Safety
-/// As for [`text`].
+/// `text` must be NULL, or a NUL-terminated string that is valid for `'a`.
 pub(super) unsafe fn text_or_none<'a>(
     name: &'static str,
     text: *const c_char,
@@ -44,15 +47,16 @@ pub(super) unsafe fn text_or_none<'a>(
     if text.is_null() {
         return Ok(None);
     }
-    // SAFETY: not NULL, and as promised by the caller.
+    // SAFETY: `text` is not NULL, so the caller guarantees that it is a valid C string.
     let text = unsafe { CStr::from_ptr(text) };
     text.to_str().map(Some).map_err(|_| Error::argument(name, "not UTF-8"))
 }
 
-/// Bytes; NULL is null data, and then the length must be 0.
+/// Borrows a byte buffer argument. Returns `None` for null data, which C passes as NULL with a
+/// length of 0.
 ///
 /// # Safety
-/// `data` is NULL or points to `length` bytes that live for `'a`.
+/// `data` must be NULL, or point to `length` bytes that are valid for `'a`.
 pub(super) unsafe fn bytes<'a>(
     name: &'static str,
     data: *const c_void,
@@ -71,14 +75,15 @@ pub(super) unsafe fn bytes<'a>(
         ));
     }
 
-    // SAFETY: not NULL, of a length that a slice may have, and as promised by the caller.
+    // SAFETY: the pointer is not NULL, the length is within the limit for slices, and the caller
+    // guarantees that the memory stays valid for `'a`.
     Ok(Some(unsafe { std::slice::from_raw_parts(data.cast(), length) }))
 }
 
-/// An array of `count` elements; NULL only if `count` is 0.
+/// Borrows an array argument, which may be NULL only if `count` is 0.
 ///
 /// # Safety
-/// `list` is NULL or points to `count` initialised elements that live for `'a`.
+/// `list` must be NULL, or point to `count` initialized elements that are valid for `'a`.
 pub(super) unsafe fn list<'a, T>(
     name: &'static str,
     list: *const T,
@@ -90,21 +95,24 @@ pub(super) unsafe fn list<'a, T>(
     if list.is_null() || count > isize::MAX as usize / size_of::<T>().max(1) {
         return Err(Error::argument(name, format!("NULL or too long, with a count of {count}")));
     }
-    // SAFETY: not NULL, of a length that a slice may have, and as promised by the caller.
+    // SAFETY: the pointer is not NULL, the length is within the limit for slices, and the caller
+    // guarantees that the memory stays valid for `'a`.
     Ok(unsafe { std::slice::from_raw_parts(list, count) })
 }
 
-/// Reads a struct that begins with its own size. Members that an older caller does not have are
-/// taken from `default`.
+/// Copies a struct whose first field is its own size.
+///
+/// An application built with an older header passes a shorter struct. The missing fields are taken
+/// from `default`.
 ///
 /// # Safety
-/// `given` is NULL or points to as many bytes as its first member gives.
+/// `source` must be NULL, or point to as many readable bytes as its size field specifies.
 pub(super) unsafe fn sized<T: Copy>(name: &'static str, source: *const T, default: T) -> Result<T> {
     if source.is_null() {
         return Ok(default);
     }
 
-    // SAFETY: every such struct begins with its size, which the caller has filled in.
+    // SAFETY: `source` is not NULL, and the caller has initialized its leading size field.
     let size = unsafe { source.cast::<usize>().read() };
     if size < size_of::<usize>() || size > 4096 {
         let reason = format!("a size of {size}; fill it with the init function");
@@ -113,7 +121,7 @@ pub(super) unsafe fn sized<T: Copy>(name: &'static str, source: *const T, defaul
 
     let mut value = default;
     let common_size = size.min(size_of::<T>());
-    // SAFETY: both are at least `known` bytes, and `T` is plain C data.
+    // SAFETY: both structs are at least `common_size` bytes long, and `T` is plain C data.
     unsafe {
         let target = (&raw mut value).cast::<u8>();
         std::ptr::copy_nonoverlapping(source.cast::<u8>(), target, common_size);
@@ -121,17 +129,19 @@ pub(super) unsafe fn sized<T: Copy>(name: &'static str, source: *const T, defaul
     Ok(value)
 }
 
-/// User data that is passed to callbacks, and dropped once by the caller's own function when no
-/// callback can need it any more.
+/// An owned pointer to the application's callback data.
+///
+/// Dropping this value calls the application's drop function, so it must outlive every callback
+/// that uses the pointer.
 pub(super) struct UserData {
     data: *mut c_void,
     drop: Option<unsafe extern "C" fn(*mut c_void)>,
 }
 
 // SAFETY: the header documents that callbacks and the drop function run on another thread, and that
-// the data must allow that.
+// the user data must allow this.
 unsafe impl Send for UserData {}
-// SAFETY: as above; callbacks of one handle run one at a time.
+// SAFETY: the library never dereferences the pointer, and a handle's callbacks run one at a time.
 unsafe impl Sync for UserData {}
 
 impl UserData {
@@ -150,7 +160,7 @@ impl UserData {
 impl Drop for UserData {
     fn drop(&mut self) {
         if let Some(drop) = self.drop {
-            // SAFETY: the caller's function for exactly this pointer, called once.
+            // SAFETY: the application provided this function to free `data`, and it runs only once.
             unsafe { drop(self.data) };
         }
     }

@@ -1,4 +1,4 @@
-//! How a call is made: blocking, or with a completion, and with which watch and time limit.
+//! Runs a request on behalf of a C function, either blocking or with a completion callback.
 
 use std::ffi::{CString, c_void};
 
@@ -13,36 +13,38 @@ use crate::error::{Error, Result};
 use crate::session::Ticket;
 use crate::state::{State, WatchEvent};
 
-/// Callback for the result of a call, called exactly once. The result is borrowed. Runs on the same
-/// thread as watchers.
+/// A callback that receives the result of an asynchronous call. It is called exactly once, on the
+/// same thread as watchers. The result is valid only until the callback returns.
 pub type zkc_completion_fn =
     Option<unsafe extern "C" fn(result: *const zkc_result_t, user_data: *mut c_void)>;
 
-/// How a call is made. NULL means blocking, with the handle's time limit, without a watch. Fill it
-/// with `zkc_call_init` first.
+/// The options for a single call. Initialize this struct with `zkc_call_init`.
+///
+/// If you pass NULL instead, the call blocks, uses the handle's timeout, and sets no watch.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct zkc_call_t {
-    /// `sizeof(zkc_call_t)`, as `zkc_call_init` sets it.
+    /// The size of this struct, which `zkc_call_init` sets.
     pub size: usize,
-    /// How long to wait for the answer, in ms; 0 for the handle's `call_timeout_ms`. After it the
-    /// call fails with `ZKC_OPERATION_TIMEOUT`.
+    /// The time to wait for the reply before failing with `ZKC_OPERATION_TIMEOUT`, or 0 to use the
+    /// handle's `call_timeout_ms`.
     pub timeout_ms: u64,
-    /// Callback for the result. NULL makes the call blocking.
+    /// The callback that receives the result, or NULL to make a blocking call.
     pub completion: zkc_completion_fn,
-    /// For the completion.
+    /// The pointer that is passed to `completion`.
     pub user_data: *mut c_void,
-    /// Frees `user_data` after the completion, or at once if the call returns an error. Always
-    /// called exactly once.
+    /// The function that frees `user_data`. It is called exactly once, either after the completion
+    /// or immediately if the call returns an error.
     pub drop: zkc_drop_fn,
-    /// Sets a watch with this watcher. Only for exists, get, children and add_watch.
+    /// The callback for the watch that this call sets, or NULL to set no watch. Only `zkc_exists`,
+    /// `zkc_get`, `zkc_get_config`, `zkc_children` and `zkc_add_watch` accept a watcher.
     pub watcher: zkc_watcher_fn,
-    /// For the watcher.
+    /// The pointer that is passed to `watcher`.
     pub watcher_data: *mut c_void,
-    /// Frees `watcher_data` when the watch is gone, or if it was never set. Always called exactly
-    /// once.
+    /// The function that frees `watcher_data` when the watch ends. It is called exactly once, even
+    /// if the watch was never set.
     pub watcher_drop: zkc_drop_fn,
-    /// Where the number of the call is written for `zkc_cancel`; may be NULL.
+    /// An optional output that receives the call's ticket, for use with `zkc_cancel`.
     pub ticket: *mut u64,
 }
 
@@ -62,25 +64,29 @@ impl zkc_call_t {
     }
 }
 
-/// Fills a `zkc_call_t` with the defaults. Give `sizeof(zkc_call_t)`, so that a library that is
-/// newer than the program writes no more than the program has.
+/// Initializes `call` with the default options.
+///
+/// Pass `sizeof(zkc_call_t)` as `size`, so that a newer library does not write past the end of your
+/// struct.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_call_init(call: *mut zkc_call_t, size: usize) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     border(|| unsafe { fill(call, size, zkc_call_t::blank()) })
 }
 
-/// Writes the first `size` bytes of a struct that begins with its size.
+/// Initializes a struct whose first field is its own size, writing exactly `size` bytes.
+///
+/// If the application was built with a newer header, its additional fields are zeroed.
 ///
 /// # Safety
-/// `to` is NULL or `size` bytes of it can be written.
+/// `target` must be NULL or point to `size` writable bytes.
 pub(super) unsafe fn fill<T: Copy>(target: *mut T, size: usize, value: T) -> i32 {
     if target.is_null() || size < size_of::<usize>() || size > 4096 {
         return super::codes::ZKC_BAD_ARGUMENTS;
     }
 
     let common_size = size.min(size_of::<T>());
-    // SAFETY: as promised by the caller; the extra members of a newer program are zeroed.
+    // SAFETY: `target` has `size` writable bytes, and `common_size` does not exceed either struct.
     unsafe {
         std::ptr::write_bytes(target.cast::<u8>(), 0, size);
         std::ptr::copy_nonoverlapping(
@@ -93,7 +99,7 @@ pub(super) unsafe fn fill<T: Copy>(target: *mut T, size: usize, value: T) -> i32
     super::codes::ZKC_OK
 }
 
-/// Wraps a C watcher.
+/// Wraps a C callback in a [`Watcher`]. `state` supplies the session state for znode events.
 pub(super) fn watcher(
     callback: unsafe extern "C" fn(*const zkc_event_t, *mut c_void),
     data: UserData,
@@ -113,15 +119,18 @@ pub(super) fn watcher(
             path: path.as_ptr(),
             zxid,
         };
-        // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
+        // SAFETY: the application provided the callback, and `data` keeps its user data alive.
         unsafe { callback(&event, data.get()) };
     })
 }
 
-/// Makes a call with the options in `how`.
+/// Builds and runs a request, and returns its result code.
+///
+/// `build_call` receives the client and whether the caller asked for a watch. `build_result`
+/// converts a successful reply.
 ///
 /// # Safety
-/// `how` and `out` are as the header requires.
+/// `options`, the pointers inside it, and `out` must each be valid or NULL.
 pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
     handle: *mut zkc_client_t,
     options: *const zkc_call_t,
@@ -131,36 +140,38 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
 ) -> i32 {
     border(|| {
         if !out.is_null() {
-            // SAFETY: not NULL, and as promised by the caller.
+            // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
             unsafe { out.write(std::ptr::null_mut()) };
         }
 
-        // SAFETY: as promised by the caller.
+        // SAFETY: the caller guarantees that each pointer is valid or NULL.
         let outcome = unsafe { sized("call", options, zkc_call_t::blank()) }.and_then(|options| {
-            // Take ownership before anything can fail, so that the user data is dropped on errors
-            // too.
+            // Take ownership before anything can fail, so that the user data is also freed on
+            // errors.
             let owned = Owned::of(&options);
             let entry = registry::get(handle)?;
             let call = build_call(&entry, options.watcher.is_some())?;
-            // SAFETY: as promised by the caller.
+            // SAFETY: the caller guarantees that each pointer is valid or NULL.
             unsafe { start_or_run(&entry, &options, owned, call, build_result) }
         });
 
         match outcome {
             Ok(None) => super::codes::ZKC_OK,
-            // SAFETY: as promised by the caller.
+            // SAFETY: the caller guarantees that `out` is writable or NULL.
             Ok(Some(result)) => unsafe { result.hand_out(out) },
-            // SAFETY: as promised by the caller.
+            // SAFETY: the caller guarantees that `out` is writable or NULL.
             Err(error) => unsafe { zkc_result_t::failed(&error).hand_out(out) },
         }
     })
 }
 
+/// Runs a blocking operation that produces only a result code.
 pub(super) fn plain(client: *mut zkc_client_t, call: impl FnOnce(&Client) -> Result<i32>) -> i32 {
     border(|| on(client, call).unwrap_or_else(|code| code))
 }
 
-/// Runs a call on the client of a handle. A failure is recorded, and its code returned.
+/// Looks up a handle and passes its client to `call`. On failure, records the error for
+/// `zkc_last_error` and returns its code.
 pub(super) fn on<T>(
     client: *mut zkc_client_t,
     call: impl FnOnce(&Client) -> Result<T>,
@@ -184,8 +195,10 @@ impl Owned {
     }
 }
 
+/// Starts the call and returns `None` if it has a completion. Otherwise, waits for the result.
+///
 /// # Safety
-/// The pointers in `how` are as the header requires.
+/// The pointers in `options` must be valid or NULL.
 unsafe fn start_or_run<R: 'static, E: Encode>(
     entry: &Entry,
     options: &zkc_call_t,
@@ -223,18 +236,18 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     let data = owned.completion;
     let Ticket(number) = client.start_with(call, watcher, timeout_ms, move |reply| {
         let result = zkc_result_t::of(&session, reply, build_result);
-        // SAFETY: the caller's function, with the caller's data, which is dropped afterwards.
+        // SAFETY: the application provided the callback, and `data` keeps its user data alive.
         unsafe { completion(&result, data.get()) };
     })?;
     if !options.ticket.is_null() {
-        // SAFETY: not NULL, and as promised by the caller.
+        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
         unsafe { options.ticket.write(number) };
     }
     Ok(None)
 }
 
-/// Cancels a call: its completion is called with `ZKC_OPERATION_TIMEOUT`. Returns `ZKC_NOTHING` if
-/// the reply arrived first.
+/// Cancels an asynchronous call, whose completion then receives `ZKC_OPERATION_TIMEOUT`. Returns
+/// `ZKC_NOTHING` if the reply has already arrived.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cancel(client: *mut zkc_client_t, ticket: u64) -> i32 {
     border(|| match registry::get(client).and_then(|entry| entry.client.cancel(Ticket(ticket))) {

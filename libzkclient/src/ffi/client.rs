@@ -1,4 +1,4 @@
-//! Opening, inspecting, driving and closing handles.
+//! The C functions that open, inspect and close a client, or drive it from an external event loop.
 
 use std::ffi::{c_char, c_void};
 use std::sync::Arc;
@@ -20,71 +20,78 @@ use crate::runtime::sync::Mutex;
 use crate::session::Identity;
 use crate::state::State;
 
-/// Accept a read-only server, which has lost its quorum.
+/// Allows connections to a server that is read-only because it has lost its quorum.
 pub const ZKC_OPEN_READ_ONLY: u32 = 1;
-/// Replace an expired session by a new one, with its watches and identities but without its
-/// ephemerals. The watcher gets both state changes.
+/// Replaces an expired session with a new one. Watches and credentials carry over, but ephemeral
+/// znodes do not. The watcher is notified of both the expiry and the new connection.
 pub const ZKC_OPEN_RECREATE: u32 = 2;
-/// Try the servers in the order given, not in random order.
+/// Tries the servers in the given order instead of in random order.
 pub const ZKC_OPEN_IN_ORDER: u32 = 4;
-/// The caller's own loop drives the handle: `zkc_fd`, `zkc_wait_ms`, `zkc_process`. No thread is
-/// started for it, and blocking calls are refused.
+/// Lets your own event loop drive the handle through `zkc_fd`, `zkc_wait_ms` and `zkc_process`. The
+/// library starts no thread for the handle, and rejects blocking calls.
 pub const ZKC_OPEN_LOOP: u32 = 8;
-/// With TLS: the name in a server's certificate need not be the one in `servers`. Any holder of a
-/// certificate of the same authority can then impersonate a server.
+/// Disables TLS hostname verification. Anyone with a certificate from the same CA can then
+/// impersonate a server.
 pub const ZKC_OPEN_ANY_NAME: u32 = 16;
 
-/// How a handle behaves. Fill it with `zkc_options_init` first. Everything in it is copied.
+/// The options for opening a handle. Initialize this struct with `zkc_options_init`. The library
+/// copies its contents, so you do not need to keep it.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct zkc_options_t {
-    /// `sizeof(zkc_options_t)`, as `zkc_options_init` sets it.
+    /// The size of this struct, which `zkc_options_init` sets.
     pub size: usize,
-    /// `host[:port][,host[:port]...][/chroot]`; NULL for `localhost:2181`.
+    /// The connection string, `host[:port][,host[:port]...][/chroot]`, or NULL for
+    /// `localhost:2181`.
     pub servers: *const c_char,
-    /// The session timeout to ask for, in ms; at least 1, by default 30000. The server may grant
-    /// another.
+    /// The requested session timeout, which must be at least 1 and defaults to 30000. The server
+    /// may grant a different timeout.
     pub session_timeout_ms: i32,
-    /// `ZKC_OPEN_*`, combined with `|`.
+    /// A bitwise OR of `ZKC_OPEN_*` flags.
     pub flags: u32,
-    /// How long `zkc_connect` and each call wait, in ms; 0 for no limit. Default: 30000.
+    /// The timeout for `zkc_connect` and for each call, or 0 for no limit. The default is 30000.
     pub call_timeout_ms: u64,
-    /// Most calls that may wait for a reply; more get `ZKC_THROTTLED`. 0 for the default (1048576).
+    /// The maximum number of calls waiting for a reply, or 0 for the default of 1048576. Further
+    /// calls fail with `ZKC_THROTTLED`.
     pub pending_max: u64,
-    /// Most bytes of calls that are not sent yet. 0 for the default (256 MiB).
+    /// The maximum total size of unsent requests, or 0 for the default of 256 MiB.
     pub queued_bytes_max: u64,
-    /// A session to resume, from `zkc_session`; 0 for a new one.
+    /// The ID of a session to resume, as returned by `zkc_session`, or 0 to create a new session.
     pub session_id: i64,
-    /// Its password.
+    /// The password of the session to resume.
     pub session_password: [u8; 16],
-    /// Callback for changes of the session's state; may be NULL.
+    /// An optional callback for changes in the session state.
     pub watcher: zkc_watcher_fn,
-    /// For the watcher.
+    /// The pointer that is passed to `watcher`.
     pub user_data: *mut c_void,
-    /// Frees `user_data` when the handle is gone, or at once when opening fails.
+    /// The function that frees `user_data` when the handle is destroyed or fails to open.
     pub drop: zkc_drop_fn,
-    /// Turns TLS on: the certificates of the authorities that the servers' certificates come from.
-    /// This, `tls_certificate` and `tls_key` are the path of a file (PEM, PKCS#12 or JKS) or the
-    /// content of one in PEM. NULL for connections in plain text.
+    /// The CA certificates used to verify servers. Set this field to enable TLS, or leave it NULL
+    /// for plaintext connections.
+    ///
+    /// This field, `tls_certificate` and `tls_key` each accept either PEM text or the path of a
+    /// PEM, PKCS#12 or JKS file.
     pub tls_ca: *const c_char,
-    /// The client's own certificate and those of its issuers; NULL for none.
+    /// The client's certificate chain, or NULL to connect without a client certificate.
     pub tls_certificate: *const c_char,
-    /// The certificate's private key; NULL if it is in `tls_certificate`.
+    /// The client's private key, or NULL if `tls_certificate` includes the key.
     pub tls_key: *const c_char,
-    /// The password of the private key (not a file name); NULL for none.
+    /// The private key's password (not a file name), or NULL if the key is not encrypted.
     pub tls_password: *const c_char,
-    /// The password of `tls_ca`, for PKCS#12 and JKS; NULL for none.
+    /// The password for `tls_ca` if it is a PKCS#12 or JKS file, or NULL if none is needed.
     pub tls_ca_password: *const c_char,
-    /// Turns SASL on, with DIGEST-MD5: the user's name. NULL for none.
+    /// The username for SASL authentication with DIGEST-MD5, or NULL to disable that mechanism.
     pub sasl_user: *const c_char,
-    /// The user's password.
+    /// The password for `sasl_user`.
     pub sasl_password: *const c_char,
-    /// Turns SASL on, with Kerberos: the name of the servers' service, usually `zookeeper`, to which
-    /// the name in `servers` is added; or, with a `/`, their whole principal. NULL for none.
+    /// The servers' Kerberos service name, usually `zookeeper`, or NULL to disable Kerberos.
+    ///
+    /// The hostname from `servers` is appended to form the principal. A value that contains `/` is
+    /// used as the complete principal.
     pub kerberos_service: *const c_char,
-    /// The path of a file with the client's keys; NULL for the tickets of `kinit`.
+    /// The path of the client's keytab, or NULL to use the ticket cache that `kinit` created.
     pub kerberos_keytab: *const c_char,
-    /// The client's principal; NULL for the first of the keytab or of the tickets.
+    /// The client's principal, or NULL to use the first principal in the keytab or ticket cache.
     pub kerberos_principal: *const c_char,
 }
 
@@ -118,15 +125,17 @@ impl zkc_options_t {
     }
 }
 
-/// Fills a `zkc_options_t` with the defaults. Give `sizeof(zkc_options_t)`.
+/// Initializes `options` with the defaults. Pass `sizeof(zkc_options_t)` as `size`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usize) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     border(|| unsafe { fill(options, size, zkc_options_t::blank()) })
 }
 
+/// Converts the C options, except for the watcher, to client settings.
+///
 /// # Safety
-/// The pointers in `options` are as the header requires.
+/// The pointers in `options` must be valid or NULL.
 unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
     const KNOWN_FLAGS: u32 = ZKC_OPEN_READ_ONLY
         | ZKC_OPEN_RECREATE
@@ -143,11 +152,11 @@ unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
         0 => default,
         value => usize::try_from(value).unwrap_or(usize::MAX),
     };
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let servers = unsafe { text_or_none("options.servers", options.servers) }?;
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let tls = unsafe { read_tls(options) }?;
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let sasl = unsafe { read_sasl(options) }?;
 
     Ok(Settings {
@@ -170,10 +179,12 @@ unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
     })
 }
 
+/// Returns the TLS settings in `options`, or `None` if TLS is disabled.
+///
 /// # Safety
-/// The pointers in `options` are as the header requires.
+/// The pointers in `options` must be valid or NULL.
 unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
     let source = |name, text| read(name, text).map(|text| text.map(Source::of));
     let Some(ca) = source("options.tls_ca", options.tls_ca)? else {
@@ -194,10 +205,12 @@ unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
     }))
 }
 
+/// Returns the SASL settings in `options`, or `None` if SASL is disabled.
+///
 /// # Safety
-/// The pointers in `options` are as the header requires.
+/// The pointers in `options` must be valid or NULL.
 unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
     let user = read("options.sasl_user", options.sasl_user)?;
     let service = read("options.kerberos_service", options.kerberos_service)?;
@@ -226,37 +239,39 @@ unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
     }
 }
 
+/// Opens a client and writes its handle to `out`. If `wait` is true, waits for a session first.
+///
 /// # Safety
-/// As the header requires.
+/// `options`, the pointers inside it, and `out` must each be valid or NULL.
 unsafe fn open(
     options: *const zkc_options_t,
     out: *mut *mut zkc_client_t,
     wait: bool,
 ) -> Result<()> {
     if !out.is_null() {
-        // SAFETY: not NULL, and as promised by the caller.
+        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
         unsafe { out.write(std::ptr::null_mut()) };
     }
 
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let options = unsafe { sized("options", options, zkc_options_t::blank()) }?;
-    // Take ownership before anything else can fail: the library drops the data also when opening
-    // fails.
+    // Take ownership before anything else can fail, so that the user data is also freed on errors.
     let data = UserData::new(options.user_data, options.drop);
     if out.is_null() {
         return Err(Error::argument("out", "NULL"));
     }
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let mut settings = unsafe { read_settings(&options) }?;
 
-    // The watcher exists before the client that it asks for the state.
+    // The watcher needs the client's state but must be created first, so the client is filled in
+    // later.
     let session: Arc<Mutex<Option<WeakClient>>> = Arc::default();
     let session_ref = session.clone();
     let state = move || {
         let client = session_ref.lock().ok().and_then(|client| client.clone());
         client.map_or(State::NotConnected, |client| client.state())
     };
-    // Without a watcher the data is still kept until the handle is gone.
+    // Even without a callback, the user data must live as long as the handle.
     settings.watcher = Some(match options.watcher {
         Some(callback) => watcher(callback, data, state),
         None => Watcher::new(move |_| {
@@ -283,7 +298,7 @@ unsafe fn open(
     }
 
     let handle = registry::add(entry)?;
-    // SAFETY: not NULL, and as promised by the caller.
+    // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
     unsafe { out.write(handle) };
     Ok(())
 }
@@ -298,35 +313,43 @@ fn result_code(result: Result<()>) -> i32 {
     }
 }
 
-/// Opens a handle without waiting for a server: calls may be made at once. `options` may be NULL.
-/// Writes the handle to `out`, which must not be NULL; on an error it writes NULL and returns
-/// `ZKC_BAD_ARGUMENTS` for invalid options, `ZKC_SYSTEM_ERROR` when threads or descriptors run out.
+/// Opens a handle without waiting for a connection. You can start making calls immediately.
+///
+/// `options` may be NULL. `out` is required, and receives the handle, or NULL on failure. Returns
+/// `ZKC_BAD_ARGUMENTS` if the options are invalid, and `ZKC_SYSTEM_ERROR` if the process has run
+/// out of threads or file descriptors.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_open(
     options: *const zkc_options_t,
     out: *mut *mut zkc_client_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     border(|| result_code(unsafe { open(options, out, false) }))
 }
 
-/// Like `zkc_open`, and waits until the session is established, for at most the call timeout.
+/// Opens a handle like `zkc_open`, and waits up to `call_timeout_ms` for the session to be
+/// established.
+///
 /// Returns `ZKC_OPERATION_TIMEOUT` on timeout, and `ZKC_SESSION_EXPIRED` if the session to resume
-/// has expired. `zkc_last_error` has the reason: an unknown host, a refused connection, a silent
-/// server, a wrong port, a TLS file that cannot be used.
+/// has expired. `zkc_last_error` gives the reason for a failure, such as an unknown host, a refused
+/// connection, an unresponsive server, a wrong port or an unusable TLS file.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_connect(
     options: *const zkc_options_t,
     out: *mut *mut zkc_client_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     border(|| result_code(unsafe { open(options, out, true) }))
 }
 
-/// Ends the session and closes the handle, which removes ephemerals and watches. Earlier calls are
-/// answered first. Every completion has run when it returns, except inside a callback, where it
-/// does not wait. Waits at most three seconds for the server. Returns `ZKC_CLOSING` for a closed
-/// handle. In a forked child it returns `ZKC_API_ERROR` and leaves the parent's session open.
+/// Closes the handle and ends its session, which removes its ephemeral znodes and watches.
+///
+/// Pending calls are answered first, but this function waits at most three seconds for the server.
+/// All completions have run by the time it returns, unless you call it from a callback, in which
+/// case it does not wait.
+///
+/// Returns `ZKC_CLOSING` if the handle is already closed. In a forked child, returns
+/// `ZKC_API_ERROR` and leaves the parent's session open.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
     border(|| match registry::remove(client) {
@@ -353,7 +376,8 @@ fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&Entry) -> i32) -
     })
 }
 
-/// The state, `ZKC_STATE_*`; `ZKC_STATE_CLOSED` for a handle that is closed or NULL.
+/// Returns the session state as a `ZKC_STATE_*` value. A closed or NULL handle is reported as
+/// `ZKC_STATE_CLOSED`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
     caught(|| match registry::get(client) {
@@ -362,8 +386,8 @@ pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
     })
 }
 
-/// Waits until the session is established, for at most `wait_ms`; 0 means no limit. Returns
-/// `ZKC_OPERATION_TIMEOUT` when the time is over; the handle keeps trying.
+/// Waits up to `wait_ms` for the session to be established, or indefinitely if `wait_ms` is 0.
+/// Returns `ZKC_OPERATION_TIMEOUT` on timeout, after which the handle keeps trying to connect.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_connected(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
     with_entry(client, |Entry { client, .. }| {
@@ -371,8 +395,10 @@ pub unsafe extern "C" fn zkc_wait_connected(client: *mut zkc_client_t, wait_ms: 
     })
 }
 
-/// Writes why the handle has no connection, for each server, with a NUL, into `buffer` of `size`
-/// bytes (at least 1); "" while it is connected. A longer text is cut.
+/// Describes why the connection to each server failed.
+///
+/// Writes a NUL-terminated message to `buffer`, truncated to fit `size` bytes. `size` must be at
+/// least 1. The message is empty while the handle is connected.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_why_not_connected(
     client: *const zkc_client_t,
@@ -381,20 +407,20 @@ pub unsafe extern "C" fn zkc_why_not_connected(
 ) -> i32 {
     with_entry(client, |entry| {
         let text = entry.client.why_not_connected().unwrap_or_default();
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         unsafe { write_text(cut(&text, size.saturating_sub(1)), buffer, size) }
     })
 }
 
-/// Writes a text and a NUL, if they fit.
+/// Copies `text` to `buffer` as a C string. Returns `ZKC_BAD_ARGUMENTS` if it does not fit.
 ///
 /// # Safety
-/// `buffer` is NULL or `size` bytes of it can be written.
+/// `buffer` must be NULL or point to `size` writable bytes.
 unsafe fn write_text(text: &str, buffer: *mut c_char, size: usize) -> i32 {
     if buffer.is_null() || size <= text.len() {
         return ZKC_BAD_ARGUMENTS;
     }
-    // SAFETY: not NULL, of that size as promised by the caller, and the text and a NUL fit.
+    // SAFETY: `buffer` has `size` writable bytes, which is enough for the text and its terminator.
     unsafe {
         std::ptr::copy_nonoverlapping(text.as_ptr(), buffer.cast(), text.len());
         buffer.add(text.len()).write(0);
@@ -402,8 +428,10 @@ unsafe fn write_text(text: &str, buffer: *mut c_char, size: usize) -> i32 {
     ZKC_OK
 }
 
-/// The session: its id (0 before there is one), password and granted timeout in ms, so that another
-/// handle can resume it. Each of the three may be NULL; `password` is 16 bytes.
+/// Retrieves the session's ID, password and negotiated timeout, so that another handle can resume
+/// the session. The ID is 0 until a session is established.
+///
+/// Each output may be NULL. `password` must have space for 16 bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_session(
     client: *const zkc_client_t,
@@ -414,24 +442,24 @@ pub unsafe extern "C" fn zkc_session(
     with_entry(client, |entry| {
         let identity = entry.client.identity();
         if !id.is_null() {
-            // SAFETY: not NULL, and the header's promise.
+            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
             unsafe { id.write(identity.id) };
         }
         if !password.is_null() {
             let bytes = identity.password.len().min(PASSWORD_BYTES);
-            // SAFETY: not NULL, and 16 bytes by the header's promise.
+            // SAFETY: `password` is not NULL, so the C API requires it to have 16 writable bytes.
             unsafe { std::ptr::copy_nonoverlapping(identity.password.as_ptr(), password, bytes) };
         }
         if !timeout_ms.is_null() {
-            // SAFETY: not NULL, and the header's promise.
+            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
             unsafe { timeout_ms.write(entry.client.session_timeout_ms()) };
         }
         ZKC_OK
     })
 }
 
-/// Writes the address of the server, as `ip:port` with a NUL, into `buffer` of `size` bytes (64
-/// are enough); "" when none is connected or being connected.
+/// Writes the current server's address to `buffer` as a NUL-terminated `ip:port` string. A `size`
+/// of 64 is always enough. The string is empty if the handle is neither connected nor connecting.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_server(
     client: *const zkc_client_t,
@@ -440,23 +468,23 @@ pub unsafe extern "C" fn zkc_server(
 ) -> i32 {
     with_entry(client, |entry| {
         let text = entry.client.server().map(|server| server.to_string()).unwrap_or_default();
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         unsafe { write_text(&text, buffer, size) }
     })
 }
 
-/// Replaces the list of servers; `servers` must have no chroot. The session moves to another server
-/// with the probability that keeps the load balanced.
+/// Replaces the server list. `servers` must not include a chroot. The session may move to another
+/// server, with a probability chosen to keep the load balanced.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_servers(client: *mut zkc_client_t, servers: *const c_char) -> i32 {
     with_entry(client, |entry| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let servers = unsafe { text("servers", servers) };
         result_code(servers.and_then(|servers| entry.client.set_servers(servers)))
     })
 }
 
-/// The number of calls that wait for a reply.
+/// Returns the number of calls that are waiting for a reply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_outstanding(client: *const zkc_client_t) -> u64 {
     registry::get(client).map_or(0, |entry| entry.client.outstanding() as u64)
@@ -467,28 +495,32 @@ fn with_driver(client: *const zkc_client_t, action: impl FnOnce(&mut Driver) -> 
         None => ZKC_INVALID_STATE,
         Some(driver) => match driver.try_lock() {
             Ok(mut driver) => action(&mut driver),
-            // Called inside a callback, or another thread is driving the handle.
+            // Either this call comes from a callback, or another thread is driving the handle.
             Err(_) => super::codes::ZKC_API_ERROR,
         },
     })
 }
 
-/// With `ZKC_OPEN_LOOP`: the descriptor to watch for reading. It stays the same, belongs to the
-/// handle, and must not be read or closed. `ZKC_INVALID_STATE` for other handles.
+/// Retrieves the file descriptor that your event loop must poll for readability.
+///
+/// The descriptor never changes. It belongs to the handle, so do not read from it or close it.
+/// Returns `ZKC_INVALID_STATE` unless the handle was opened with `ZKC_OPEN_LOOP`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_fd(client: *const zkc_client_t, fd: *mut i32) -> i32 {
     with_driver(client, |driver| {
         if fd.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
-        // SAFETY: not NULL, and the header's promise.
+        // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
         unsafe { fd.write(driver.fd()) };
         ZKC_OK
     })
 }
 
-/// With `ZKC_OPEN_LOOP`: the ms after which `zkc_process` must be called even if the descriptor is
-/// not readable; -1 for never. Ask again after every `zkc_process`.
+/// Retrieves the poll timeout for a handle that was opened with `ZKC_OPEN_LOOP`.
+///
+/// When this time has passed, call `zkc_process` even if the descriptor is not readable. A value of
+/// -1 means that there is no timeout. Query it again after every call to `zkc_process`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i64) -> i32 {
     with_driver(client, |driver| {
@@ -496,15 +528,17 @@ pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i6
             return ZKC_BAD_ARGUMENTS;
         }
         let wait = driver.wait_ms().map_or(-1, |ms| i64::try_from(ms).unwrap_or(i64::MAX));
-        // SAFETY: not NULL, and the header's promise.
+        // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
         unsafe { wait_ms.write(wait) };
         ZKC_OK
     })
 }
 
-/// With `ZKC_OPEN_LOOP`: does the pending work and runs callbacks in this thread. Waits at most
-/// `wait_ms` for work; 0 means not at all, for a loop that has waited itself. Returns `ZKC_OK` also
-/// when there was no work. Not allowed inside a callback.
+/// Performs pending I/O for a handle that was opened with `ZKC_OPEN_LOOP`, and runs its callbacks
+/// on the calling thread. Do not call this function from a callback.
+///
+/// Waits up to `wait_ms` for work, so pass 0 if your event loop has already waited. Returns
+/// `ZKC_OK` even if there was nothing to do.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_process(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
     with_driver(client, |driver| result_code(driver.process(wait_ms)))

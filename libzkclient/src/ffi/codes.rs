@@ -2,78 +2,82 @@
 
 use std::ffi::{CStr, c_char};
 
-/// Success.
+/// The call succeeded.
 pub const ZKC_OK: i32 = 0;
 /// The operating system or the library itself failed.
 pub const ZKC_SYSTEM_ERROR: i32 = -1;
-/// Invalid reply. In a multi: not executed, because an earlier operation failed.
+/// The reply was invalid. In a multi, this code means that the operation was not executed because
+/// an earlier one failed.
 pub const ZKC_RUNTIME_INCONSISTENCY: i32 = -2;
-/// The server has found that its own data are inconsistent.
+/// The server detected an inconsistency in its own data.
 pub const ZKC_DATA_INCONSISTENCY: i32 = -3;
-/// The connection ended before the answer came; see `zkc_result_maybe_executed`. Also the result of
-/// a request above the server's `jute.maxbuffer` (by default 1048575 bytes), which fails again if
-/// it is repeated; the message then names that setting.
+/// The connection was lost before the reply arrived. See `zkc_result_maybe_executed`.
+///
+/// This code is also returned if a request exceeds the server's `jute.maxbuffer` (1048575 bytes by
+/// default). In that case, the error message names the setting, and retrying does not help.
 pub const ZKC_CONNECTION_LOSS: i32 = -4;
 /// A request or a reply could not be decoded.
 pub const ZKC_MARSHALLING_ERROR: i32 = -5;
-/// The server does not know the operation.
+/// The server does not support the operation.
 pub const ZKC_UNIMPLEMENTED: i32 = -6;
-/// No connection or no answer came within the time limit, or the call was cancelled.
+/// The call timed out while waiting for a connection or a reply, or it was canceled.
 pub const ZKC_OPERATION_TIMEOUT: i32 = -7;
-/// An argument is NULL, too long, unknown or otherwise wrong.
+/// An argument is NULL, too long or otherwise invalid.
 pub const ZKC_BAD_ARGUMENTS: i32 = -8;
 /// The call needs a handle opened with `ZKC_OPEN_LOOP`, or another logger is already set.
 pub const ZKC_INVALID_STATE: i32 = -9;
-/// No quorum of the new configuration is connected.
+/// Too few servers in the new configuration are connected to form a quorum.
 pub const ZKC_NEW_CONFIG_NO_QUORUM: i32 = -13;
-/// Another reconfiguration is under way.
+/// Another reconfiguration is in progress.
 pub const ZKC_RECONFIG_IN_PROGRESS: i32 = -14;
-/// A call that this thread (inside a callback) or process (after a fork) may not make.
+/// The call is not allowed inside a callback, or the handle was inherited through a fork.
 pub const ZKC_API_ERROR: i32 = -100;
 /// The znode does not exist.
 pub const ZKC_NO_NODE: i32 = -101;
-/// The ACL of the znode does not permit this to any identity of the session.
+/// The znode's ACL does not allow this session to perform the operation.
 pub const ZKC_NO_AUTH: i32 = -102;
-/// The version of the znode is not the one that the call asked for.
+/// The znode's version does not match the expected version.
 pub const ZKC_BAD_VERSION: i32 = -103;
 /// An ephemeral znode cannot have children.
 pub const ZKC_NO_CHILDREN_FOR_EPHEMERALS: i32 = -108;
-/// The znode exists already.
+/// The znode already exists.
 pub const ZKC_NODE_EXISTS: i32 = -110;
 /// The znode cannot be deleted, because it has children.
 pub const ZKC_NOT_EMPTY: i32 = -111;
-/// The session has expired: its ephemeral znodes and its locks are gone.
+/// The session has expired, so its ephemeral znodes and locks are gone.
 pub const ZKC_SESSION_EXPIRED: i32 = -112;
-/// Reserved by the protocol for an invalid callback; this library never causes it. The number is
-/// also that of `ZKC_STATE_AUTH_FAILED`, which is a state and not a result code.
+/// The protocol reserves this code for an invalid callback, but this library never produces it. Do
+/// not confuse it with the session state `ZKC_STATE_AUTH_FAILED`, which has the same value.
 pub const ZKC_INVALID_CALLBACK: i32 = -113;
-/// The ACL is empty or names an id that its scheme refuses.
+/// The ACL is empty, or contains an ID that is invalid for its scheme.
 pub const ZKC_INVALID_ACL: i32 = -114;
-/// The server refused an identity. The state is then `ZKC_STATE_AUTH_FAILED`, another number.
+/// The server rejected the client's credentials. The session enters `ZKC_STATE_AUTH_FAILED`, which
+/// has a different numeric value.
 pub const ZKC_AUTH_FAILED: i32 = -115;
-/// The handle is closed, or was closed before the answer came.
+/// The handle is closed, or was closed before the reply arrived.
 pub const ZKC_CLOSING: i32 = -116;
-/// Not a failure: the `wait_ms` of a recipe is over (the lock is taken, the queue is empty), an
-/// election has no leader, or `zkc_cancel` came after the reply.
+/// The call has no result, which is not an error. Either a recipe's `wait_ms` elapsed (for example,
+/// because the lock is taken or the queue is empty), an election has no leader, or `zkc_cancel` was
+/// called after the reply arrived.
 pub const ZKC_NOTHING: i32 = -117;
-/// The request arrived on an old connection of a session that has moved to another one.
+/// The request arrived on an old connection after the session had moved to a new one.
 pub const ZKC_SESSION_MOVED: i32 = -118;
-/// A write was sent to a server that only answers reads.
+/// A write was sent to a read-only server.
 pub const ZKC_NOT_READ_ONLY: i32 = -119;
-/// The server keeps this session local (`localSessionsEnabled`), so it cannot own ephemerals.
+/// The session is a local session (`localSessionsEnabled`), so it cannot own ephemeral znodes.
 pub const ZKC_EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
-/// The watch that the call should check or remove is not set.
+/// The watch to check or remove does not exist.
 pub const ZKC_NO_WATCHER: i32 = -121;
-/// The request was not completed within a time limit. Apache's Java client uses this code; this
-/// library reports its own limits as `ZKC_OPERATION_TIMEOUT`.
+/// The request timed out. ZooKeeper's Java client uses this code, whereas this library reports its
+/// own timeouts as `ZKC_OPERATION_TIMEOUT`.
 pub const ZKC_REQUEST_TIMEOUT: i32 = -122;
 /// Reconfiguration is disabled on the server.
 pub const ZKC_RECONFIG_DISABLED: i32 = -123;
 /// The server requires authentication.
 pub const ZKC_REQUIRE_SASL_AUTH: i32 = -124;
-/// The write would exceed a hard quota of the subtree.
+/// The write would exceed a hard quota on the subtree.
 pub const ZKC_QUOTA_EXCEEDED: i32 = -125;
-/// Too many outstanding requests: in the server, or in this handle (`pending_max`).
+/// Either the server or this handle has too many outstanding requests. See `pending_max`.
 pub const ZKC_THROTTLED: i32 = -127;
 
 pub(super) fn text(code: i32) -> &'static CStr {
@@ -116,13 +120,13 @@ pub(super) fn text(code: i32) -> &'static CStr {
     }
 }
 
-/// The text for a code; static, never NULL. Any number may be given.
+/// Returns a static string that describes a result code. Accepts any value, and never returns NULL.
 #[unsafe(no_mangle)]
 pub extern "C" fn zkc_strerror(code: i32) -> *const c_char {
     text(code).as_ptr()
 }
 
-/// The version of the library that runs, as `major.minor.patch`; static.
+/// Returns the version of the loaded library as a static `major.minor.patch` string.
 #[unsafe(no_mangle)]
 pub extern "C" fn zkc_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()

@@ -1,9 +1,11 @@
-//! Calls about one znode.
+//! The C functions for individual requests, such as creating, reading or deleting a znode.
 //!
-//! All of them: `call` NULL, or without a completion, makes them blocking. Then `out` gets the
-//! result, also that of a failure, to be freed with `zkc_result_free`; `out` may be NULL, and the
-//! code is returned in any case. With a completion, `out` gets NULL, and `ZKC_OK` means that the
-//! completion will be called, exactly once; any other code means that it never will.
+//! A function blocks if `call` is NULL or has no completion. It then returns the result code and,
+//! unless `out` is NULL, also writes a result to `out`, even on failure. The caller frees that
+//! result with `zkc_result_free`.
+//!
+//! If `call` has a completion, `ZKC_OK` means that `out` was set to NULL and the completion will be
+//! called exactly once. After any other code, the completion is never called.
 
 use std::ffi::{c_char, c_void};
 
@@ -21,7 +23,7 @@ use super::types::{
 use crate::api::calls::{self, Mode};
 use crate::error::{Error, Result};
 
-/// Converts a C mode. The two TTL modes need a TTL; all others refuse one.
+/// Converts a C create mode. `ttl_ms` must be positive for the two TTL modes, and 0 otherwise.
 pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
     let has_ttl = matches!(mode, ZKC_TTL | ZKC_TTL_SEQUENTIAL);
     if has_ttl != (ttl_ms > 0) || ttl_ms < 0 {
@@ -41,9 +43,11 @@ pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
     })
 }
 
-/// Creates a znode. `data` NULL with a `length` of 0 is null data; `acl` NULL with a count of 0 is
-/// the open ACL. `ttl_ms` is 1 or more for `ZKC_TTL*` and 0 for every other mode. Result: path and
-/// stat.
+/// Creates a znode. The result contains its path and stat.
+///
+/// To store null data, pass NULL for `data` and 0 for `length`. To use the open ACL, pass NULL for
+/// `acl` and 0 for `acl_count`. `ttl_ms` must be positive for the `ZKC_TTL*` modes, and 0
+/// otherwise.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create(
     client: *mut zkc_client_t,
@@ -58,7 +62,8 @@ pub unsafe extern "C" fn zkc_create(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     let mut entries = Vec::new();
-    // SAFETY: the header's promise; the list outlives the call, which writes its record at once.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
+    // before this function returns, so no borrow outlives the call.
     unsafe {
         let entries: &mut Vec<_> = &mut entries;
         make(
@@ -75,7 +80,7 @@ pub unsafe extern "C" fn zkc_create(
     }
 }
 
-/// Deletes a znode without children. `version` -1 matches any.
+/// Deletes a znode that has no children. A `version` of -1 matches any version.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_delete(
     client: *mut zkc_client_t,
@@ -84,7 +89,7 @@ pub unsafe extern "C" fn zkc_delete(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -96,23 +101,26 @@ pub unsafe extern "C" fn zkc_delete(
     }
 }
 
-/// Creates a znode and its ancestors where they are missing: persistent, empty and with the open
-/// ACL. It blocks.
+/// Creates a znode and its ancestors, skipping any that already exist. The new znodes are
+/// persistent and empty, and have the open ACL. This call always blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     plain(client, |client| client.create_all(unsafe { text("path", path) }?).map(|()| ZKC_OK))
 }
 
-/// Deletes a znode and all its descendants; one that is missing is no error. It blocks, and is not
-/// atomic. `ZKC_NOT_EMPTY` if others keep creating children.
+/// Deletes a znode and all of its descendants. It is not an error if the znode does not exist.
+///
+/// This call always blocks, and is not atomic. Returns `ZKC_NOT_EMPTY` if other clients keep
+/// creating children.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_delete_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     plain(client, |client| client.remove_all(unsafe { text("path", path) }?).map(|()| ZKC_OK))
 }
 
-/// The stat of a znode, or `ZKC_NO_NODE`. A watch is set even if the znode does not exist.
+/// Reads a znode's stat, or returns `ZKC_NO_NODE` if the znode does not exist. A requested watch is
+/// set in either case.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_exists(
     client: *mut zkc_client_t,
@@ -120,7 +128,7 @@ pub unsafe extern "C" fn zkc_exists(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -132,7 +140,7 @@ pub unsafe extern "C" fn zkc_exists(
     }
 }
 
-/// Data and stat of a znode.
+/// Reads a znode's data and stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_get(
     client: *mut zkc_client_t,
@@ -140,7 +148,7 @@ pub unsafe extern "C" fn zkc_get(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -152,7 +160,7 @@ pub unsafe extern "C" fn zkc_get(
     }
 }
 
-/// Sets the data of a znode; `version` -1 matches any. Result: the stat.
+/// Sets a znode's data. A `version` of -1 matches any version. The result contains the new stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set(
     client: *mut zkc_client_t,
@@ -163,7 +171,7 @@ pub unsafe extern "C" fn zkc_set(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -175,7 +183,8 @@ pub unsafe extern "C" fn zkc_set(
     }
 }
 
-/// Names of the children, in no order, and the stat.
+/// Lists the names of a znode's children in no particular order. The result also contains the
+/// znode's stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_children(
     client: *mut zkc_client_t,
@@ -183,7 +192,7 @@ pub unsafe extern "C" fn zkc_children(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -195,7 +204,7 @@ pub unsafe extern "C" fn zkc_children(
     }
 }
 
-/// The ACL and the stat of a znode.
+/// Reads a znode's ACL and stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_get_acl(
     client: *mut zkc_client_t,
@@ -203,7 +212,7 @@ pub unsafe extern "C" fn zkc_get_acl(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -215,7 +224,8 @@ pub unsafe extern "C" fn zkc_get_acl(
     }
 }
 
-/// Sets the ACL; `version` is that of the ACL, -1 matches any. Result: the stat.
+/// Sets a znode's ACL. `version` is the expected ACL version, or -1 to match any version. The
+/// result contains the new stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_acl(
     client: *mut zkc_client_t,
@@ -227,7 +237,8 @@ pub unsafe extern "C" fn zkc_set_acl(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     let mut entries = Vec::new();
-    // SAFETY: the header's promise; the list outlives the call, which writes its record at once.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
+    // before this function returns, so no borrow outlives the call.
     unsafe {
         let entries: &mut Vec<_> = &mut entries;
         make(
@@ -243,8 +254,8 @@ pub unsafe extern "C" fn zkc_set_acl(
     }
 }
 
-/// Waits until the server has everything that the leader had at the time of the call, so that later
-/// reads are no older than that.
+/// Waits for the server to catch up with the leader, so that later reads see every change that the
+/// leader had at the time of this call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_sync(
     client: *mut zkc_client_t,
@@ -252,13 +263,13 @@ pub unsafe extern "C" fn zkc_sync(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(client, call, out, |_, _| Ok(calls::sync(text("path", path)?)), zkc_result_t::nothing)
     }
 }
 
-/// Paths of this session's ephemerals that begin with `prefix`, in no order.
+/// Lists this session's ephemeral znodes whose paths begin with `prefix`, in no particular order.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_ephemerals(
     client: *mut zkc_client_t,
@@ -266,7 +277,7 @@ pub unsafe extern "C" fn zkc_ephemerals(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -278,7 +289,7 @@ pub unsafe extern "C" fn zkc_ephemerals(
     }
 }
 
-/// Number of all znodes below a path, as `zkc_result_number`.
+/// Counts all descendants of a znode. Read the count with `zkc_result_number`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_all_children_number(
     client: *mut zkc_client_t,
@@ -286,7 +297,7 @@ pub unsafe extern "C" fn zkc_all_children_number(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -298,33 +309,36 @@ pub unsafe extern "C" fn zkc_all_children_number(
     }
 }
 
-/// Scheme and id of each identity of the session, as `zkc_result_acl`.
+/// Lists the session's authenticated identities. Read each scheme and ID with `zkc_result_acl`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_who_am_i(
     client: *mut zkc_client_t,
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe { make(client, call, out, |_, _| Ok(calls::who_am_i()), zkc_result_t::with_ids) }
 }
 
-/// The members of the ensemble, as data: `/zookeeper/config`, ignoring the chroot.
+/// Reads the ensemble's membership from `/zookeeper/config`, regardless of the chroot. Use
+/// `zkc_result_data` to access it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_get_config(
     client: *mut zkc_client_t,
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(client, call, out, |_, watch| Ok(calls::get_config(watch)), zkc_result_t::with_data)
     }
 }
 
-/// Changes the members: `joining` (`server.N=...` lines, separated by commas) and `leaving` (ids),
-/// or `members` as a whole; unused arguments are NULL. `version` is that of the configuration, -1
-/// matches any. Result: the new configuration as data.
+/// Changes the ensemble's membership. The result's data is the new configuration.
+///
+/// For an incremental change, pass comma-separated `server.N=...` entries in `joining` and server
+/// IDs in `leaving`. To replace the membership, pass `members` instead. Unused arguments must be
+/// NULL. `version` is the expected configuration version, or -1 to match any version.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_reconfig(
     client: *mut zkc_client_t,
@@ -336,7 +350,8 @@ pub unsafe extern "C" fn zkc_reconfig(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     let mut request = None;
-    // SAFETY: the header's promise; the request outlives the call, which writes its record at once.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
+    // before this function returns, so no borrow outlives the call.
     unsafe {
         let request: &mut Option<ReconfigRequest<'_>> = &mut request;
         make(
@@ -357,8 +372,10 @@ pub unsafe extern "C" fn zkc_reconfig(
     }
 }
 
-/// Adds an identity to the session, for `digest` by `user:password`; it is sent again on every
-/// connection. A refusal ends the session (`ZKC_AUTH_FAILED`).
+/// Adds credentials to the session, such as `user:password` for the `digest` scheme.
+///
+/// The library resends them whenever it reconnects. If the server rejects them, the session ends
+/// with `ZKC_AUTH_FAILED`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_add_auth(
     client: *mut zkc_client_t,
@@ -369,7 +386,7 @@ pub unsafe extern "C" fn zkc_add_auth(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     border(|| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let outcome = unsafe {
             if !out.is_null() {
                 out.write(std::ptr::null_mut());
@@ -378,16 +395,18 @@ pub unsafe extern "C" fn zkc_add_auth(
         };
         match outcome {
             Ok(None) => ZKC_OK,
-            // SAFETY: the header's promise.
+            // SAFETY: the C API requires every pointer argument to be valid or NULL.
             Ok(Some(result)) => unsafe { result.hand_out(out) },
-            // SAFETY: the header's promise.
+            // SAFETY: the C API requires every pointer argument to be valid or NULL.
             Err(error) => unsafe { zkc_result_t::failed(&error).hand_out(out) },
         }
     })
 }
 
+/// Implements `zkc_add_auth`. Returns `None` if a completion will receive the result.
+///
 /// # Safety
-/// As the header requires.
+/// Every pointer must be valid or NULL, including the pointers in `options`.
 unsafe fn add_auth(
     client: *mut zkc_client_t,
     scheme: *const c_char,
@@ -395,13 +414,13 @@ unsafe fn add_auth(
     length: usize,
     options: *const zkc_call_t,
 ) -> Result<Option<zkc_result_t>> {
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let options = unsafe { sized("call", options, zkc_call_t::blank()) }?;
     let owned = Owned::of(&options);
 
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let scheme = unsafe { text("scheme", scheme) }?;
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let auth = unsafe { bytes("auth", auth, length) }?.unwrap_or_default();
     if options.watcher.is_some() {
         return Err(Error::argument("call.watcher", "this call cannot set a watch"));
@@ -417,7 +436,7 @@ unsafe fn add_auth(
     let data = owned.completion;
     entry.client.start_auth(scheme, auth, move |reply| {
         let result = zkc_result_t::of(&session, reply, zkc_result_t::nothing);
-        // SAFETY: the caller's function, with the caller's data, which is dropped afterwards.
+        // SAFETY: the application provided the callback, and `data` keeps its user data alive.
         unsafe { completion(&result, data.get()) };
     })?;
     Ok(None)

@@ -1,7 +1,7 @@
-//! The recipes: locks, elections, queues, counters, barriers and caches.
+//! The C functions for recipes: locks, elections, queues, counters, barriers and caches.
 //!
-//! Calls that block are refused in a callback. `wait_ms` is how long to wait, in ms: -1 for
-//! no limit, 0 for not at all. `ZKC_NOTHING` means a timeout.
+//! Blocking functions are rejected inside a callback. They wait up to `wait_ms` and then return
+//! `ZKC_NOTHING`. A `wait_ms` of -1 waits forever, and 0 does not wait.
 
 use std::ffi::{c_char, c_void};
 use std::time::Duration;
@@ -20,16 +20,16 @@ use crate::api::recipes::{
 };
 use crate::error::{Error, Result};
 
-/// The lock is held, as far as the client can know.
+/// The lock is held, as far as the client can tell.
 pub const ZKC_HELD: i32 = 1;
-/// The connection is lost. The lock is held until the session expires, which may already have
-/// happened: stop any work that must be exclusive.
+/// The connection was lost. The lock is held until the session expires, which may already have
+/// happened, so stop any work that must be exclusive.
 pub const ZKC_SUSPECT: i32 = 2;
-/// The lock is no longer held: the session has ended, or its znode was deleted.
+/// The lock is no longer held, because the session ended or the lock's znode was deleted.
 pub const ZKC_LOST: i32 = 3;
 
-/// A lock, permit or leadership that is held. The caller owns it. It is released by `zkc_release`,
-/// or by the end of the session.
+/// An acquired lock, semaphore permit or leadership, which the caller owns. It is held until you
+/// call `zkc_release` or the session ends.
 pub struct zkc_held_t(HeldResource);
 
 enum HeldResource {
@@ -37,22 +37,22 @@ enum HeldResource {
     Leader(Leader),
 }
 
-/// An item of a queue that was claimed. Freed by `zkc_claim_done` or `zkc_claim_drop`.
+/// A claimed queue item. Free it with `zkc_claim_done` or `zkc_claim_drop`.
 pub struct zkc_claim_t(Claimed);
 
-/// A copy of a subtree. Any thread may read it.
+/// An in-memory copy of a subtree, which any thread may read.
 pub struct zkc_cache_t(Cache);
 
-/// A participant of a double barrier. Freed with `zkc_double_barrier_free`.
+/// A participant in a double barrier. Free it with `zkc_double_barrier_free`.
 pub struct zkc_double_barrier_t(DoubleBarrier);
 
-/// Callback for the new state of a lock: `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. Runs on the same
-/// thread as watchers.
+/// A callback that receives a lock's new state: `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. It runs on
+/// the same thread as watchers.
 pub type zkc_held_fn = Option<unsafe extern "C" fn(state: i32, user_data: *mut c_void)>;
 
-/// Callback for a change in a cache: `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with a path, or
-/// `ZKC_EVENT_SESSION` with "" when the whole subtree was read. Runs on the same thread as
-/// watchers.
+/// A callback for cache updates, which runs on the same thread as watchers. It receives
+/// `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with the znode's path, or `ZKC_EVENT_SESSION` with an
+/// empty path once the entire subtree has been loaded.
 pub type zkc_cache_fn =
     Option<unsafe extern "C" fn(kind: i32, path: *const c_char, user_data: *mut c_void)>;
 
@@ -66,10 +66,10 @@ fn parse_wait(wait_ms: i64) -> Result<Option<Duration>> {
     }
 }
 
-/// Runs a call that returns an object, or `None` on timeout.
+/// Runs `call` and passes the object that it returns to C. `None` is reported as `ZKC_NOTHING`.
 ///
 /// # Safety
-/// `out` can be written unless it is NULL.
+/// `out` must be writable or NULL.
 unsafe fn return_object<T>(
     client: *mut zkc_client_t,
     out: *mut *mut T,
@@ -79,11 +79,11 @@ unsafe fn return_object<T>(
         if out.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
-        // SAFETY: not NULL, and as promised by the caller.
+        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
         unsafe { out.write(std::ptr::null_mut()) };
         match on(client, call) {
             Ok(Some(value)) => {
-                // SAFETY: not NULL, and as promised by the caller.
+                // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
                 unsafe { out.write(Box::into_raw(Box::new(value))) };
                 ZKC_OK
             }
@@ -108,8 +108,8 @@ fn wrap_lock(held: Option<Held>) -> Option<zkc_held_t> {
     held.map(|held| zkc_held_t(HeldResource::Lock(held)))
 }
 
-/// Waits for a lock at a path, first come first served.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if the lock is not free by then.
+/// Acquires the exclusive lock at `path`. Clients get the lock in the order that they requested it.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_lock(
     client: *mut zkc_client_t,
@@ -117,7 +117,7 @@ pub unsafe extern "C" fn zkc_lock(
     wait_ms: i64,
     out: *mut *mut zkc_held_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             Lock::new(client, text("path", path)?).acquire(parse_wait(wait_ms)?).map(wrap_lock)
@@ -125,8 +125,8 @@ pub unsafe extern "C" fn zkc_lock(
     }
 }
 
-/// Waits for the shared lock; any number of readers hold it together. Earlier writers go first.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if a writer is still ahead by then.
+/// Acquires a read-write lock for shared access, after any writers that requested it earlier.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_read_lock(
     client: *mut zkc_client_t,
@@ -134,7 +134,7 @@ pub unsafe extern "C" fn zkc_read_lock(
     wait_ms: i64,
     out: *mut *mut zkc_held_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             RwLock::new(client, text("path", path)?).read(parse_wait(wait_ms)?).map(wrap_lock)
@@ -142,8 +142,8 @@ pub unsafe extern "C" fn zkc_read_lock(
     }
 }
 
-/// Waits for the exclusive side of the lock of `zkc_read_lock`.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if the lock is not free by then.
+/// Acquires a read-write lock for exclusive access. Readers use `zkc_read_lock`.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_write_lock(
     client: *mut zkc_client_t,
@@ -151,7 +151,7 @@ pub unsafe extern "C" fn zkc_write_lock(
     wait_ms: i64,
     out: *mut *mut zkc_held_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             RwLock::new(client, text("path", path)?).write(parse_wait(wait_ms)?).map(wrap_lock)
@@ -159,8 +159,8 @@ pub unsafe extern "C" fn zkc_write_lock(
     }
 }
 
-/// Waits for one of `permits` permits; all users of a path must give the same number, at least 1.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if no permit is free by then.
+/// Acquires a semaphore permit. All clients of `path` must pass the same nonzero `permits`.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_semaphore(
     client: *mut zkc_client_t,
@@ -169,7 +169,7 @@ pub unsafe extern "C" fn zkc_semaphore(
     wait_ms: i64,
     out: *mut *mut zkc_held_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let semaphore = Semaphore::new(client, text("path", path)?, permits as usize)?;
@@ -178,8 +178,8 @@ pub unsafe extern "C" fn zkc_semaphore(
     }
 }
 
-/// Becomes a candidate under a name, and waits until it leads.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if it does not lead by then.
+/// Joins an election under the given name, and waits to become the leader.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_elect(
     client: *mut zkc_client_t,
@@ -189,7 +189,7 @@ pub unsafe extern "C" fn zkc_elect(
     wait_ms: i64,
     out: *mut *mut zkc_held_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let name = bytes("name", name, length)?.unwrap_or_default();
@@ -200,15 +200,15 @@ pub unsafe extern "C" fn zkc_elect(
     }
 }
 
-/// Returns the current leader: its name as data and its term as number. `ZKC_NOTHING` if there is
-/// none.
+/// Looks up the current leader of an election, or returns `ZKC_NOTHING` if there is none. Read the
+/// leader's name with `zkc_result_data`, and its term with `zkc_result_number`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_leader(
     client: *mut zkc_client_t,
     path: *const c_char,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let leader = Election::new(client, text("path", path)?).leader()?;
@@ -217,10 +217,10 @@ pub unsafe extern "C" fn zkc_leader(
     }
 }
 
-/// The fencing token: larger for every later holder. 0 for NULL.
+/// Returns the fencing token, which increases with each new holder, or 0 if `held` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
-    // SAFETY: NULL, or the caller's own that was not released.
+    // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
     match unsafe { held.as_ref() } {
         None => 0,
         Some(zkc_held_t(HeldResource::Lock(held))) => held.token(),
@@ -228,11 +228,11 @@ pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
     }
 }
 
-/// `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`; `ZKC_LOST` for NULL.
+/// Returns `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. A NULL pointer is reported as `ZKC_LOST`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
     border(|| {
-        // SAFETY: NULL, or the caller's own that was not released.
+        // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let holding = match unsafe { held.as_ref() } {
             None => Holding::Lost,
             Some(zkc_held_t(HeldResource::Lock(held))) => held.holding(),
@@ -271,10 +271,10 @@ pub unsafe extern "C" fn zkc_held_on_change(
         let data = UserData::new(user_data, drop);
         let listener = move |holding: Holding| {
             let Some(callback) = callback else { return };
-            // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
+            // SAFETY: the application provided the callback, and `data` keeps its user data alive.
             unsafe { callback(lock_state_code(holding), data.get()) };
         };
-        // SAFETY: NULL, or the caller's own that was not released.
+        // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let registered = match unsafe { held.as_ref() } {
             None => Err(Error::argument("held", "NULL")),
             Some(zkc_held_t(HeldResource::Lock(held))) => held.on_change(listener),
@@ -284,15 +284,15 @@ pub unsafe extern "C" fn zkc_held_on_change(
     })
 }
 
-/// Releases and frees `held`, whatever code it returns. After an error the lock may be held until
-/// the session ends. `ZKC_BAD_ARGUMENTS` for NULL.
+/// Releases and frees `held`. It is freed even on failure, in which case the lock may remain held
+/// until the session ends. Returns `ZKC_BAD_ARGUMENTS` if `held` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
     border(|| {
         if held.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
-        // SAFETY: the caller's own, released once.
+        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
         let released = match unsafe { Box::from_raw(held) }.0 {
             HeldResource::Lock(held) => held.release(),
             HeldResource::Leader(leader) => leader.resign(),
@@ -301,7 +301,7 @@ pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
     })
 }
 
-/// Adds an item to a queue; `priority` 0 (leaves first) to 999, usually 100.
+/// Adds an item to a queue. `priority` ranges from 0 (taken first) to 999, and is usually 100.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_queue_put(
     client: *mut zkc_client_t,
@@ -311,17 +311,17 @@ pub unsafe extern "C" fn zkc_queue_put(
     priority: u32,
 ) -> i32 {
     plain(client, |client| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { text("path", path) }?;
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let data = unsafe { bytes("data", data, length) }?;
         let priority = u16::try_from(priority).unwrap_or(u16::MAX);
         Queue::new(client, path).put_with(data.unwrap_or_default(), priority).map(|()| ZKC_OK)
     })
 }
 
-/// Removes the first item and returns it as data. Delivery is at most once.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if there is no item by then.
+/// Removes the first item from a queue and returns it as the result's data (at-most-once delivery).
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_queue_take(
     client: *mut zkc_client_t,
@@ -329,7 +329,7 @@ pub unsafe extern "C" fn zkc_queue_take(
     wait_ms: i64,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let item = Queue::new(client, text("path", path)?).take(parse_wait(wait_ms)?)?;
@@ -338,8 +338,9 @@ pub unsafe extern "C" fn zkc_queue_take(
     }
 }
 
-/// Claims the first unclaimed item; `zkc_claim_done` removes it. Delivery is at least once.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if no item is unclaimed by then.
+/// Claims the first unclaimed item in a queue. The item is not removed until you call
+/// `zkc_claim_done`, so it is delivered at least once.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_queue_claim(
     client: *mut zkc_client_t,
@@ -347,7 +348,7 @@ pub unsafe extern "C" fn zkc_queue_claim(
     wait_ms: i64,
     out: *mut *mut zkc_claim_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let claimed = Queue::new(client, text("path", path)?).claim(parse_wait(wait_ms)?)?;
@@ -356,55 +357,56 @@ pub unsafe extern "C" fn zkc_queue_claim(
     }
 }
 
-/// Returns the item, borrowed from the claim, and writes its size to `length`. NULL for NULL.
+/// Returns the item's data and writes its size to `length`. The data is valid until the claim is
+/// freed. Returns NULL if `claim` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_data(
     claim: *const zkc_claim_t,
     length: *mut usize,
 ) -> *const c_void {
-    // SAFETY: NULL, or the caller's own that was not given back.
+    // SAFETY: the C API requires `claim` to be NULL or a claim that has not been freed.
     let data = unsafe { claim.as_ref() }.map(|claim| claim.0.data());
     if !length.is_null() {
-        // SAFETY: not NULL, and the header's promise.
+        // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
         unsafe { length.write(data.map_or(0, <[u8]>::len)) };
     }
     data.map_or(std::ptr::null(), |data| data.as_ptr().cast())
 }
 
-/// The fencing token: larger for every later claim. 0 for NULL.
+/// Returns the fencing token, which increases with each new claim, or 0 if `claim` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_token(claim: *const zkc_claim_t) -> i64 {
-    // SAFETY: NULL, or the caller's own that was not given back.
+    // SAFETY: the C API requires `claim` to be NULL or a claim that has not been freed.
     unsafe { claim.as_ref() }.map_or(0, |claim| claim.0.token())
 }
 
-/// Removes the item and frees the claim, whatever code it returns. `ZKC_NO_NODE` means that the
-/// claim was lost, usually with the session, and that another consumer has or gets the item.
+/// Removes the item from the queue. The claim is freed even on failure. `ZKC_NO_NODE` means that
+/// the claim was lost, usually because the session ended, and the item goes to another consumer.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
     border(|| {
         if claim.is_null() {
             return ZKC_BAD_ARGUMENTS;
         }
-        // SAFETY: the caller's own, given back once.
+        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
         result_code(unsafe { Box::from_raw(claim) }.0.done())
     })
 }
 
-/// Returns the item to the queue and frees the claim. NULL is allowed.
+/// Puts the item back in the queue and frees the claim. Does nothing if `claim` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_drop(claim: *mut zkc_claim_t) {
     border(|| {
         if !claim.is_null() {
-            // SAFETY: the caller's own, given back once.
+            // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
             drop(unsafe { Box::from_raw(claim) });
         }
         ZKC_OK
     });
 }
 
-/// Adds to a counter and writes the new value to `value`, which may be NULL. A `difference` of 0
-/// only reads it.
+/// Adds `difference` to a counter and writes the new total to `value`, which may be NULL. Pass 0 to
+/// read the counter without changing it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_counter_add(
     client: *mut zkc_client_t,
@@ -413,12 +415,12 @@ pub unsafe extern "C" fn zkc_counter_add(
     value: *mut i64,
 ) -> i32 {
     plain(client, |client| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { text("path", path) }?;
         let counter = Counter::new(client, path);
         let sum = if difference == 0 { counter.get()? } else { counter.add(difference)? };
         if !value.is_null() {
-            // SAFETY: not NULL, and the header's promise.
+            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
             unsafe { value.write(sum) };
         }
         Ok(ZKC_OK)
@@ -429,7 +431,7 @@ pub unsafe extern "C" fn zkc_counter_add(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_set(client: *mut zkc_client_t, path: *const c_char) -> i32 {
     plain(client, |client| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         Barrier::new(client, unsafe { text("path", path) }?).set().map(|()| ZKC_OK)
     })
 }
@@ -438,13 +440,13 @@ pub unsafe extern "C" fn zkc_barrier_set(client: *mut zkc_client_t, path: *const
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_remove(client: *mut zkc_client_t, path: *const c_char) -> i32 {
     plain(client, |client| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         Barrier::new(client, unsafe { text("path", path) }?).remove().map(|()| ZKC_OK)
     })
 }
 
 /// Waits until a barrier is removed.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if it is still set by then.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_wait(
     client: *mut zkc_client_t,
@@ -452,15 +454,15 @@ pub unsafe extern "C" fn zkc_barrier_wait(
     wait_ms: i64,
 ) -> i32 {
     plain(client, |client| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { text("path", path) }?;
         Barrier::new(client, path).wait(parse_wait(wait_ms)?).map(wait_result_code)
     })
 }
 
-/// Enters a double barrier of `count` participants, at least 1, and waits until all are there. Use
-/// a new path for each round. On `ZKC_NOTHING` it has left again, and `out` is NULL.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if some are still missing by then.
+/// Enters a double barrier and waits until `count` participants (at least 1) have entered. Use a
+/// new path for each round. On timeout, leaves the barrier, sets `out` to NULL and returns
+/// `ZKC_NOTHING`. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_double_barrier_enter(
     client: *mut zkc_client_t,
@@ -469,7 +471,7 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
     wait_ms: i64,
     out: *mut *mut zkc_double_barrier_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let barrier = DoubleBarrier::new(client, text("path", path)?, count as usize)?;
@@ -479,15 +481,15 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
     }
 }
 
-/// Leaves a double barrier and waits until all have. After `ZKC_NOTHING` it may be called again.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if some are still inside by then.
+/// Leaves a double barrier and waits until all participants have left. Returns `ZKC_NOTHING` on
+/// timeout, after which you can retry. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_double_barrier_leave(
     barrier: *mut zkc_double_barrier_t,
     wait_ms: i64,
 ) -> i32 {
     border(|| {
-        // SAFETY: NULL, or the caller's own that was not freed.
+        // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
         let Some(barrier) = (unsafe { barrier.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
         match parse_wait(wait_ms).and_then(|wait| barrier.0.leave(wait)) {
             Ok(done) => wait_result_code(done),
@@ -496,17 +498,18 @@ pub unsafe extern "C" fn zkc_double_barrier_leave(
     })
 }
 
-/// Frees a participant. If it has not left, it leaves when the session ends. NULL is allowed.
+/// Frees a participant. If it has not left the barrier, it stays there until the session ends. Does
+/// nothing if `barrier` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_double_barrier_free(barrier: *mut zkc_double_barrier_t) {
     if !barrier.is_null() {
-        // SAFETY: the caller's own, freed once.
+        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
         drop(unsafe { Box::from_raw(barrier) });
     }
 }
 
-/// Opens a cache of a subtree. `told` may be NULL; `drop` frees `user_data` when the cache is
-/// gone, or at once when this returns an error.
+/// Starts caching the subtree at `path`. `told` is an optional callback for updates. `drop` frees
+/// `user_data` when the cache is destroyed, or immediately if this call fails.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_open(
     client: *mut zkc_client_t,
@@ -516,7 +519,7 @@ pub unsafe extern "C" fn zkc_cache_open(
     drop: zkc_drop_fn,
     out: *mut *mut zkc_cache_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         let data = UserData::new(user_data, drop);
         return_object(client, out, |client| {
@@ -529,7 +532,7 @@ pub unsafe extern "C" fn zkc_cache_open(
                     CacheEvent::Ready => (ZKC_EVENT_SESSION, ""),
                 };
                 let path = std::ffi::CString::new(path).unwrap_or_default();
-                // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
+                // SAFETY: the application provided the callback, and its user data is still alive.
                 callback(kind, path.as_ptr(), data.get());
             });
             opened.map(|cache| Some(zkc_cache_t(cache)))
@@ -539,14 +542,14 @@ pub unsafe extern "C" fn zkc_cache_open(
 
 fn with_cache(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32>) -> i32 {
     border(|| {
-        // SAFETY: NULL, or the caller's own that was not freed.
+        // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
         let Some(cache) = (unsafe { cache.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
         call(&cache.0).unwrap_or_else(|error| fail(&error))
     })
 }
 
-/// Waits until the whole subtree was read on this connection.
-/// `wait_ms`: -1 means no limit, 0 means not at all. `ZKC_NOTHING` if it is not complete by then.
+/// Waits until the cache has loaded the entire subtree over the current connection.
+/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_wait(cache: *const zkc_cache_t, wait_ms: i64) -> i32 {
     with_cache(cache, |cache| {
@@ -555,8 +558,8 @@ pub unsafe extern "C" fn zkc_cache_wait(cache: *const zkc_cache_t, wait_ms: i64)
     })
 }
 
-/// A znode of the copy: data, stat, and the names of its children, sorted. `ZKC_NO_NODE` if it has
-/// none at this path. Sends no request.
+/// Reads a znode's data, stat and sorted child names from the cache, without contacting the server.
+/// Returns `ZKC_NO_NODE` if the znode is not in the cache.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_get(
     cache: *const zkc_cache_t,
@@ -564,22 +567,22 @@ pub unsafe extern "C" fn zkc_cache_get(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     with_cache(cache, |cache| {
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { text("path", path) }?;
         let node = cache.get(path).ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
         let data = node.data.map(|data| data.to_vec());
         let result = zkc_result_t::with_data((data, node.stat));
-        // SAFETY: the header's promise.
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
         Ok(unsafe { result.and_strings(cache.children(path)).hand_out(out) })
     })
 }
 
-/// Frees a cache and removes its watch. NULL is allowed.
+/// Frees a cache and removes its watch. Does nothing if `cache` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_free(cache: *mut zkc_cache_t) {
     border(|| {
         if !cache.is_null() {
-            // SAFETY: the caller's own, freed once.
+            // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
             drop(unsafe { Box::from_raw(cache) });
         }
         ZKC_OK

@@ -1,4 +1,4 @@
-//! The log callback of the C API.
+//! Forwards the library's log messages to a C callback.
 
 use std::ffi::{CString, c_char, c_void};
 
@@ -7,20 +7,22 @@ use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::types::zkc_drop_fn;
 use crate::runtime::sync::RwLock;
 
-/// Log nothing.
+/// Disables logging.
 pub const ZKC_LOG_OFF: i32 = 0;
-/// Permanent failures.
+/// The log level for permanent failures.
 pub const ZKC_LOG_ERROR: i32 = 1;
-/// Failures that are retried.
+/// The log level for failures that the library retries.
 pub const ZKC_LOG_WARN: i32 = 2;
-/// Events of interest to an operator.
+/// The log level for events that are of interest to an operator.
 pub const ZKC_LOG_INFO: i32 = 3;
-/// Details for debugging.
+/// The log level for debugging details.
 pub const ZKC_LOG_DEBUG: i32 = 4;
 
-/// Callback for a log line, without a line break: its level (`ZKC_LOG_*`), the library's module,
-/// and the text. Both strings are borrowed. Runs on any thread, and must not call the library.
-/// Lines contain no data of znodes and no credentials.
+/// A callback that receives a log message, along with its `ZKC_LOG_*` level and the name of the
+/// module that logged it (`part`). Both strings are valid only until the callback returns.
+///
+/// The callback can run on any thread, and must not call the library. Messages have no trailing
+/// newline, and never contain znode data or credentials.
 pub type zkc_log_fn = Option<
     unsafe extern "C" fn(
         level: i32,
@@ -52,16 +54,19 @@ impl log::Log for CallbackLogger {
         let module = CString::new(record.target()).unwrap_or_default();
         let line = CString::new(record.args().to_string()).unwrap_or_default();
         let level = (record.level() as i32).min(ZKC_LOG_DEBUG);
-        // SAFETY: the caller's function, with the caller's data, which are kept while it is set.
+        // SAFETY: the application provided the callback, and the read lock keeps its user data
+        // alive.
         unsafe { (sink.callback)(level, module.as_ptr(), line.as_ptr(), sink.data.get()) };
     }
 
     fn flush(&self) {}
 }
 
-/// Sets the log callback and level for all handles of this process, replacing the previous ones;
-/// NULL turns logging off. `drop` frees `user_data` when the callback is replaced, or at once if
-/// this call fails. Returns `ZKC_INVALID_STATE` in a Rust program that has its own logger.
+/// Sets the log level and the log callback `told` for all handles in this process. A NULL callback
+/// disables logging.
+///
+/// `drop` frees `user_data` when the callback is replaced, or immediately if this call fails.
+/// Returns `ZKC_INVALID_STATE` in a Rust program that has installed its own logger.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_log(
     level: i32,
@@ -89,7 +94,7 @@ pub unsafe extern "C" fn zkc_set_log(
         log::set_max_level(if sink.is_some() { filter } else { log::LevelFilter::Off });
         let Ok(mut current) = LOGGER.sink.write() else { return ZKC_INVALID_STATE };
         let previous = std::mem::replace(&mut *current, sink);
-        // Free the old data without the lock: its drop function may be slow.
+        // Release the lock before freeing the old user data, because its drop function may be slow.
         std::mem::drop(current);
         std::mem::drop(previous);
         ZKC_OK

@@ -1,11 +1,12 @@
-//! The C API: the `zkc_*` functions.
+//! Implements the C API, which consists of the `zkc_*` functions.
 //!
-//! Callers pass integers, which are checked, never Rust enums. Every pointer is checked for NULL. A
-//! panic is caught and becomes `ZKC_SYSTEM_ERROR`. A client handle is a number cast to a pointer:
-//! it is looked up, never dereferenced, so that a closed handle is an error and not a crash.
-//! `include/zkclient.h` is generated from this module.
+//! Enumerations cross the boundary as integers and are validated, and every pointer is checked for
+//! NULL. Panics are caught and reported as `ZKC_SYSTEM_ERROR`. A client handle is a table index
+//! cast to a pointer, so using a closed handle causes an error instead of a crash.
+//!
+//! `include/zkclient.h` is generated from this module, including its doc comments.
 #![allow(unsafe_code)]
-// The header states the requirements on pointers once for all functions.
+// The header documents the pointer requirements once for all functions.
 #![allow(clippy::missing_safety_doc)]
 
 pub mod codes;

@@ -1,4 +1,6 @@
-//! Client handles: numbers cast to pointers, which are looked up and never dereferenced.
+//! Maps C client handles to open clients.
+//!
+//! A handle is an integer cast to a pointer, and is never dereferenced.
 
 use std::ffi::c_void;
 use std::sync::Arc;
@@ -9,17 +11,18 @@ use crate::api::driver::Driver;
 use crate::error::{Error, Result};
 use crate::runtime::sync::{Mutex, RwLock};
 
-/// A client, created by `zkc_open` or `zkc_connect` and freed by `zkc_close`. Every function
-/// refuses a closed handle. Any thread may use any handle at any time.
+/// A client handle, created by `zkc_open` or `zkc_connect` and freed by `zkc_close`. Handles are
+/// thread-safe, and every function rejects a handle that has been closed.
 pub struct zkc_client_t(());
 
-/// Bits of a handle that hold the slot number; the rest is the slot's generation.
+/// The number of low bits in a handle that identify its slot. The remaining bits hold the slot's
+/// generation.
 const SLOT_BITS: u32 = 20;
 
 /// The client that a handle refers to.
 pub(super) struct Entry {
     pub(super) client: Client,
-    /// Only with `ZKC_OPEN_LOOP`.
+    /// The I/O driver, if the handle was opened with `ZKC_OPEN_LOOP`.
     pub(super) driver: Option<Mutex<Driver>>,
 }
 
@@ -36,20 +39,22 @@ struct HandleRegistry {
 
 static REGISTRY: AtomicPtr<HandleRegistry> = AtomicPtr::new(std::ptr::null_mut());
 
-/// The registry of this process, when it has one.
+/// Returns the registry if one has been created. After a fork, it may belong to the parent process.
 fn current() -> Option<&'static HandleRegistry> {
     let existing = REGISTRY.load(Ordering::Acquire);
-    // SAFETY: a registry that was stored there is never freed.
+    // SAFETY: `REGISTRY` is either null or points to a registry that is never freed.
     unsafe { existing.as_ref() }
 }
 
-/// The registry of this process, created on first use. After a fork the parent's is abandoned: its
-/// locks may be held by threads that do not exist in the child.
+/// Returns this process's registry, creating it on first use.
+///
+/// A forked child abandons its parent's registry, because the locks may be held by threads that do
+/// not exist in the child.
 fn current_or_create() -> &'static HandleRegistry {
     let process = std::process::id();
     loop {
         let existing = REGISTRY.load(Ordering::Acquire);
-        // SAFETY: a registry that was stored there is never freed.
+        // SAFETY: `REGISTRY` is either null or points to a registry that is never freed.
         if let Some(registry) = unsafe { existing.as_ref() }
             && registry.process == process
         {
@@ -58,9 +63,9 @@ fn current_or_create() -> &'static HandleRegistry {
 
         let new = Box::into_raw(Box::new(HandleRegistry { process, slots: RwLock::default() }));
         match REGISTRY.compare_exchange(existing, new, Ordering::AcqRel, Ordering::Acquire) {
-            // SAFETY: it was made just now and is never freed from here on.
+            // SAFETY: `new` was just allocated, and is never freed once it has been published.
             Ok(_) => return unsafe { &*new },
-            // SAFETY: it was made just now, and no other thread has seen it.
+            // SAFETY: `new` came from `Box::into_raw` above, and no other thread has seen it.
             Err(_) => drop(unsafe { Box::from_raw(new) }),
         }
     }
@@ -68,7 +73,7 @@ fn current_or_create() -> &'static HandleRegistry {
 
 const NOT_POISONED: &str = "nothing panics while it holds the registry";
 
-/// Gives an entry a handle.
+/// Registers a client and returns its new handle.
 pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
     let mut slots = current_or_create().slots.write().expect(NOT_POISONED);
     let index = match slots.iter().position(|slot| slot.entry.is_none()) {
@@ -90,6 +95,7 @@ pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
     Ok(std::ptr::without_provenance_mut::<c_void>(number).cast())
 }
 
+/// Returns the registry, slot index and generation that a handle refers to.
 fn locate(handle: *const zkc_client_t) -> Result<(&'static HandleRegistry, usize, usize)> {
     let number = handle.addr();
     if number == 0 {
@@ -104,7 +110,7 @@ fn locate(handle: *const zkc_client_t) -> Result<(&'static HandleRegistry, usize
     Ok((registry, index, number >> SLOT_BITS))
 }
 
-/// Looks up a handle. NULL, a handle that is closed and one of another process are errors.
+/// Looks up a handle. Fails if it is NULL, is closed, or belongs to another process.
 pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
     let (registry, index, generation) = locate(handle)?;
     let slots = registry.slots.read().expect(NOT_POISONED);

@@ -1,4 +1,4 @@
-//! The result of a call, and its accessors.
+//! Defines the result object of the C API and the functions that read it.
 
 use std::ffi::{CString, c_char, c_void};
 
@@ -12,9 +12,11 @@ use crate::api::client::WeakClient;
 use crate::api::multi::Outcome;
 use crate::error::{Error, Result};
 
-/// The result of a call. After a blocking call the caller owns it and frees it with
-/// `zkc_result_free`; in a completion it is borrowed until the completion returns. Everything that
-/// an accessor returns lives as long as the result. Accessors accept NULL as an empty result.
+/// The result of a call.
+///
+/// You own the result of a blocking call, and must free it with `zkc_result_free`. A result that is
+/// passed to a completion is valid only until the completion returns. Pointers returned by the
+/// accessors are valid for as long as the result. The accessors treat NULL as an empty result.
 #[derive(Default)]
 pub struct zkc_result_t {
     code: i32,
@@ -29,7 +31,7 @@ pub struct zkc_result_t {
     items: Vec<zkc_result_t>,
 }
 
-/// A C string; a NUL inside, which no server accepts in a path, ends it.
+/// Converts `text` to a C string, truncating it at the first NUL. Valid paths never contain a NUL.
 fn c_string(text: impl Into<Vec<u8>>) -> CString {
     CString::new(text).unwrap_or_else(|error| {
         let end = error.nul_position();
@@ -159,52 +161,55 @@ impl zkc_result_t {
         }
     }
 
-    /// Writes the result to `out`, unless that is NULL, and returns its code.
+    /// Passes ownership of the result to C through `out`, unless `out` is NULL. Records any error
+    /// message for `zkc_last_error`, and returns the result code.
     ///
     /// # Safety
-    /// `out` is NULL or can be written.
+    /// `out` must be writable or NULL.
     pub(super) unsafe fn hand_out(self, out: *mut *mut zkc_result_t) -> i32 {
         let code = self.code;
         if let Some(message) = &self.message {
             record(code, &message.to_string_lossy());
         }
         if !out.is_null() {
-            // SAFETY: not NULL, and as promised by the caller.
+            // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
             unsafe { out.write(Box::into_raw(Box::new(self))) };
         }
         code
     }
 }
 
-/// Borrows a result.
+/// Converts a result pointer to a reference, or to `None` if it is NULL.
 ///
 /// # Safety
-/// `result` is NULL or one of this library's that was not freed.
+/// `result` must be NULL, or point to a result from this library that has not been freed.
 unsafe fn borrow<'a>(result: *const zkc_result_t) -> Option<&'a zkc_result_t> {
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that `result` is valid or NULL.
     unsafe { result.as_ref() }
 }
 
-/// Frees a result of a blocking call. NULL is allowed. Not for results in a completion.
+/// Frees the result of a blocking call, or does nothing if `result` is NULL. Do not free a result
+/// that was passed to a completion.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_free(result: *mut zkc_result_t) {
     if !result.is_null() {
-        // SAFETY: the caller's own, made by `hand_out`, and freed once.
+        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
         drop(unsafe { Box::from_raw(result) });
     }
 }
 
-/// The code: `ZKC_OK`, or why the call failed. `ZKC_BAD_ARGUMENTS` for NULL.
+/// Returns `ZKC_OK` or the call's error code. Returns `ZKC_BAD_ARGUMENTS` if `result` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_code(result: *const zkc_result_t) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe { borrow(result) }.map_or(super::codes::ZKC_BAD_ARGUMENTS, |result| result.code)
 }
 
-/// A description of the result, with the relevant values; never NULL.
+/// Returns a message that describes the result, including the details of any failure. Never returns
+/// NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *const c_char {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     match unsafe { borrow(result) } {
         Some(result) => match &result.message {
             Some(message) => message.as_ptr(),
@@ -214,78 +219,80 @@ pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *con
     }
 }
 
-/// Whether a call that failed may have been executed all the same: 1 or 0.
+/// Returns 1 if the call failed but the server may still have executed it, and 0 otherwise.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_maybe_executed(result: *const zkc_result_t) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe { borrow(result) }.map_or(0, |result| i32::from(result.maybe_executed))
 }
 
-/// The path that was created; NULL when nothing was.
+/// Returns the path of the created znode, or NULL if the call did not create one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_path(result: *const zkc_result_t) -> *const c_char {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let path = unsafe { borrow(result) }.and_then(|result| result.path.as_ref());
     path.map_or(std::ptr::null(), |path| path.as_ptr())
 }
 
-/// Returns the data, which is not NUL-terminated, and writes its size to `length` (which may be
-/// NULL). Returns NULL for null data or a call without data; empty data is not NULL.
+/// Returns the data, which is not NUL-terminated, and writes its size to `length` unless that is
+/// NULL. Returns NULL if the data is null or the call produces no data. For empty data, the pointer
+/// is not NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_data(
     result: *const zkc_result_t,
     length: *mut usize,
 ) -> *const c_void {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let data = unsafe { borrow(result) }.and_then(|result| result.data.as_ref());
     if !length.is_null() {
-        // SAFETY: not NULL, and the header's promise.
+        // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
         unsafe { length.write(data.map_or(0, Vec::len)) };
     }
     data.map_or(std::ptr::null(), |data| data.as_ptr().cast())
 }
 
-/// The stat; NULL when the call returns none.
+/// Returns the znode's stat, or NULL if the result does not include one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_stat(result: *const zkc_result_t) -> *const zkc_stat_t {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let stat = unsafe { borrow(result) }.and_then(|result| result.stat.as_ref());
     stat.map_or(std::ptr::null(), std::ptr::from_ref)
 }
 
-/// How many strings, entries of an ACL, identities or results of a multi there are.
+/// Returns the number of strings, ACL entries, identities or multi results in the result.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_count(result: *const zkc_result_t) -> usize {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe { borrow(result) }
         .map_or(0, |result| result.strings.len().max(result.acl.len()).max(result.items.len()))
 }
 
-/// A string of a list: children, ephemerals. NULL past the end.
+/// Returns the child name or ephemeral path at `index`, or NULL if `index` is out of range.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_string(
     result: *const zkc_result_t,
     index: usize,
 ) -> *const c_char {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let text = unsafe { borrow(result) }.and_then(|result| result.strings.get(index));
     text.map_or(std::ptr::null(), |text| text.as_ptr())
 }
 
-/// An entry of an ACL, or an identity (whose perms are 0). `ZKC_BAD_ARGUMENTS` past the end.
+/// Writes the ACL entry or identity at `index` to `out`. For an identity, `perms` is 0. Returns
+/// `ZKC_BAD_ARGUMENTS` if `index` is out of range.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_acl(
     result: *const zkc_result_t,
     index: usize,
     out: *mut super::types::zkc_acl_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let entry = unsafe { borrow(result) }.and_then(|result| result.acl.get(index));
     match entry {
         Some((perms, scheme, id)) if !out.is_null() => {
             let entry =
                 super::types::zkc_acl_t { perms: *perms, scheme: scheme.as_ptr(), id: id.as_ptr() };
-            // SAFETY: not NULL, and the header's promise.
+            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
             unsafe { out.write(entry) };
             ZKC_OK
         }
@@ -293,20 +300,21 @@ pub unsafe extern "C" fn zkc_result_acl(
     }
 }
 
-/// The number: of all children, the fencing token of a claim or lock, the value of a counter.
+/// Returns the descendant count from `zkc_all_children_number`, or the term from `zkc_leader`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_number(result: *const zkc_result_t) -> i64 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe { borrow(result) }.map_or(0, |result| result.number)
 }
 
-/// The result of one operation of a multi, borrowed from the whole. NULL past the end.
+/// Returns the result of one operation in a multi, or NULL if `index` is out of range. The item
+/// belongs to `result`, so do not free it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_item(
     result: *const zkc_result_t,
     index: usize,
 ) -> *const zkc_result_t {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let item = unsafe { borrow(result) }.and_then(|result| result.items.get(index));
     item.map_or(std::ptr::null(), std::ptr::from_ref)
 }

@@ -1,4 +1,4 @@
-//! Several operations in one call.
+//! The C functions for multi requests, which combine several writes or reads in one call.
 
 use std::ffi::{c_char, c_void};
 
@@ -13,52 +13,54 @@ use super::types::{acl_of, zkc_acl_t};
 use crate::api::multi::{Outcome, Read, Write, check_reads, check_writes, multi, multi_read};
 use crate::error::{Error, Result};
 
-/// Creates: `path`, `data`, `length`, `acl`, `acl_count`, `mode`, `ttl_ms`.
+/// Creates a znode, using `path`, `data`, `length`, `acl`, `acl_count`, `mode` and `ttl_ms`.
 pub const ZKC_OP_CREATE: i32 = 1;
-/// Deletes: `path`, `version`.
+/// Deletes a znode, using `path` and `version`.
 pub const ZKC_OP_DELETE: i32 = 2;
-/// Sets: `path`, `data`, `length`, `version`.
+/// Sets a znode's data, using `path`, `data`, `length` and `version`.
 pub const ZKC_OP_SET: i32 = 5;
-/// Fails unless the znode exists with this version: `path`, `version`.
+/// Checks that the znode at `path` exists and has the given `version`.
 pub const ZKC_OP_CHECK: i32 = 13;
-/// Data and stat, in `zkc_multi_read`: `path`.
+/// Reads the data and stat of the znode at `path`. Only `zkc_multi_read` accepts this operation.
 pub const ZKC_OP_GET: i32 = 4;
-/// Names of the children, in `zkc_multi_read`: `path`.
+/// Lists the children of the znode at `path`. Only `zkc_multi_read` accepts this operation.
 pub const ZKC_OP_CHILDREN: i32 = 8;
 
-/// One operation. Set it to zero first; members that an operation does not use are ignored.
-/// Borrowed for the call only.
+/// One operation in a multi. Zero the struct before you fill it in. Fields that the operation does
+/// not use are ignored. The struct needs to stay valid only until the call returns.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct zkc_op_t {
-    /// `ZKC_OP_*`.
+    /// The operation type, as a `ZKC_OP_*` value.
     pub op: i32,
-    /// The version that the znode must have; -1 matches any.
+    /// The znode's expected version, or -1 to match any version.
     pub version: i32,
-    /// The znode.
+    /// The path of the znode.
     pub path: *const c_char,
-    /// The data; NULL with a length of 0 is null data.
+    /// The data to store. Use NULL and a `length` of 0 to store null data.
     pub data: *const c_void,
-    /// Bytes of the data.
+    /// The size of `data` in bytes.
     pub length: usize,
-    /// The ACL; NULL with a count of 0 is the open ACL.
+    /// The new znode's ACL. Use NULL and an `acl_count` of 0 for the open ACL.
     pub acl: *const zkc_acl_t,
-    /// Entries of the ACL.
+    /// The number of entries in `acl`.
     pub acl_count: usize,
-    /// `ZKC_PERSISTENT` or another.
+    /// The create mode, such as `ZKC_PERSISTENT`.
     pub mode: i32,
-    /// Always 0.
+    /// A reserved field, which must be 0.
     pub reserved: i32,
-    /// 1 or more for a TTL mode, else 0.
+    /// The time to live, which must be positive for a TTL mode and 0 otherwise.
     pub ttl_ms: i64,
 }
 
+/// Converts one operation of `zkc_multi`. `acl` is the operation's ACL, already converted.
+///
 /// # Safety
-/// The pointers in `op` are as the header requires.
+/// The pointers in `op` must be valid or NULL.
 unsafe fn parse_write<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let path = unsafe { text("op.path", op.path) }?;
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let data = || unsafe { bytes("op.data", op.data, op.length) };
     Ok(match op.op {
         ZKC_OP_CREATE => {
@@ -73,21 +75,23 @@ unsafe fn parse_write<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
     })
 }
 
-/// Returns the function that builds the result of these operations. It owns copies of the paths for
-/// error messages, because the caller may free `ops` before a completion runs. Invalid arguments
-/// are ignored here, since the call itself rejects them.
+/// Returns a closure that builds the result of these operations.
+///
+/// The closure owns copies of the paths for error messages, because the caller may free `ops`
+/// before a completion runs. Invalid arguments are ignored here, since the call itself rejects
+/// them.
 ///
 /// # Safety
-/// `ops` and the pointers in it are as the header requires.
+/// `ops` must be NULL, or point to `count` operations whose pointers are valid or NULL.
 unsafe fn result_builder(
     ops: *const zkc_op_t,
     count: usize,
 ) -> impl FnOnce(Vec<Outcome>) -> zkc_result_t + Send + 'static {
     let mut operations = Vec::new();
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let ops = unsafe { list("ops", ops, count) }.unwrap_or_default();
     for op in ops {
-        // SAFETY: as promised by the caller.
+        // SAFETY: the caller guarantees that each pointer is valid or NULL.
         let Ok(path) = (unsafe { text("op.path", op.path) }) else { break };
         // The `ZKC_OP_*` constants are the protocol's opcodes.
         operations.push((Op(op.op), path.to_owned()));
@@ -95,9 +99,11 @@ unsafe fn result_builder(
     move |outcomes| zkc_result_t::with_outcomes(outcomes, &operations)
 }
 
-/// Does all operations or none. The code is that of the operation that failed; each has a result of
-/// its own (`zkc_result_item`): `ZKC_OK` before the one that failed, `ZKC_RUNTIME_INCONSISTENCY`
-/// after it. The error message names the index, type and path of the operation that failed.
+/// Executes several operations atomically. Use `zkc_result_item` to read the result of each.
+///
+/// If an operation fails, none takes effect. The call returns that operation's error code, and the
+/// error message names its index, type and path. Earlier operations report `ZKC_OK`, and later ones
+/// report `ZKC_RUNTIME_INCONSISTENCY`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_multi(
     client: *mut zkc_client_t,
@@ -108,7 +114,8 @@ pub unsafe extern "C" fn zkc_multi(
 ) -> i32 {
     let acls: &mut Vec<Vec<Acl>> = &mut Vec::new();
     let writes: &mut Vec<Write<'_>> = &mut Vec::new();
-    // SAFETY: the header's promise; both lists outlive the call, which writes its record at once.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
+    // before this function returns, so no borrow outlives the call.
     unsafe {
         make(
             client,
@@ -131,7 +138,7 @@ pub unsafe extern "C" fn zkc_multi(
     }
 }
 
-/// Reads several znodes at one point in time; each has a result of its own.
+/// Reads several znodes at the same point in time. Use `zkc_result_item` to get each result.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_multi_read(
     client: *mut zkc_client_t,
@@ -142,7 +149,8 @@ pub unsafe extern "C" fn zkc_multi_read(
 ) -> i32 {
     let mut reads = Vec::new();
     let reads: &mut Vec<Read<'_>> = &mut reads;
-    // SAFETY: the header's promise; the list outlives the call, which writes its record at once.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
+    // before this function returns, so no borrow outlives the call.
     unsafe {
         make(
             client,

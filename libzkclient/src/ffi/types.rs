@@ -1,4 +1,4 @@
-//! The plain structs of the C API.
+//! The structs, constants and callback types that are shared across the C API.
 
 use std::ffi::{c_char, c_void};
 
@@ -7,33 +7,33 @@ use zk_wire::{Acl, Stat};
 use super::border;
 use crate::error::{Error, Result};
 
-/// The stat of a znode. Times are ms since 1970.
+/// A znode's metadata.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct zkc_stat_t {
-    /// The zxid that created it.
+    /// The zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// The zxid that changed its data last.
+    /// The zxid of the last change to the znode's data.
     pub mzxid: i64,
-    /// When it was created, in ms.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub ctime_ms: i64,
-    /// When its data was changed last, in ms.
+    /// The time of the last change to the data, in milliseconds since the Unix epoch.
     pub mtime_ms: i64,
-    /// Changes of its data.
+    /// The number of changes to the znode's data.
     pub version: i32,
-    /// Changes of its children.
+    /// The number of changes to the znode's child list.
     pub cversion: i32,
-    /// Changes of its ACL.
+    /// The number of changes to the znode's ACL.
     pub aversion: i32,
-    /// Bytes of its data.
+    /// The size of the znode's data in bytes.
     pub data_length: i32,
-    /// The session that owns an ephemeral znode; otherwise 0.
+    /// The ID of the owning session if the znode is ephemeral, and 0 otherwise.
     pub ephemeral_owner: i64,
-    /// The zxid that changed its children last.
+    /// The zxid of the last change to the znode's child list.
     pub pzxid: i64,
-    /// Number of its children.
+    /// The number of direct children.
     pub num_children: i32,
-    /// Always 0.
+    /// A reserved field, which is always 0.
     pub reserved: i32,
 }
 
@@ -56,47 +56,47 @@ impl From<Stat> for zkc_stat_t {
     }
 }
 
-/// An entry of an ACL. Borrowed in both directions.
+/// An ACL entry. It never owns its strings, whether you pass it to a call or read it from a result.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct zkc_acl_t {
-    /// `ZKC_PERM_*`, combined with `|`.
+    /// A bitwise OR of `ZKC_PERM_*` flags.
     pub perms: i32,
-    /// `world`, `auth`, `digest`, `ip` or another scheme.
+    /// The authentication scheme, such as `world`, `auth`, `digest` or `ip`.
     pub scheme: *const c_char,
-    /// The id in the syntax of the scheme.
+    /// The identity, in the format that the scheme defines.
     pub id: *const c_char,
 }
 
-/// Read data and list children.
+/// Allows reading the znode's data and listing its children.
 pub const ZKC_PERM_READ: i32 = 1;
-/// Set data.
+/// Allows setting the znode's data.
 pub const ZKC_PERM_WRITE: i32 = 2;
-/// Create children.
+/// Allows creating children.
 pub const ZKC_PERM_CREATE: i32 = 4;
-/// Delete children.
+/// Allows deleting children.
 pub const ZKC_PERM_DELETE: i32 = 8;
-/// Set the ACL.
+/// Allows setting the znode's ACL.
 pub const ZKC_PERM_ADMIN: i32 = 16;
-/// All five permissions.
+/// Combines all five permissions.
 pub const ZKC_PERM_ALL: i32 = 31;
 
-/// Stays until deleted.
+/// The znode remains until it is explicitly deleted.
 pub const ZKC_PERSISTENT: i32 = 0;
-/// Deleted when its session ends.
+/// The znode is deleted when the session that created it ends.
 pub const ZKC_EPHEMERAL: i32 = 1;
-/// Persistent, with a sequence number appended to the name.
+/// The znode is persistent, and the server appends a sequence number to its name.
 pub const ZKC_PERSISTENT_SEQUENTIAL: i32 = 2;
-/// Ephemeral, with a sequence number appended to the name.
+/// The znode is ephemeral, and the server appends a sequence number to its name.
 pub const ZKC_EPHEMERAL_SEQUENTIAL: i32 = 3;
-/// Deleted after its last child is deleted.
+/// The znode is deleted automatically after its last child is deleted.
 pub const ZKC_CONTAINER: i32 = 4;
-/// Deleted after its TTL has passed without a change, if it has no children.
+/// The znode is deleted if it has no children and has not been modified within its TTL.
 pub const ZKC_TTL: i32 = 5;
-/// Like `ZKC_TTL`, with a sequence number appended to the name.
+/// The znode has a TTL, and the server appends a sequence number to its name.
 pub const ZKC_TTL_SEQUENTIAL: i32 = 6;
 
-/// The session's state has changed; the other events concern a znode.
+/// The session state changed. All other event types refer to a znode.
 pub const ZKC_EVENT_SESSION: i32 = -1;
 /// The znode was created.
 pub const ZKC_EVENT_CREATED: i32 = 1;
@@ -107,60 +107,65 @@ pub const ZKC_EVENT_CHANGED: i32 = 3;
 /// The znode's children changed.
 pub const ZKC_EVENT_CHILDREN: i32 = 4;
 
-/// Opened, and no server was tried yet.
+/// The handle is open, but has not tried to connect yet.
 pub const ZKC_STATE_NOT_CONNECTED: i32 = 999;
-/// Between two attempts to connect.
+/// The client is waiting before its next connection attempt.
 pub const ZKC_STATE_DISCONNECTED: i32 = 0;
-/// A connection is being made; in an event: the connection was lost.
+/// The client is connecting. In an event, this state means that the connection was lost.
 pub const ZKC_STATE_CONNECTING: i32 = 1;
-/// Connected, but the server has not confirmed the session yet.
+/// The client is connected, but the server has not confirmed the session yet.
 pub const ZKC_STATE_ASSOCIATING: i32 = 2;
 /// The session is established.
 pub const ZKC_STATE_CONNECTED: i32 = 3;
 /// The session is established on a read-only server.
 pub const ZKC_STATE_READ_ONLY: i32 = 5;
-/// The session has expired. Final, unless `ZKC_OPEN_RECREATE` was given.
+/// The session has expired. This state is final unless the handle uses `ZKC_OPEN_RECREATE`.
 pub const ZKC_STATE_EXPIRED: i32 = -112;
-/// The server refused an identity. Final. Calls return `ZKC_AUTH_FAILED`, another number.
+/// The server rejected the client's credentials. This state is final. Calls return
+/// `ZKC_AUTH_FAILED`, which has a different numeric value.
 pub const ZKC_STATE_AUTH_FAILED: i32 = -113;
-/// The handle is closed. Final.
+/// The handle is closed. This state is final.
 pub const ZKC_STATE_CLOSED: i32 = -116;
 
-/// An event. Borrowed: valid in the callback only.
+/// A watch event or session event. It is valid only until the callback returns.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct zkc_event_t {
-    /// Bytes of this struct in the library that runs; later versions append members.
+    /// The size of this struct in the loaded library. Later versions may append fields.
     pub size: usize,
-    /// `ZKC_EVENT_*`.
+    /// The event type, as a `ZKC_EVENT_*` value.
     pub kind: i32,
-    /// `ZKC_STATE_*`: of the session.
+    /// The session state, as a `ZKC_STATE_*` value.
     pub state: i32,
-    /// The znode, without the chroot; "" for an event of the session. Never NULL.
+    /// The znode's path relative to the chroot, or an empty string for a session event. It is never
+    /// NULL.
     pub path: *const c_char,
-    /// The zxid of the change; -1 when the server sends none.
+    /// The zxid of the change, or -1 if the server did not send one.
     pub zxid: i64,
 }
 
-/// Callback for events. Runs on the library's callback thread, one callback of a handle at a time,
-/// or inside `zkc_process` for a handle that is driven by a loop. May call anything that does not
-/// block, `zkc_close` included.
+/// A callback that receives watch events and session events.
+///
+/// It runs on the library's callback thread, or inside `zkc_process` if the handle uses
+/// `ZKC_OPEN_LOOP`. A handle's callbacks run one at a time. They may call `zkc_close` and any
+/// function that does not block.
 pub type zkc_watcher_fn =
     Option<unsafe extern "C" fn(event: *const zkc_event_t, user_data: *mut c_void)>;
 
-/// Frees user data when no callback can need it any more; called once, on any thread. May be NULL.
+/// An optional function that frees user data once no callback can use it anymore. It is called
+/// once, and can run on any thread.
 pub type zkc_drop_fn = Option<unsafe extern "C" fn(user_data: *mut c_void)>;
 
-/// Converts a C array to an ACL. NULL means the open ACL (`world:anyone` may do everything).
+/// Converts a C array to an ACL. NULL selects the open ACL, which gives everyone full access.
 ///
 /// # Safety
-/// `acl` is NULL or points to `count` entries with NUL-terminated strings.
+/// `acl` must be NULL, or point to `count` entries whose strings are NUL-terminated.
 pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<Acl>> {
     if acl.is_null() && count == 0 {
         return Ok(Acl::open());
     }
 
-    // SAFETY: as promised by the caller.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let entries = unsafe { border::list("acl", acl, count) }?;
     if entries.is_empty() {
         return Err(Error::argument("acl", "empty; give NULL for the open ACL"));
@@ -169,9 +174,9 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
     entries
         .iter()
         .map(|entry| {
-            // SAFETY: as promised by the caller.
+            // SAFETY: the caller guarantees that each pointer is valid or NULL.
             let scheme = unsafe { border::text("acl.scheme", entry.scheme) }?;
-            // SAFETY: as promised by the caller.
+            // SAFETY: the caller guarantees that each pointer is valid or NULL.
             let id = unsafe { border::text("acl.id", entry.id) }?;
             Ok(Acl::new(entry.perms, scheme, id))
         })

@@ -1,4 +1,4 @@
-//! Persistent watches, and removing watches.
+//! The C functions that add persistent watches, and check or remove existing watches.
 
 use std::ffi::c_char;
 
@@ -9,23 +9,24 @@ use super::result::zkc_result_t;
 use crate::api::calls::{self, AddWatchMode, WatcherType};
 use crate::error::{Error, Result};
 
-/// Stays after it fired; data and children of one znode.
+/// Watches one znode's data and children, and stays active after it fires.
 pub const ZKC_WATCH_PERSISTENT: i32 = 0;
-/// Stays after it fired; a znode and everything below.
+/// Watches a znode and all of its descendants, and stays active after it fires.
 pub const ZKC_WATCH_RECURSIVE: i32 = 1;
 
-/// Watches set by `zkc_children`.
+/// Selects the watches set by `zkc_children`.
 pub const ZKC_WATCHES_CHILDREN: i32 = 1;
-/// Watches set by `zkc_get` and `zkc_exists`.
+/// Selects the watches set by `zkc_get` and `zkc_exists`.
 pub const ZKC_WATCHES_DATA: i32 = 2;
-/// All watches.
+/// Selects watches of every kind.
 pub const ZKC_WATCHES_ANY: i32 = 3;
-/// Watches of `ZKC_WATCH_PERSISTENT`.
+/// Selects the watches added with `ZKC_WATCH_PERSISTENT`.
 pub const ZKC_WATCHES_PERSISTENT: i32 = 4;
-/// Watches of `ZKC_WATCH_RECURSIVE`.
+/// Selects the watches added with `ZKC_WATCH_RECURSIVE`.
 pub const ZKC_WATCHES_RECURSIVE: i32 = 5;
 
-/// Sets a persistent watch: `call` must name its watcher. Needs a server of 3.6 or later.
+/// Adds a persistent watch, whose callback you must set in `call`. Requires a server that is
+/// compatible with ZooKeeper 3.6 or later.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_add_watch(
     client: *mut zkc_client_t,
@@ -34,7 +35,7 @@ pub unsafe extern "C" fn zkc_add_watch(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -67,8 +68,9 @@ fn parse_watcher_type(kind: i32) -> Result<WatcherType> {
     })
 }
 
-/// Removes all watches of a kind (`ZKC_WATCHES_*`) from a path, here and on the server. Their data
-/// is dropped; no watcher is called. `ZKC_NO_WATCHER` when there is none.
+/// Removes all watches of the given kind (`ZKC_WATCHES_*`) on `path`, from both the client and the
+/// server. Their user data is freed without calling the watchers. Returns `ZKC_NO_WATCHER` if there
+/// is no such watch.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_remove_watches(
     client: *mut zkc_client_t,
@@ -77,7 +79,7 @@ pub unsafe extern "C" fn zkc_remove_watches(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
@@ -86,8 +88,8 @@ pub unsafe extern "C" fn zkc_remove_watches(
             |entry, _| {
                 let path = text("path", path)?;
                 let kind = parse_watcher_type(kind)?;
-                // Remove them locally first, so that no event is delivered while the request is in
-                // flight.
+                // Remove the watches locally first, so that no event is delivered while the request
+                // is in flight.
                 entry.client.forget_watches(path, kind)?;
                 Ok(calls::remove_watches(path, kind))
             },
@@ -96,7 +98,8 @@ pub unsafe extern "C" fn zkc_remove_watches(
     }
 }
 
-/// Whether the server has a watch of that kind of this session; `ZKC_NO_WATCHER` when not.
+/// Checks whether the server has a watch of the given kind on `path` for this session. Returns
+/// `ZKC_NO_WATCHER` if it does not.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_check_watches(
     client: *mut zkc_client_t,
@@ -105,7 +108,7 @@ pub unsafe extern "C" fn zkc_check_watches(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    // SAFETY: the header's promise.
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         make(
             client,
