@@ -89,9 +89,9 @@ const _: () = {
 /// As in ZooKeeper's C client, the server's hostname is not verified, and a certificate without a
 /// key is ignored.
 pub fn tls(text: &[u8]) -> Result<Tls, String> {
-    let text = std::str::from_utf8(text).map_err(|_| "the names of files are not UTF-8")?;
+    let text = std::str::from_utf8(text).map_err(|_| "the TLS file names are not valid UTF-8")?;
     let mut parts = text.split(',').filter(|part| !part.is_empty());
-    let ca = parts.next().ok_or("no file with the CA's certificate is named")?;
+    let ca = parts.next().ok_or("the TLS file list does not include a CA certificate")?;
     let mut tls = Tls { checks_names: false, ..Tls::new(ca) };
     if let (Some(certificate), Some(key)) = (parts.next(), parts.next()) {
         tls.certificate = Some(certificate.into());
@@ -119,16 +119,18 @@ pub fn sasl(parameters: &Parameters) -> Result<Sasl, String> {
             };
             Ok(Sasl::Kerberos { service, keytab: None, principal: None })
         }
-        None => Err(format!("no mechanism of {mechanisms:?} is known; name DIGEST-MD5 or GSSAPI")),
+        None => {
+            Err(format!("no supported SASL mechanism in {mechanisms:?}; use DIGEST-MD5 or GSSAPI"))
+        }
     }
 }
 
 fn digest_credentials(callbacks: *const Callback) -> Result<Sasl, String> {
     let user =
         query_text(callbacks, SASL_CB_AUTHNAME).or_else(|| query_text(callbacks, SASL_CB_USER));
-    let user = user.ok_or("the callbacks give no user name (SASL_CB_AUTHNAME)")?;
-    let password =
-        query_password(callbacks).ok_or("the callbacks have no password (SASL_CB_PASS)")?;
+    let user = user.ok_or("the SASL callbacks returned no user name (SASL_CB_AUTHNAME)")?;
+    let password = query_password(callbacks)
+        .ok_or("the SASL callbacks returned no password (SASL_CB_PASS)")?;
     Ok(Sasl::Digest { user, password })
 }
 

@@ -194,7 +194,7 @@ impl Zoo {
 
     /// Returns the underlying runtime handle.
     pub fn core(&self) -> &Arc<Handle<Port>> {
-        self.core.get().expect("a handle has its core before anybody knows it")
+        self.core.get().expect("the runtime handle is set before `open` returns")
     }
 
     /// Returns the chroot, which is empty if the connection string has none.

@@ -19,7 +19,7 @@ pub(super) fn border(body: impl FnOnce() -> i32) -> i32 {
 /// application can continue.
 pub(super) fn caught(body: impl FnOnce() -> i32) -> i32 {
     catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
-        log::error!("c api: a call has panicked; this is a bug of the library");
+        log::error!("c api: a call panicked; this is a bug in libzkclient");
         ZKC_SYSTEM_ERROR
     })
 }
@@ -32,7 +32,7 @@ pub(super) unsafe fn text<'a>(name: &'static str, text: *const c_char) -> Result
     // SAFETY: `optional_str` has the same requirements as this function.
     match unsafe { text_or_none(name, text) }? {
         Some(text) => Ok(text),
-        None => Err(Error::argument(name, "NULL")),
+        None => Err(Error::argument(name, "NULL is not allowed")),
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) unsafe fn text_or_none<'a>(
     }
     // SAFETY: `text` is not NULL, so the caller guarantees that it is a valid C string.
     let text = unsafe { CStr::from_ptr(text) };
-    text.to_str().map(Some).map_err(|_| Error::argument(name, "not UTF-8"))
+    text.to_str().map(Some).map_err(|_| Error::argument(name, "not valid UTF-8"))
 }
 
 /// Borrows a byte buffer argument. Returns `None` for null data, which C passes as NULL with a
@@ -65,13 +65,15 @@ pub(super) unsafe fn bytes<'a>(
     if data.is_null() {
         return match length {
             0 => Ok(None),
-            length => Err(Error::argument(name, format!("NULL with a length of {length}"))),
+            length => {
+                Err(Error::argument(name, format!("NULL requires a length of 0, not {length}")))
+            }
         };
     }
     if length > i32::MAX as usize {
         return Err(Error::argument(
             name,
-            format!("{length} bytes; the protocol's limit is 2 GiB"),
+            format!("{length} bytes exceeds the protocol's limit of 2 GiB"),
         ));
     }
 
@@ -93,7 +95,10 @@ pub(super) unsafe fn list<'a, T>(
         return Ok(&[]);
     }
     if list.is_null() || count > isize::MAX as usize / size_of::<T>().max(1) {
-        return Err(Error::argument(name, format!("NULL or too long, with a count of {count}")));
+        return Err(Error::argument(
+            name,
+            format!("the array is NULL, or its count of {count} is too large"),
+        ));
     }
     // SAFETY: the pointer is not NULL, the length is within the limit for slices, and the caller
     // guarantees that the memory stays valid for `'a`.
@@ -115,7 +120,7 @@ pub(super) unsafe fn sized<T: Copy>(name: &'static str, source: *const T, defaul
     // SAFETY: `source` is not NULL, and the caller has initialized its leading size field.
     let size = unsafe { source.cast::<usize>().read() };
     if size < size_of::<usize>() || size > 4096 {
-        let reason = format!("a size of {size}; fill it with the init function");
+        let reason = format!("invalid struct size {size}; call the struct's init function first");
         return Err(Error::argument(name, reason));
     }
 

@@ -189,7 +189,10 @@ unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
     let source = |name, text| read(name, text).map(|text| text.map(Source::of));
     let Some(ca) = source("options.tls_ca", options.tls_ca)? else {
         if !options.tls_certificate.is_null() || !options.tls_key.is_null() {
-            return Err(Error::argument("options.tls_ca", "NULL, and a certificate is given"));
+            return Err(Error::argument(
+                "options.tls_ca",
+                "required when a client certificate or key is set",
+            ));
         }
         return Ok(None);
     };
@@ -219,8 +222,8 @@ unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
         (None, None) => Ok(None),
         (Some(user), None) => {
             let password = read("options.sasl_password", options.sasl_password)?;
-            let password =
-                password.ok_or_else(|| Error::argument("options.sasl_password", "NULL"))?;
+            let password = password
+                .ok_or_else(|| Error::argument("options.sasl_password", "NULL is not allowed"))?;
             Ok(Some(Sasl::Digest { user: user.to_owned(), password: password.to_owned() }))
         }
         (None, Some(service)) => {
@@ -233,7 +236,7 @@ unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
             }))
         }
         (Some(_), Some(_)) => {
-            let reason = "given together with sasl_user; use only one of them";
+            let reason = "cannot be combined with sasl_user; set only one of them";
             Err(Error::argument("options.kerberos_service", reason))
         }
     }
@@ -258,7 +261,7 @@ unsafe fn open(
     // Take ownership before anything else can fail, so that the user data is also freed on errors.
     let data = UserData::new(options.user_data, options.drop);
     if out.is_null() {
-        return Err(Error::argument("out", "NULL"));
+        return Err(Error::argument("out", "NULL is not allowed"));
     }
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let mut settings = unsafe { read_settings(&options) }?;
@@ -282,12 +285,15 @@ unsafe fn open(
     let entry = if options.flags & ZKC_OPEN_LOOP == 0 {
         Entry { client: Client::open(settings)?, driver: None }
     } else if wait {
-        return Err(Error::argument("options.flags", "ZKC_OPEN_LOOP cannot wait: zkc_open"));
+        return Err(Error::argument(
+            "options.flags",
+            "zkc_connect does not support ZKC_OPEN_LOOP; use zkc_open instead",
+        ));
     } else {
         let driver = Driver::open(settings)?;
         Entry { client: driver.client().clone(), driver: Some(Mutex::new(driver)) }
     };
-    *session.lock().expect("nobody panics while it holds it") =
+    *session.lock().expect("no code panics while holding this lock") =
         Some(entry.client.clone().downgrade());
 
     if wait && let Err(error) = entry.client.wait_connected(options.call_timeout_ms) {

@@ -27,7 +27,9 @@ use crate::error::{Error, Result};
 pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
     let has_ttl = matches!(mode, ZKC_TTL | ZKC_TTL_SEQUENTIAL);
     if has_ttl != (ttl_ms > 0) || ttl_ms < 0 {
-        let reason = format!("{ttl_ms} with mode {mode}; 1 or more for a TTL mode, else 0");
+        let reason = format!(
+            "{ttl_ms} is invalid for mode {mode}; use 1 or more for a TTL mode, and 0 otherwise"
+        );
         return Err(Error::argument("ttl_ms", reason));
     }
 

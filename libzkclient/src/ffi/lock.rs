@@ -61,7 +61,7 @@ fn parse_wait(wait_ms: i64) -> Result<Option<Duration>> {
         -1 => Ok(None),
         ms => match u64::try_from(ms) {
             Ok(ms) => Ok(Some(Duration::from_millis(ms))),
-            Err(_) => Err(Error::argument("wait_ms", format!("{ms}; -1 or more"))),
+            Err(_) => Err(Error::argument("wait_ms", format!("must be -1 or more, not {ms}"))),
         },
     }
 }
@@ -276,7 +276,7 @@ pub unsafe extern "C" fn zkc_held_on_change(
         };
         // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let registered = match unsafe { held.as_ref() } {
-            None => Err(Error::argument("held", "NULL")),
+            None => Err(Error::argument("held", "NULL is not allowed")),
             Some(zkc_held_t(HeldResource::Lock(held))) => held.on_change(listener),
             Some(zkc_held_t(HeldResource::Leader(leader))) => leader.on_change(listener),
         };

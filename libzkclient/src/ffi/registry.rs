@@ -71,7 +71,7 @@ fn current_or_create() -> &'static HandleRegistry {
     }
 }
 
-const NOT_POISONED: &str = "nothing panics while it holds the registry";
+const NOT_POISONED: &str = "no code panics while holding the registry lock";
 
 /// Registers a client and returns its new handle.
 pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
@@ -83,7 +83,7 @@ pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
             slots.len() - 1
         }
         None => {
-            let why = "a million handles are open".to_owned();
+            let why = "too many open handles; the limit is about one million".to_owned();
             return Err(Error::Io { doing: "opening a handle", why, errno: 0 });
         }
     };
@@ -99,7 +99,7 @@ pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
 fn locate(handle: *const zkc_client_t) -> Result<(&'static HandleRegistry, usize, usize)> {
     let number = handle.addr();
     if number == 0 {
-        return Err(Error::argument("client", "NULL"));
+        return Err(Error::argument("client", "NULL is not allowed"));
     }
     let registry = current().ok_or(Error::Closing)?;
     if registry.process != std::process::id() {

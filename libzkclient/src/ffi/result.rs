@@ -37,7 +37,7 @@ fn c_string(text: impl Into<Vec<u8>>) -> CString {
         let end = error.nul_position();
         let mut bytes = error.into_vec();
         bytes.truncate(end);
-        CString::new(bytes).expect("it ends before the first NUL")
+        CString::new(bytes).expect("the bytes were truncated at the first NUL")
     })
 }
 

@@ -70,7 +70,10 @@ unsafe fn parse_write<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
         ZKC_OP_SET => Write::Set(path, data()?, op.version),
         ZKC_OP_CHECK => Write::Check(path, op.version),
         other => {
-            return Err(Error::argument("op.op", format!("{other} is not an operation of multi")));
+            return Err(Error::argument(
+                "op.op",
+                format!("zkc_multi does not support operation {other}"),
+            ));
         }
     })
 }
@@ -163,7 +166,8 @@ pub unsafe extern "C" fn zkc_multi_read(
                         ZKC_OP_GET => Read::Get(path),
                         ZKC_OP_CHILDREN => Read::Children(path),
                         other => {
-                            let reason = format!("{other} is not an operation of multi_read");
+                            let reason =
+                                format!("zkc_multi_read does not support operation {other}");
                             return Err(Error::argument("op.op", reason));
                         }
                     });

@@ -168,7 +168,7 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let entries = unsafe { border::list("acl", acl, count) }?;
     if entries.is_empty() {
-        return Err(Error::argument("acl", "empty; give NULL for the open ACL"));
+        return Err(Error::argument("acl", "must not be empty; pass NULL to use the open ACL"));
     }
 
     entries

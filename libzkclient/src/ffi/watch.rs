@@ -43,7 +43,10 @@ pub unsafe extern "C" fn zkc_add_watch(
             out,
             |_, has_watcher| {
                 if !has_watcher {
-                    return Err(Error::argument("call.watcher", "NULL; a watch needs a watcher"));
+                    return Err(Error::argument(
+                        "call.watcher",
+                        "a watcher is required to add a watch",
+                    ));
                 }
                 let mode = match mode {
                     ZKC_WATCH_PERSISTENT => AddWatchMode::Persistent,
