@@ -410,7 +410,8 @@ class Client {
       if (auto &callback = *static_cast<Cache::Listener *>(data)) callback(kind, changed_path);
     };
     zkc_cache_t *raw = nullptr;
-    detail::must(zkc_cache_open(get(), path.c_str(), forward, new Cache::Listener(std::move(listener)),
+    detail::must(zkc_cache_open(get(), path.c_str(), forward,
+                                new Cache::Listener(std::move(listener)),
                                 detail::drop<Cache::Listener>, &raw));
     return Cache(raw);
   }
@@ -454,8 +455,8 @@ class Client {
   static Options options_for(std::initializer_list<std::string> servers) {
     Options options;
     if (servers.size() > 0) options.servers.clear();
-    for (const std::string &server : servers) {
-      options.servers += (options.servers.empty() ? "" : ",") + server;
+    for (const std::string &address : servers) {
+      options.servers += (options.servers.empty() ? "" : ",") + address;
     }
     return options;
   }

@@ -145,7 +145,8 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
         }
 
         // SAFETY: the caller guarantees that each pointer is valid or NULL.
-        let outcome = unsafe { sized("call", options, zkc_call_t::blank()) }.and_then(|options| {
+        let options = unsafe { sized("call", options, zkc_call_t::blank()) };
+        let outcome = options.and_then(|options| {
             // Take ownership before anything can fail, so that the user data is also freed on
             // errors.
             let owned = Owned::of(&options);
