@@ -18,7 +18,11 @@ mod registry;
 pub mod call;
 pub mod client;
 pub mod data;
-pub mod several;
+pub mod multi;
 pub mod watch;
-pub mod lock;
+pub mod recipes;
 pub mod logs;
+
+// Earlier releases exposed these modules under other names.
+#[doc(hidden)]
+pub use self::{multi as several, recipes as lock};

@@ -74,8 +74,8 @@ fn make_header(root: &Path) -> Result<String, String> {
     let mut builder = cbindgen::Builder::new().with_config(config);
     // The modules in reading order.
     for name in [
-        "codes", "failure", "types", "result", "registry", "client", "call", "data", "several",
-        "watch", "lock", "logs",
+        "codes", "failure", "types", "result", "registry", "client", "call", "data", "multi",
+        "watch", "recipes", "logs",
     ] {
         builder = builder.with_src(folder.join(format!("src/ffi/{name}.rs")));
     }
