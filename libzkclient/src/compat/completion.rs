@@ -1,6 +1,6 @@
 //! Delivers replies and watch events to the application.
 //!
-//! The I/O thread passes a reply to a blocking caller through a [`ReplySlot`]. For an asynchronous
+//! The I/O thread passes a reply to a blocking caller through a [`ReplyCell`]. For an asynchronous
 //! call, it queues a [`CallbackJob`], which [`deliver`] runs on the callback thread or in the
 //! application's event loop.
 

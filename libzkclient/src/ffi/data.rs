@@ -107,8 +107,11 @@ pub unsafe extern "C" fn zkc_delete(
 /// persistent and empty, and have the open ACL. This call always blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    plain(client, |client| client.create_all(unsafe { text("path", path) }?).map(|()| ZKC_OK))
+    plain(client, |client| {
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
+        let path = unsafe { text("path", path) }?;
+        client.create_all(path).map(|()| ZKC_OK)
+    })
 }
 
 /// Deletes a znode and all of its descendants. It is not an error if the znode does not exist.
@@ -117,8 +120,11 @@ pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const 
 /// creating children.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_delete_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    plain(client, |client| client.remove_all(unsafe { text("path", path) }?).map(|()| ZKC_OK))
+    plain(client, |client| {
+        // SAFETY: the C API requires every pointer argument to be valid or NULL.
+        let path = unsafe { text("path", path) }?;
+        client.remove_all(path).map(|()| ZKC_OK)
+    })
 }
 
 /// Reads a znode's stat, or returns `ZKC_NO_NODE` if the znode does not exist. A requested watch is
